@@ -3,6 +3,8 @@
 The hub stores models there, and the owner of an edge may store data there. The keys come from a Secret, with
 the names of Amazon's environment variables. Messages never contain values of a Secret: only known error codes
 of the server or the library are used.
+
+The library is obstore, because s3fs needs a python-dateutil that the Kubernetes client does not accept.
 """
 
 from __future__ import annotations

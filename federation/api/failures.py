@@ -9,6 +9,8 @@ The message of a cluster whose app has raised an exception is its error, followe
 
 Aggregator and coordinator write this form. Terminal and page read it, only to arrange it for people. Text of
 any other form, such as the end of a log, is shown as it is.
+
+The form is text, so kubectl shows it, and older CRDs and stored runs need no new field.
 """
 
 from __future__ import annotations

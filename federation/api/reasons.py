@@ -1,7 +1,7 @@
 """All phases, conditions, states and reasons in the statuses of resources.
 
 Hub and edge use the same words, and docs/reference/reasons.md is generated from them. `doc` explains a word
-in one sentence. The messages of a status are written where the decision is made.
+and names the next step. The messages of a status are written where the decision is made.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from enum import StrEnum
 
 
 class Documented(StrEnum):
-    """A string enum whose members each have one sentence of documentation: `NAME = "Value", "doc"`."""
+    """A string enum whose members each have a description: `NAME = "Value", "doc"`."""
 
     doc: str
 
@@ -86,8 +86,15 @@ class TrainingReason(Documented):
     # Accepted
     VALID = "Valid", "The spec and the app are valid."
     INVALID_SPEC = "InvalidSpec", "The spec is invalid; the message names the rule."
-    APP_NOT_FOUND = "AppNotFound", "The source of the app does not exist or cannot be read."
-    APP_NOT_LOADABLE = "AppNotLoadable", "The app's modules or attributes cannot be imported."
+    APP_NOT_FOUND = (
+        "AppNotFound",
+        "The source of the app does not exist or cannot be read. Correct spec.app.source.",
+    )
+    APP_NOT_LOADABLE = (
+        "AppNotLoadable",
+        "The app's modules or attributes cannot be imported. Correct the app, or use an image that has the "
+        "missing package.",
+    )
     DIGEST_MISMATCH = "DigestMismatch", "The app's SHA-256 is not the one in spec.app.digest."
     APP_CHANGED = (
         "AppChanged",
@@ -104,7 +111,8 @@ class TrainingReason(Documented):
     SERVER_APP_MISSING = "ServerAppMissing", "The app has no ServerApp and the spec names no strategy."
     IMAGE_NOT_ALLOWED = (
         "ImageNotAllowed",
-        "The hub's operator does not allow spec.server.image for aggregators.",
+        "The hub's operator does not allow spec.server.image for aggregators. Ask them to allow it, or "
+        "leave it out.",
     )
     FIRST_MODEL_MISSING = (
         "FirstModelMissing",
@@ -114,18 +122,29 @@ class TrainingReason(Documented):
     ENOUGH_CLUSTERS = "EnoughClusters", "At least spec.clusters.minimum clusters take part."
     WAITING_FOR_CLUSTERS = (
         "WaitingForClusters",
-        "Too few clusters take part now. Some have not answered yet, or wait.",
+        "Too few clusters take part now. Some have not answered yet, or wait. Lower spec.clusters.minimum "
+        "to start without them.",
     )
-    NO_SUCH_DATASET = "NoSuchDataset", "No cluster offers the data set."
-    NO_CLUSTER_SELECTED = "NoClusterSelected", "No cluster matches spec.clusters.selector."
+    NO_SUCH_DATASET = (
+        "NoSuchDataset",
+        "No cluster offers the data set. Compare spec.dataset with `hanse clusters list`.",
+    )
+    NO_CLUSTER_SELECTED = (
+        "NoClusterSelected",
+        "No cluster matches spec.clusters.selector. Compare it with `hanse clusters list`.",
+    )
     QUORUM_NOT_REACHED = "QuorumNotReached", "Fewer clusters can take part than the training needs."
-    QUORUM_LOST = "QuorumLost", "Too many clusters have stopped taking part."
+    QUORUM_LOST = (
+        "QuorumLost",
+        "Too many clusters have stopped taking part. Read their sentences.",
+    )
     # Running
     STARTING = "Starting", "The aggregator or the first clients are starting."
     STOPPING = "Stopping", "spec.stop is true; the aggregator stores its model and ends."
     APP_WAITS_FOR_CLUSTERS = (
         "AppWaitsForClusters",
-        "The app waits for more clusters than are connected and sends nothing.",
+        "The app waits for more clusters than are connected and sends nothing. Lower the strategy's "
+        "min_available_nodes (2 by default), or connect more.",
     )
     ROUND_IN_PROGRESS = "RoundInProgress", "A round is in progress."
     RESUMING = "Resuming", "The aggregator has restarted and reads its journal."
@@ -150,14 +169,19 @@ class TrainingReason(Documented):
         "ClientAppFailed",
         "ClientApps raised exceptions on too many clusters, and too few were left.",
     )
-    DEADLINE_EXCEEDED = "DeadlineExceeded", "A round did not get enough replies before its deadline."
+    DEADLINE_EXCEEDED = (
+        "DeadlineExceeded",
+        "A round did not get enough replies before its deadline. Raise spec.round.deadlineSeconds if the "
+        "clusters were slow.",
+    )
     UPDATES_REFUSED = (
         "UpdatesRefused",
         "An update failed a check, and updateChecks.onViolation is FailTraining.",
     )
     AGGREGATE_NOT_FINITE = (
         "AggregateNotFinite",
-        "The aggregated model contains NaN or infinity, although no update did.",
+        "The aggregated model contains NaN or infinity, although no update did. Lower the learning rate, or "
+        "set spec.updateChecks.maximumNorm.",
     )
     FIRST_MODEL_UNUSABLE = (
         "FirstModelUnusable",
@@ -169,15 +193,24 @@ class TrainingReason(Documented):
     )
     RESUME_DIVERGED = (
         "ResumeDiverged",
-        "After a restart, the ServerApp did something else than before; the message names the first"
-        " such call.",
+        "After a restart, the ServerApp did something else than before; the message names the first such "
+        "call. It may read the clock or an unseeded generator. Seed that (never for privacy noise), or set "
+        "spec.server.onDivergence to RestartRound.",
     )
-    JOURNAL_DAMAGED = "JournalDamaged", "The journal is damaged; the training waits until it is restored."
+    JOURNAL_DAMAGED = (
+        "JournalDamaged",
+        "The journal is damaged; the training waits until it is restored. Or create the training again, "
+        "with spec.model.from if you have a model.",
+    )
     JOURNAL_OF_ANOTHER_APP = (
         "JournalOfAnotherApp",
         "The journal belongs to another app than the aggregator was given; the training waits for that app.",
     )
-    STORAGE_FULL = "StorageFull", "The disk for journal or model is full; the training waits for space."
+    STORAGE_FULL = (
+        "StorageFull",
+        "The disk for journal or model is full; the training waits for space. Enlarge the claim, or delete "
+        "old models.",
+    )
     STORAGE_UNAVAILABLE = (
         "StorageUnavailable",
         "The model store or the journal's disk cannot be used; see the message. Before the "
@@ -243,7 +276,11 @@ class ClusterReason(Documented):
     NOT_SELECTED = "NotSelected", "Its labels do not match spec.clusters.selector."
     DATASET_NOT_OFFERED = "DatasetNotOffered", "It does not offer the data set."
     NOT_ACCEPTED = "NotAccepted", "The hub's operator has not approved it yet."
-    NOT_CONNECTED = "NotConnected", "Its agent is not connected to the hub."
+    NOT_CONNECTED = (
+        "NotConnected",
+        "Its agent is not connected to the hub. Its operator finds the cause with `kubectl -n hanse logs "
+        "deployment/hanse-agent`.",
+    )
     ABOVE_MAXIMUM = "AboveMaximum", "spec.clusters.maximum clusters take part already."
     TOO_MANY_TRAININGS = (
         "TooManyTrainings",
@@ -252,8 +289,14 @@ class ClusterReason(Documented):
     EXPELLED = "Expelled", "The hub's operator expelled it."
     CLUSTER_LEFT = "ClusterLeft", "Its operator ran `hanse leave`."
     # decided by the edge
-    NO_POLICY = "NoPolicy", "The edge has no EdgePolicy, so nothing may run there."
-    POLICY_DENIED = "PolicyDenied", "No rule allows the training, or a rule denies it."
+    NO_POLICY = (
+        "NoPolicy",
+        "The edge has no EdgePolicy, so nothing may run there. Ask the data owner.",
+    )
+    POLICY_DENIED = (
+        "PolicyDenied",
+        "No rule allows the training, or a rule denies it. Ask the data owner.",
+    )
     OUTSIDE_SCHEDULE = "OutsideSchedule", "The rule that allows the training does not allow it at this time."
     APPROVAL_NEEDED = "ApprovalNeeded", "The rule needs the owner's approval, which is missing."
     IMAGE_NOT_ALLOWED = "ImageNotAllowed", "The rule does not allow the client's image."
@@ -268,7 +311,11 @@ class ClusterReason(Documented):
         "The data set's volume is not ready, or cannot be mounted or read.",
     )
     # the state of the client
-    APP_NOT_LOADABLE = "AppNotLoadable", "The ClientApp cannot be imported at the edge."
+    APP_NOT_LOADABLE = (
+        "AppNotLoadable",
+        "The ClientApp cannot be imported at the edge. Correct the app, or use an image that has the "
+        "missing package.",
+    )
     CLIENT_APP_FAILED = (
         "ClientAppFailed",
         "The ClientApp raised an exception; the message has the end of the traceback.",
@@ -277,7 +324,8 @@ class ClusterReason(Documented):
     CLIENT_START_FAILED = "ClientStartFailed", "The client's process or Job could not be created."
     UNSCHEDULABLE = (
         "Unschedulable",
-        "No node of the edge has room for the client, or none matches its requirements.",
+        "No node of the edge has room for the client, or none matches its requirements. Lower "
+        "spec.client.resources.requests, or ask the edge's operator for room.",
     )
     IMAGE_NOT_PULLED = "ImageNotPulled", "The edge cannot pull the client's image."
     VOLUME_NOT_MOUNTED = "VolumeNotMounted", "A volume that the client needs cannot be mounted."
@@ -287,7 +335,10 @@ class ClusterReason(Documented):
         "NetworkNotReady",
         "The client's pod has no network yet, or the hub's name cannot be resolved at the edge.",
     )
-    OUT_OF_MEMORY = "OutOfMemory", "The client exceeded its memory limit and was killed."
+    OUT_OF_MEMORY = (
+        "OutOfMemory",
+        "The client exceeded its memory limit and was killed. Raise spec.client.resources.limits.memory.",
+    )
     EVICTED = (
         "Evicted",
         "The edge's node evicted the client: it wrote too much, the node ran out of memory or disk, or the "
@@ -298,7 +349,8 @@ class ClusterReason(Documented):
     NODE_LOST = "NodeLost", "The node that the client ran on does not answer or no longer exists."
     NETWORK_NOT_RESTRICTED = (
         "NetworkNotRestricted",
-        "The client could reach an address that must be blocked, so it did not open the data.",
+        "The client could reach an address that must be blocked, so it did not open the data. The edge "
+        "needs a network plugin that enforces NetworkPolicies.",
     )
     APP_TOO_LARGE = (
         "AppTooLarge",
@@ -307,13 +359,18 @@ class ClusterReason(Documented):
     CREDENTIALS_REFUSED = "CredentialsRefused", "The hub did not issue or accept the client's certificate."
     LINK_LOST = "LinkLost", "The connection broke; the edge reconnects by itself."
     STORAGE_FULL = "StorageFull", "The edge has no space for the app or the messages."
-    STATE_LOST = "StateLost", "The saved state of the client's app is damaged, or could not be saved."
+    STATE_LOST = (
+        "StateLost",
+        "The saved state of the client's app is damaged, or could not be saved. The other clusters "
+        "continue. This one can take part in a new training.",
+    )
     # the state of its replies
     DEADLINE_EXCEEDED = "DeadlineExceeded", "Its reply did not arrive before the round's deadline."
     ENOUGH_REPORTED = "EnoughReported", "The round had enough replies and no longer waits for this one."
     UPDATE_REFUSED = (
         "UpdateRefused",
-        "Its update failed a check; the message names the array and the violation.",
+        "Its update failed a check; the message names the array and the violation. If the app returns other "
+        "arrays than it receives, set spec.updateChecks.structure to Any.",
     )
     METRIC_MISSING = (
         "MetricMissing",

@@ -3,6 +3,24 @@
 `kept_rounds` detects the end of a round in Flower's own loop. For another loop, only the strategy knows it.
 If its `start` has an argument `checkpoints` and reads its attribute `known`, it receives an instance of this
 class. Under stock Flower the argument has its default, None. Other uses of that argument name are left alone.
+
+    class MyStrategy(FedAvg):
+        done = 0
+
+        def start(self, grid, initial_arrays, num_rounds=3, timeout=3600, checkpoints=None, **others):
+            # After a crash, `known` and the attributes of self are those of the last recorded round.
+            result = (checkpoints and checkpoints.known) or Result(arrays=initial_arrays)
+            while self.done < num_rounds:
+                self.done += 1
+                messages = self.configure_train(self.done, result.arrays, ConfigRecord(), grid)
+                replies = grid.send_and_receive(messages, timeout=timeout)
+                result.arrays, metrics = self.aggregate_train(self.done, replies)
+                if checkpoints:
+                    checkpoints.reached(self.done, result)
+            return result
+
+Everything that the next round needs must be in `result` or in attributes of the strategy. FedBuff shows how
+to report messages that are still unanswered.
 """
 
 from __future__ import annotations

@@ -8,6 +8,9 @@ same way the loop can be extended: if the keeper wants more rounds, the loop sta
 that are done.
 
 This applies only to Flower's own `start`. An app with its own loop in `start` is not changed.
+
+FedBuff cannot be extended, because it evaluates its last version differently. Neither can a training with an
+epsilon, because that covers the whole training.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Reads and merges kubeconfigs as kubectl does. A setting that cannot be used is an error."""
+"""Reads and merges kubeconfigs as kubectl does. A setting that cannot be used is an error.
+
+As in client-go, no credentials are sent to an `http://` server.
+"""
 
 from __future__ import annotations
 

@@ -10,6 +10,8 @@ server has ended, processes are started as usual.
         process = await start([sys.executable, "-m", "json.tool"], ..., server=server)
 
 The idea is that of multiprocessing's fork server, which serves only the process that has started it.
+
+`HANSE_FORK_SERVER=none` switches the server off. A fork is known by its log: `fuser logs/aggregator.log`.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 An average rises when the weakest cluster leaves, although the model is no better. So evaluations by different
 clusters are compared on those that took part in all of them, weighted by examples.
+
+A round is compared only with the best one, on the clusters of both. Ranking all rounds again when a cluster
+leaves would need every model.
 """
 
 from __future__ import annotations

@@ -11,6 +11,8 @@ process if another thread is running, and apps do fork, to load data or to compu
 children do not use gRPC and need no handlers.
 
 Source: grpc issues 28382 and 37305; tests/loopback/test_trust_tls.py tests both cases.
+
+Certificates from cert-manager therefore need `privateKey.algorithm: ECDSA`.
 """
 
 from __future__ import annotations

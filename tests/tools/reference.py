@@ -162,7 +162,7 @@ def _fields(node: Mapping[str, Any], prefix: str) -> Iterator[tuple[str, str, st
 def words_of_status() -> str:
     """Return every phase, condition, state and reason."""
     intro = "Every phase, condition, state and reason in the status of a resource or in an Event."
-    parts = ["# Reasons", f"{intro} What to do about them: [Troubleshooting](../guide/troubleshooting.md)."]
+    parts = ["# Reasons", f"{intro} How to read them: [Troubleshooting](../guide/troubleshooting.md)."]
     for vocabulary in reasons.VOCABULARY:
         rows = ((f"`{member.value}`", member.doc) for member in vocabulary)
         title = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", vocabulary.__name__).capitalize()

@@ -2,6 +2,8 @@
 
 A crash, a power loss and a full disk cause no damage: SQLite discards an incomplete transaction, and an entry
 is written only after its arrays are durable. So every finding means that durable bytes have changed.
+
+Damage is never repaired: clients have acted on every entry, so dropping one could change the model.
 """
 
 from __future__ import annotations

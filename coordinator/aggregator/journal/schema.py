@@ -1,4 +1,13 @@
-"""The files of a journal, the tables of its index, and the names of its facts."""
+"""The files of a journal, the tables of its index, and the names of its facts.
+
+    journal.sqlite      one row per call or reply, in order, each with a checksum
+    arrays/segment-N    the arrays of replies
+    committed           the number of a durable row
+    unfinished/         how far large replies have arrived
+
+On a cluster they are in `.journals/UID` on the claim of the training's models. Unknown fields of an entry are
+ignored. A journal of a later format is left as it is, and its training waits.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,10 @@ Arrays are written to disk as they arrive. Many replies share one file, because 
 costs the same for one megabyte as for sixty. The index records which region belongs to which reply. Regions
 without an entry belong to incomplete replies, and are deleted with their file. The only limit is the volume's
 size. If the volume is full, writers wait (`disk_space`).
+
+Equal arrays of different replies are stored twice. Sharing them would keep old files, or require copies at
+each snapshot. An edge also sends what the hub already has from another edge, because it would otherwise learn
+that edge's update. Apps that train a part of a model should return only that part.
 """
 
 from __future__ import annotations

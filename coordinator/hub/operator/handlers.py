@@ -5,6 +5,8 @@ which objects were deleted during a gap. So whenever kopf lists, `Feed` lists th
 
 kopf runs in a thread of its own, as https://docs.kopf.dev/en/stable/embedding/ recommends: at its end it
 cancels every task of its event loop.
+
+As the main program, kopf would end the hub whenever a restarting API server denies a token.
 """
 
 from __future__ import annotations
