@@ -4,6 +4,7 @@
 - `apps`: Flower apps as files: packing, unpacking, configuration.
 - `wire`: the gRPC protocol between hub, edge agents and clients, and the transfer of large messages.
 - `trust`: certificates, identities and authorisation.
+- `audit`: an edge's audit log.
 - `flower`: everything that depends on Flower's internals.
 - `strategies`: Flower strategies that apps can import.
 - `kube`: the Kubernetes API client, and its twin in memory for simulations.

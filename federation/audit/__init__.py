@@ -1,0 +1,9 @@
+"""An edge's audit log: what left the edge, what was stopped, and what the policy decided.
+
+- `events`: an event, and its signed line in the format OCSF.
+- `files`: where the log is in the gate's state directory, and its head.
+- `writer`: appends lines and rotates files. Gate and agent both use it.
+- `verification`: finds changed, removed and cut-off lines.
+
+Start reading in `events`.
+"""

@@ -1,0 +1,77 @@
+"""The audit log's files in the gate's state directory.
+
+audit/000000000001.jsonl   lines; a file is named after the number of its first line
+audit/key.pub              the public key, as PEM
+audit/head.json            the last line that is known to be on the disk
+audit.key                  the private key; it is outside, so that owners can hand out the directory
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import fcntl
+import json
+import os
+import pathlib
+import re
+
+from federation.audit import events
+
+DIRECTORY = "audit"
+PRIVATE_KEY = "audit.key"
+PUBLIC_KEY = "key.pub"
+HEAD = "head.json"
+HEAD_BYTES = 256
+SEGMENT = re.compile(r"[0-9]{12}\.jsonl")
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Head:
+    """What a status publishes: the last line's number, its fingerprint (sha256:HEX) and the key (PEM)."""
+
+    sequence: int
+    digest: str
+    public_key: str
+
+
+def head(state_directory: pathlib.Path) -> Head | None:
+    """Return None if the log has no line yet. Raises: OSError."""
+    return head_in(state_directory / DIRECTORY)
+
+
+def head_in(directory: pathlib.Path) -> Head | None:
+    """As `head`, for the directory with the lines."""
+    try:
+        with (directory / HEAD).open("rb") as head_file:
+            fcntl.flock(head_file, fcntl.LOCK_SH)
+            position = parse_head(head_file.read(HEAD_BYTES))
+        public_key = (directory / PUBLIC_KEY).read_text("ascii", errors="replace")
+    except FileNotFoundError:
+        return None
+    return (
+        Head(position.sequence, f"sha256:{position.fingerprint}", public_key) if position.sequence else None
+    )
+
+
+def parse_head(content: bytes) -> events.Position:
+    """Return the position before the first line if the content is empty or damaged."""
+    try:
+        fields = json.loads(content)
+        fingerprint = bytes.fromhex(fields["fingerprint"]).hex()
+        return events.Position(int(fields["sequence"]), fingerprint, int(fields["kept_from"]))
+    except (ValueError, LookupError, TypeError, OverflowError):
+        return events.Position()
+
+
+def format_head(position: events.Position) -> bytes:
+    """The length is fixed, so that overwriting the file needs no free space."""
+    return json.dumps(dataclasses.asdict(position)).encode().ljust(HEAD_BYTES - 1) + b"\n"
+
+
+def segments(directory: pathlib.Path) -> list[pathlib.Path]:
+    """Return the files with lines, oldest first. Raises: OSError."""
+    return [directory / name for name in sorted(os.listdir(directory)) if SEGMENT.fullmatch(name)]  # noqa: PTH208
+
+
+def segment_name(first_sequence: int) -> str:
+    return f"{first_sequence:012d}.jsonl"

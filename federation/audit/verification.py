@@ -1,0 +1,118 @@
+"""Checks the lines of an audit log against a public key and a head."""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+from collections.abc import Iterable, Sequence
+
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import ed25519
+
+from federation.audit import events
+
+MOST_FINDINGS = 20
+
+
+class Damage(enum.StrEnum):
+    CHANGED = "Changed"
+    REMOVED = "Removed"
+    CUT_OFF = "CutOff"
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Finding:
+    damage: Damage
+    sequence: int
+    message: str
+
+
+@dataclasses.dataclass(slots=True)
+class Report:
+    """The result. Checking ends after `MOST_FINDINGS`.
+
+    first, last: the first line's number, and the last valid line.
+    has_torn_end: the last line is incomplete, as after a crash. That alone is no damage.
+    """
+
+    first: int = 0
+    last: events.Position = dataclasses.field(default_factory=events.Position)
+    has_torn_end: bool = False
+    findings: list[Finding] = dataclasses.field(default_factory=list)
+
+
+def public_key(pem: str) -> ed25519.Ed25519PublicKey:
+    """Raises: ValueError."""
+    try:
+        key = serialization.load_pem_public_key(pem.encode())
+    except (ValueError, UnsupportedAlgorithm):
+        key = None
+    if not isinstance(key, ed25519.Ed25519PublicKey):
+        raise ValueError("not an Ed25519 public key in PEM")
+    return key
+
+
+def verify(
+    lines: Iterable[bytes], key: ed25519.Ed25519PublicKey, heads: Sequence[events.Position] = ()
+) -> Report:
+    """Check lines, oldest first and with their line breaks. The log must contain each of the `heads`."""
+    report = Report()
+    invalid_lines = 0  # since the last valid line
+    for line in lines:
+        if len(report.findings) >= MOST_FINDINGS:
+            return report
+        entry = events.from_line(line)
+        report.has_torn_end = entry is None and not line.endswith(b"\n")
+        if entry is None or (fault := _fault(entry, key)):
+            invalid_lines += 1
+            sequence = report.last.sequence + invalid_lines
+            if entry and not report.first:  # rotation may have removed the lines before it
+                sequence = entry.position.sequence
+            report.findings.append(_changed(sequence, fault if entry else "cannot be read"))
+            continue
+        position = entry.position
+        if position.sequence <= report.last.sequence:
+            report.findings.append(_changed(position.sequence, "is repeated or was moved"))
+            continue
+        expected = report.last.sequence + invalid_lines + 1
+        if not report.first:
+            report.first = max(1, position.sequence - invalid_lines)
+        elif position.sequence > expected:
+            report.findings.append(_missing(Damage.REMOVED, expected, position.sequence - 1))
+        elif not invalid_lines and entry.previous_fingerprint != report.last.fingerprint:
+            report.findings.append(_changed(position.sequence, "does not continue the line before it"))
+        if any(
+            head.sequence == position.sequence and head.fingerprint != position.fingerprint for head in heads
+        ):
+            report.findings.append(_changed(position.sequence, "is not the head: the log was written again"))
+        report.last, invalid_lines = position, 0
+    if report.has_torn_end:
+        report.findings.pop()
+        invalid_lines -= 1
+    if report.first > report.last.kept_from:
+        report.findings.insert(0, _missing(Damage.REMOVED, report.last.kept_from, report.first - 1))
+    end = report.last.sequence + invalid_lines
+    expected_end = max((head.sequence for head in heads), default=0)
+    if expected_end > end:
+        report.findings.append(_missing(Damage.CUT_OFF, end + 1, expected_end))
+    return report
+
+
+def _fault(entry: events.Entry, key: ed25519.Ed25519PublicKey) -> str:
+    if not entry.is_intact:
+        return "was changed"
+    try:
+        key.verify(entry.signature, bytes.fromhex(entry.position.fingerprint))
+    except InvalidSignature:
+        return "is not signed with the edge's key"
+    return ""
+
+
+def _changed(sequence: int, fault: str) -> Finding:
+    return Finding(Damage.CHANGED, sequence, f"line {sequence} {fault}")
+
+
+def _missing(damage: Damage, first: int, last: int) -> Finding:
+    subject = f"line {first} was" if first == last else f"lines {first} to {last} were"
+    return Finding(damage, first, f"{subject} {'removed' if damage is Damage.REMOVED else 'cut off the end'}")

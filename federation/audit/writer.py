@@ -1,0 +1,202 @@
+"""Appends to the audit log. Any number of processes and threads may do so at once.
+
+A writer locks the head's file and continues after the latest line that it knows: from the log, from the
+head's file or from its memory. So lines that somebody has cut off remain a gap in the chain.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import fcntl
+import os
+import pathlib
+import time
+from collections.abc import Callable, Iterator
+
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import ed25519
+
+from federation import durable
+from federation.audit import events, files
+
+MAXIMUM_BYTES = 256 * 1024 * 1024
+_SEGMENTS = 16
+
+
+class AuditError(Exception):
+    """The line was not written. What it describes must not happen."""
+
+
+class AuditLog:
+    """The log in a state directory. Creating the object opens nothing, and it needs no closing.
+
+    maximum_bytes: of all files. When they are full, the oldest sixteenth is removed.
+    """
+
+    def __init__(
+        self,
+        state_directory: pathlib.Path,
+        cluster: str,
+        *,
+        maximum_bytes: int = MAXIMUM_BYTES,
+        clock: Callable[[], float] = time.time,
+    ) -> None:
+        self._directory = state_directory / files.DIRECTORY
+        self._key_path = state_directory / files.PRIVATE_KEY
+        self._cluster = cluster
+        self._segment_bytes = maximum_bytes // _SEGMENTS
+        self._clock = clock
+        self._key: ed25519.Ed25519PrivateKey | None = None
+        self._position = events.Position()
+        #: The file and its size after this writer's last line. While they hold, nobody else has written.
+        self._end: tuple[pathlib.Path, int] | None = None
+
+    def append(self, event: events.Event, *, synced: bool = True) -> None:
+        """Write a line. It survives the end of the process.
+
+        synced: wait until it also survives a power failure. Otherwise call `sync` soon.
+        Raises: AuditError.
+        """
+        with self._locked() as head_descriptor:
+            torn_bytes = self._catch_up(head_descriptor)
+            if torn_bytes:
+                message = f"removed {torn_bytes} bytes of a line that was not written completely"
+                self._write(events.Event(events.Kind.REPAIRED, message=message))
+            self._write(event)
+        if synced:
+            self.sync()
+
+    def sync(self) -> None:
+        """Wait until this writer's lines are on the disk, and move the head. Raises: AuditError."""
+        with self._locked():
+            position, end = self._position, self._end
+        if end is None:
+            return
+        # Other writers need not wait for the disk. One of them may have rotated the file away.
+        with self._explained(), contextlib.suppress(FileNotFoundError):
+            durable.sync(end[0])
+        with self._locked() as head_descriptor:
+            if position.sequence > _stored_head(head_descriptor).sequence:
+                os.pwrite(head_descriptor, files.format_head(position), 0)
+
+    @contextlib.contextmanager
+    def _explained(self) -> Iterator[None]:
+        try:
+            yield
+        except OSError as error:
+            advice = "free or add space on its disk" if durable.is_full(error) else "check its volume"
+            raise AuditError(
+                f"the audit log in {self._directory} cannot be written: {error.strerror}; {advice}"
+            ) from error
+
+    @contextlib.contextmanager
+    def _locked(self) -> Iterator[int]:
+        with self._explained():
+            if not self._directory.is_dir():
+                durable.make_directory(self._directory)
+            descriptor = os.open(self._directory / files.HEAD, os.O_RDWR | os.O_CREAT, 0o660)
+            try:
+                fcntl.flock(descriptor, fcntl.LOCK_EX)
+                yield descriptor
+            finally:
+                fcntl.flock(descriptor, fcntl.LOCK_UN)  # a forked child may share the descriptor
+                os.close(descriptor)
+
+    def _catch_up(self, head_descriptor: int) -> int:
+        """Find the end of the chain. Return how many bytes of an incomplete line were removed."""
+        segments = files.segments(self._directory)
+        if segments and self._end == (segments[-1], segments[-1].stat().st_size):
+            return 0
+        positions = [self._position, _stored_head(head_descriptor)]
+        torn_bytes = 0
+        for segment in reversed(segments):  # the last is empty after a crash during rotation
+            last_line, removed_bytes = _trim(segment)
+            torn_bytes += removed_bytes
+            if (entry := events.from_line(last_line)) and entry.is_intact:
+                positions.append(entry.position)
+                break
+        self._position = max(positions, key=lambda position: position.sequence)
+        self._end = (segments[-1], segments[-1].stat().st_size) if segments else None
+        return torn_bytes
+
+    def _write(self, event: events.Event) -> None:
+        key = self._key = self._key or self._load_key()
+        now = int(self._clock() * 1000)
+        line, position = events.to_line(event, self._cluster, now, self._position, key)
+        if self._end is None or (self._end[1] and self._end[1] + len(line) > self._segment_bytes):
+            self._end = self._start_segment()
+        segment, size = self._end
+        segments = [] if size else files.segments(self._directory)
+        expired = segments[:-_SEGMENTS]
+        if expired:
+            previous = dataclasses.replace(self._position, kept_from=int(segments[-_SEGMENTS].stem))
+            line, position = events.to_line(event, self._cluster, now, previous, key)
+        _append(segment, size, line)
+        self._position, self._end = position, (segment, size + len(line))
+        for old_segment in expired:
+            durable.sync(segment)  # the line that accounts for the removal comes first
+            old_segment.unlink()
+
+    def _start_segment(self) -> tuple[pathlib.Path, int]:
+        if self._end is not None:
+            durable.sync(self._end[0])
+        segment = self._directory / files.segment_name(self._position.sequence + 1)
+        segment.touch(0o660)
+        durable.sync(self._directory)
+        return segment, segment.stat().st_size
+
+    def _load_key(self) -> ed25519.Ed25519PrivateKey:
+        if not self._key_path.exists():
+            _store(self._key_path, ed25519.Ed25519PrivateKey.generate().private_bytes_raw(), 0o600)
+        try:
+            key = ed25519.Ed25519PrivateKey.from_private_bytes(self._key_path.read_bytes())
+        except ValueError as error:
+            raise AuditError(f"the audit log's key {self._key_path} is damaged; restore it") from error
+        public_key = key.public_key().public_bytes(
+            serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
+        )
+        public_path = self._directory / files.PUBLIC_KEY
+        if not public_path.exists():
+            _store(public_path, public_key, 0o644)
+        elif public_path.read_bytes() != public_key:
+            raise AuditError(
+                f"{self._key_path} is not the key of the audit log; restore it, "
+                f"or move {self._directory} to an archive to start a new log"
+            )
+        return key
+
+
+def _stored_head(descriptor: int) -> events.Position:
+    return files.parse_head(os.pread(descriptor, files.HEAD_BYTES, 0))
+
+
+def _store(path: pathlib.Path, content: bytes, mode: int) -> None:
+    with durable.replacing(path, synced=True) as partial:
+        partial.touch(mode)
+        partial.write_bytes(content)
+
+
+def _trim(segment: pathlib.Path) -> tuple[bytes, int]:
+    """Remove what follows the last line break. Return the last line, and how many bytes were removed."""
+    with segment.open("r+b") as file:
+        size = file.seek(0, os.SEEK_END)
+        file.seek(max(0, size - 2 * events.MAXIMUM_LINE_BYTES))
+        complete, _, torn = file.read().rpartition(b"\n")
+        if torn and events.from_line(torn):  # only the line break is missing
+            file.write(b"\n")
+            return torn, 0
+        if torn:
+            file.truncate(size - len(torn))
+    return complete.rpartition(b"\n")[2], len(torn)
+
+
+def _append(segment: pathlib.Path, size: int, line: bytes) -> None:
+    """Append all of the line or nothing."""
+    with segment.open("ab", buffering=0) as file:
+        try:
+            while line:
+                line = line[file.write(line) :]
+        except OSError:
+            file.truncate(size)
+            raise
