@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
+import pathlib
 from collections.abc import Callable, Mapping, Sequence
 
 from edge_agent.agent import owner_files, owner_objects
 from edge_agent.datasets import bucket_claims
 from federation.api import dataset as datasets
 from federation.api import policy as policies
+from federation.audit import files as audit_files
 from federation.kube import client, errors, object_watch
 from federation.runtime import pods, tasks
 from federation.telemetry import logs
@@ -22,6 +24,9 @@ _log = logs.get_logger(__name__)
 
 VOLUMES_SECONDS = 10.0
 """How often to check that claims and ConfigMaps exist. Each check is a small request per data set."""
+
+AUDIT_SECONDS = 10.0
+"""How often to read the end of the audit log. Each change is a request per policy."""
 
 RETRY_SECONDS = 2.0
 """Delay after a failed watch."""
@@ -51,6 +56,7 @@ class Owner:
         self._in_use: dict[str, tuple[str, ...]] = {}
         self._waiting: dict[str, tuple[str, ...]] = {}
         self._connection_error: str | None = None
+        self._audit: policies.AuditStatus | None = None
         self._ready = asyncio.Event()
         self._changed = asyncio.Event()
         self._statuses_stale = asyncio.Event()
@@ -84,6 +90,37 @@ class Owner:
             self._write_statuses(),
             self._buckets.run(self._changed.set),
         )
+
+    async def follow_audit_log(self, gate_state_directory: pathlib.Path, storage: str) -> None:
+        """Publish the log's end in the policies' statuses until cancelled."""
+        while True:
+            await self.read_audit_head(gate_state_directory, storage)
+            await asyncio.sleep(AUDIT_SECONDS)
+
+    async def read_audit_head(self, gate_state_directory: pathlib.Path, storage: str) -> None:
+        try:
+            head = await asyncio.to_thread(audit_files.head, gate_state_directory)
+            end = (
+                {}
+                if head is None
+                else {"sequence": head.sequence, "head": head.digest, "publicKey": head.public_key}
+            )
+            audit = policies.AuditStatus.model_validate({**end, "storage": storage})
+        except (OSError, ValueError) as error:
+            _log.warning("end of the audit log not read", error=str(error))
+            return
+        if audit != self._audit:
+            self._audit = audit
+            self._statuses_stale.set()
+
+    def _latest_audit(self, published: policies.AuditStatus | None) -> policies.AuditStatus | None:
+        """A log that has become shorter must not erase the evidence of it."""
+        audit = self._audit
+        if audit is None or published is None:
+            return audit or published
+        if audit.public_key in ("", published.public_key) and audit.sequence <= published.sequence:
+            return published.model_copy(update={"storage": audit.storage})
+        return audit
 
     async def _follow(self, kind: str) -> None:
         while True:
@@ -209,6 +246,9 @@ class Owner:
         status: datasets.EdgeDatasetStatus | policies.EdgePolicyStatus,
     ) -> bool:
         """Write a status if it has changed. Return whether the API server has the current one."""
+        if isinstance(resource, policies.EdgePolicy):
+            published = resource.status.audit if resource.status else None
+            status = status.model_copy(update={"audit": self._latest_audit(published)})
         if status == resource.status:
             return True
         try:

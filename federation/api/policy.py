@@ -218,6 +218,17 @@ commas.
 MOST_WAITING = 100
 
 
+class AuditStatus(Model):
+    """The end of the edge's audit log. `hanse audit verify` finds cut-off lines by it."""
+
+    sequence: Annotated[meta.BigCount, Doc("is the number of the last line.", Change.BY_AGENT)] = 0
+    head: Annotated[meta.Digest | None, Doc("is the hash of this line.", Change.BY_AGENT)] = None
+    public_key: Annotated[meta.ShortText, Doc("verifies the lines, as PEM.", Change.BY_AGENT)] = ""
+    storage: Annotated[
+        meta.Message, Doc("says whether the log outlives the agent's pod, and why not.", Change.BY_AGENT)
+    ] = ""
+
+
 class EdgePolicyStatus(Model):
     """The state of the policy. Only the edge agent writes it."""
 
@@ -232,6 +243,9 @@ class EdgePolicyStatus(Model):
             "are the trainings that wait for the owner's approval, as NAMESPACE/NAME.", Change.BY_AGENT
         ),
     ] = ()
+    audit: Annotated[
+        AuditStatus | None, Doc("is the end of the edge's audit log, read every 10 seconds.", Change.BY_AGENT)
+    ] = None
     conditions: Annotated[meta.Conditions, meta.AGENT_CONDITIONS] = ()
 
 

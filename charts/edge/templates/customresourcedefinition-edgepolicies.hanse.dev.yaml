@@ -308,6 +308,33 @@ spec:
                 maxItems: 100
                 type: array
                 x-kubernetes-list-type: set
+              audit:
+                description: audit is the end of the edge's audit log, read every 10 seconds. Set by the edge agent.
+                properties:
+                  sequence:
+                    description: sequence is the number of the last line. Set by the edge agent.
+                    default: 0
+                    maximum: 4611686018427387904
+                    minimum: 0
+                    type: integer
+                    format: int64
+                  head:
+                    description: head is the hash of this line. At most 71 characters. Set by the edge agent.
+                    maxLength: 71
+                    pattern: ^sha256:[0-9a-f]{64}$
+                    type: string
+                  publicKey:
+                    description: publicKey verifies the lines, as PEM. At most 256 characters. Set by the edge agent.
+                    default: ''
+                    maxLength: 256
+                    type: string
+                  storage:
+                    description: storage says whether the log outlives the agent's pod, and why not. At most 32768
+                      characters. Set by the edge agent.
+                    default: ''
+                    maxLength: 32768
+                    type: string
+                type: object
               conditions:
                 description: conditions are the object's conditions, one of each type. At most 16 items. Set by
                   the edge agent.
