@@ -7,6 +7,7 @@
 - `audit`: an edge's audit log.
 - `flower`: everything that depends on Flower's internals.
 - `strategies`: Flower strategies that apps can import.
+- `privacy`: the accountant of privacy budgets, and noise.
 - `kube`: the Kubernetes API client, and its twin in memory for simulations.
 - `http_requests`: limits and proxies for requests to any HTTP server.
 - `durable`, `backoff`: atomic writes of files, and delays between attempts.
