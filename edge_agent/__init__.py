@@ -5,7 +5,7 @@ through these packages in order:
 
 1. `agent`: the agent's process. It joins the federation, keeps a session with the hub, and decides what to do
    about each assignment.
-2. `policy`: pure functions that check an assignment against the owner's EdgePolicy objects.
+2. `federation.policy`: pure functions that check an assignment against the owner's EdgePolicy objects.
 3. `datasets`: the data sets that the owner offers, as volumes that clients can mount.
 4. `fetch`: a separate program that copies a data set from an S3 bucket to a volume.
 5. `clients`: prepares and starts a client, with its app, certificate and state.

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from edge_agent.agent import owner_files
 from edge_agent.clients import app_bundles, workloads
 from edge_agent.datasets import offers
-from edge_agent.policy import decision
+from federation.policy import decision
 from federation.runtime import port
 from federation.wire import assignments
 

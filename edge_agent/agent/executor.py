@@ -23,8 +23,8 @@ from edge_agent.agent import hub_link as links
 from edge_agent.client import config as client_config
 from edge_agent.clients import app_bundles, name_resolution, workloads
 from edge_agent.datasets import offers
-from edge_agent.policy import decision
 from federation.api import reasons
+from federation.policy import decision
 from federation.runtime import failpoints, port, tasks
 from federation.telemetry import logs
 from federation.trust import credentials as trust

@@ -14,9 +14,9 @@ from edge_agent import kube_objects
 from edge_agent.agent import backends, owner_files, owner_watch
 from edge_agent.clients import app_bundles, name_resolution, state_claims, workloads
 from edge_agent.datasets import offers
-from edge_agent.policy import decision
 from edge_agent.serving import model_servers
 from federation.kube import client, errors
+from federation.policy import decision
 from federation.runtime import pods as runtime_pods
 from federation.runtime import port, processes
 from federation.telemetry import logs

@@ -15,7 +15,7 @@ from edge_agent.agent import backends, owner_files
 from edge_agent.client import config as client_config
 from edge_agent.clients import app_bundles, workloads
 from edge_agent.datasets import offers
-from edge_agent.policy import decision
+from federation.policy import decision
 from federation.runtime import port, processes
 from federation.wire import assignments
 

@@ -17,7 +17,7 @@ from typing import Any
 from edge_agent import kube_objects
 from edge_agent.client import config
 from edge_agent.datasets import offers
-from edge_agent.policy import decision, rules
+from federation.policy import decision, rules
 from federation.runtime import pods as runtime_pods
 from federation.runtime import port
 from federation.wire import addresses, assignments, cloud_metadata

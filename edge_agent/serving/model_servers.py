@@ -18,11 +18,11 @@ from edge_agent import kube_objects
 from edge_agent.agent import owner_files
 from edge_agent.client import config as client_config
 from edge_agent.clients import state_claims, workloads
-from edge_agent.policy import decision
 from edge_agent.serving import choice, server_pods
 from federation.api import conditions, kept_models, reasons
 from federation.api import server_pods as pod_states
 from federation.kube import client, errors
+from federation.policy import decision
 from federation.runtime import pods as runtime_pods
 from federation.runtime import port, tasks
 from federation.serving import server_objects

@@ -9,9 +9,9 @@ from __future__ import annotations
 import hashlib
 
 from edge_agent.clients import workloads
-from edge_agent.policy import decision
 from edge_agent.serving import choice
 from federation.api import service
+from federation.policy import decision
 from federation.runtime import pods as runtime_pods
 from federation.runtime import port
 from federation.serving import server_objects

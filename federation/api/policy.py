@@ -110,8 +110,8 @@ class Limits(Model):
     egress_bytes_per_day: Annotated[
         meta.Quantity | None,
         Doc(
-            "is how many bytes a client may send in a day. Not available yet: a policy with it allows "
-            "nothing.",
+            "is how many bytes all trainings of the rule together may send in a day (UTC). If several rules "
+            "allow a training, the lowest limit applies.",
             _ANY,
         ),
     ] = None

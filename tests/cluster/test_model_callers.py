@@ -9,8 +9,8 @@ import pytest
 import yaml
 
 from edge_agent.clients import workloads
-from edge_agent.policy import decision
 from edge_agent.serving import choice, server_pods
+from federation.policy import decision
 from federation.runtime import pods
 from federation.serving import server_objects
 from tests.cluster import labs

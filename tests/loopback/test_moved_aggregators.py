@@ -17,7 +17,7 @@ import pytest
 
 from edge_agent.agent import kubernetes_backend
 from edge_agent.clients import name_resolution, workloads
-from edge_agent.policy import decision
+from federation.policy import decision
 from federation.runtime import pods as objects
 from federation.trust import identity as identities
 from tests.fakes import certificates as fakes

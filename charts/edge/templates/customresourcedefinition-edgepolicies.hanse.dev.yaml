@@ -231,9 +231,9 @@ spec:
                           type: integer
                           format: int32
                         egressBytesPerDay:
-                          description: 'egressBytesPerDay is how many bytes a client may send in a day. Not available
-                            yet: a policy with it allows nothing. No default. At most 31 characters. May change
-                            at any time.'
+                          description: egressBytesPerDay is how many bytes all trainings of the rule together may
+                            send in a day (UTC). If several rules allow a training, the lowest limit applies. No
+                            default. At most 31 characters. May change at any time.
                           anyOf:
                           - type: integer
                           - type: string

@@ -11,7 +11,7 @@ import pytest
 
 from edge_agent.agent import kubernetes_backend
 from edge_agent.clients import name_resolution, workloads
-from edge_agent.policy import decision
+from federation.policy import decision
 from federation.runtime import port
 from tests.unit.edge_agent.clients import test_pods
 

@@ -9,8 +9,8 @@ import pytest
 
 from edge_agent.agent import owner_objects
 from edge_agent.datasets import volumes
-from edge_agent.policy import decision as policy
 from federation.api import conditions, meta
+from federation.policy import decision as policy
 
 NOW = dt.datetime(2026, 5, 1, tzinfo=dt.UTC)
 
@@ -260,17 +260,12 @@ def test_a_policys_status_lists_what_waits_for_approval() -> None:
 
 
 def test_a_policys_status_names_the_rule_that_cannot_be_enforced() -> None:
-    """The schema lets a zone through that does not exist, and a limit that is not counted."""
+    """The schema lets a zone through that does not exist."""
     (good,) = owner_objects.read([], [a_policy()]).policies
     assert owner_objects.policy_status(good, NOW).conditions[0].status == "True"
     nowhere = a_policy(schedule={"windows": ["Mon 10:00-11:00 Atlantis/Capital"]})
-    uncounted = a_policy(limits={"egressBytesPerDay": "50Gi"})
-    for unusable, want in (
-        (nowhere, "Atlantis/Capital"),
-        (uncounted, "egressBytesPerDay would limit nothing"),
-    ):
-        (bad,) = owner_objects.read([], [unusable]).policies
-        (condition,) = own(owner_objects.policy_status(bad, NOW).conditions)
-        assert (condition.status, condition.reason) == ("False", "InvalidRule")
-        assert want in condition.message
+    (bad,) = owner_objects.read([], [nowhere]).policies
+    (condition,) = own(owner_objects.policy_status(bad, NOW).conditions)
+    assert (condition.status, condition.reason) == ("False", "InvalidRule")
+    assert "Atlantis/Capital" in condition.message
     assert "rule all cannot be enforced" in condition.message

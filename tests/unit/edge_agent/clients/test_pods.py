@@ -11,8 +11,8 @@ import pytest
 from edge_agent.client import config as client_config
 from edge_agent.clients import workloads
 from edge_agent.datasets import offers, volumes
-from edge_agent.policy import decision
 from federation.api import dataset as api
+from federation.policy import decision
 from federation.runtime import port
 from federation.wire import assignments
 

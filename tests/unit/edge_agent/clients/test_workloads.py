@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from edge_agent.client import config as client_config
 from edge_agent.clients import workloads
-from edge_agent.policy import decision
 from federation.api import training as training_api
+from federation.policy import decision
 from federation.runtime import port
 from federation.wire import assignments, hanse_pb2
 

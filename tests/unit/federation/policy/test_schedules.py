@@ -7,7 +7,7 @@ import hypothesis
 import pytest
 from hypothesis import strategies as st
 
-from edge_agent.policy import rules
+from federation.policy import rules
 
 ZURICH = zoneinfo.ZoneInfo("Europe/Zurich")
 

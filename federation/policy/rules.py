@@ -126,9 +126,6 @@ def _days(text: str, days: str) -> frozenset[int]:
     return frozenset(chosen)
 
 
-EGRESS_NOT_COUNTED = "limits.egressBytesPerDay would limit nothing: it is not counted yet"
-"""An owner must not believe that a limit is enforced when it is not."""
-
 GPU_RESOURCE = "nvidia.com/gpu"
 
 
@@ -155,6 +152,7 @@ class Rule:
     strategies: tuple[str, ...] | None = None
     maximum_epsilon: decimal.Decimal | None = None
     ceilings: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    egress_bytes_per_day: int | None = None
     maximum_rounds: int | None = None
     minimum_examples: int | None = None
     windows: tuple[Window, ...] | None = None
@@ -208,14 +206,14 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
         ),
     )
     limits = rule.limits or api.Limits()
-    if limits.egress_bytes_per_day is not None:
-        return dataclasses.replace(read_part, unusable=EGRESS_NOT_COUNTED)
+    egress = limits.egress_bytes_per_day
     try:
         return dataclasses.replace(
             read_part,
             windows=tuple(parse(text) for text in rule.schedule.windows) if rule.schedule else None,
             maximum_epsilon=_epsilon(rule),
             ceilings=_ceilings(limits),
+            egress_bytes_per_day=None if egress is None else int(meta.quantity(egress)),
             maximum_rounds=limits.rounds,
             minimum_examples=limits.minimum_examples,
         )

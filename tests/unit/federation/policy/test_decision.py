@@ -7,10 +7,10 @@ import hypothesis
 import pytest
 from hypothesis import strategies as st
 
-from edge_agent.policy import decision as policy
-from edge_agent.policy import rules
 from federation.api import policy as api
 from federation.api import reasons
+from federation.policy import decision as policy
+from federation.policy import rules
 
 NOW = dt.datetime(2026, 3, 3, 12, 0, tzinfo=dt.UTC)  # a Tuesday
 DIGEST = "sha256:" + "9f" * 32
@@ -64,7 +64,7 @@ def test_a_policy_without_rules_allows_nothing() -> None:
 
 def test_a_rule_that_states_nothing_allows_all() -> None:
     """What a rule does not state it does not restrict."""
-    assert decide({}) == policy.Allowed("cardiology-only")
+    assert decide({}) == policy.Allowed("cardiology-only", policy="owner")
 
 
 def test_a_whole_rule_that_fits_allows() -> None:
@@ -90,17 +90,23 @@ def test_a_whole_rule_that_fits_allows() -> None:
         requests={"cpu": "4000m", "memory": "1Gi"},
         limits={"memory": "2Gi"},
     )
-    assert decision == policy.Allowed("cardiology-only", {"cpu": "4", "memory": "2Gi", "nvidia.com/gpu": "1"})
+    assert decision == policy.Allowed(
+        "cardiology-only", {"cpu": "4", "memory": "2Gi", "nvidia.com/gpu": "1"}, policy="owner"
+    )
+
+
+def test_the_lowest_daily_limit_of_the_allowing_rules_applies() -> None:
+    decision = decide(
+        {"name": "any"},
+        {"name": "large", "limits": {"egressBytesPerDay": "1Gi"}},
+        {"name": "small", "limits": {"egressBytesPerDay": "2Ki"}},
+    )
+    assert decision == policy.Allowed(
+        "small", policy="owner", egress_bytes_per_day=2048, other_rules=("any", "large")
+    )
 
 
 REFUSALS = {
-    "a limit that is not available yet": (
-        {"limits": {"egressBytesPerDay": "50Gi"}},
-        {},
-        Reason.POLICY_DENIED,
-        "policy cardiology-only of budapest cannot be enforced: limits.egressBytesPerDay would limit "
-        "nothing: it is not counted yet; ask its owner to correct it",
-    ),
     "image": (
         {"images": ["registry.example/other/*"]},
         {},

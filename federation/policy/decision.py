@@ -14,9 +14,9 @@ import decimal
 import enum
 from collections.abc import Callable, Mapping, Sequence
 
-from edge_agent.policy import rules
 from federation.api import globs, images, meta, reasons
 from federation.api import policy as api
+from federation.policy import rules
 
 _Reason = reasons.ClusterReason
 
@@ -69,10 +69,16 @@ class Request:
 class Allowed:
     """The training may run. `limits` are the client's limits; where it requested none, they are
     the rule's.
+
+    policy: the EdgePolicy that has the rule.
+    other_rules: those that allow the training too.
     """
 
     rule: str
     limits: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    policy: str = ""
+    egress_bytes_per_day: int | None = None
+    other_rules: tuple[str, ...] = ()
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -136,18 +142,22 @@ def decide_by_rules(
     for rule in ordered:
         if _denies(request, rule) and (rule.unusable or _applies(request, rule, now)):
             return Refused(_Reason.POLICY_DENIED, rule.name, _denial(request, rule))
+    allowing: list[rules.Rule] = []
     closest: tuple[tuple[object, ...], rules.Rule, _Finding] | None = None
     for rule in ordered:
         if rule.denies:
             continue
         depth, finding = _first_finding(request, rule, now)
         if finding is None:
-            return Allowed(rule.name, _granted(request, rule))
+            allowing.append(rule)
+            continue
         # Report the rule that passed the most checks. Of two rules that have to wait, report the one that
         # opens first.
         rank = (-depth, finding.until or dt.datetime.max.replace(tzinfo=dt.UTC))
         if closest is None or rank < closest[0]:
             closest = (rank, rule, finding)
+    if allowing:
+        return _by_strictest(request, allowing)
     if closest is None:
         message = (
             f"no policy of {request.cluster} has a rule that allows anything; "
@@ -159,6 +169,18 @@ def decide_by_rules(
     if finding.waits:
         return Waiting(finding.reason, rule.name, finding.until, message, rule.policy)
     return Refused(finding.reason, rule.name, message)
+
+
+def _by_strictest(request: Request, allowing: Sequence[rules.Rule]) -> Decision:
+    """Choose among the rules that allow a training. A laxer rule lifts no limit on what leaves the edge."""
+    rule = min(allowing, key=lambda rule: (rule.egress_bytes_per_day is None, rule.egress_bytes_per_day or 0))
+    return Allowed(
+        rule.name,
+        _granted(request, rule),
+        policy=rule.policy,
+        egress_bytes_per_day=rule.egress_bytes_per_day,
+        other_rules=tuple(other.name for other in allowing if other is not rule),
+    )
 
 
 def _denies(request: Request, rule: rules.Rule) -> bool:
