@@ -244,6 +244,136 @@ spec:
                             type: integer
                             format: int64
                         type: object
+                      release:
+                        description: release specifies what may leave the edge; without it, all that the app sends.
+                          No default. May change at any time.
+                        properties:
+                          arrays:
+                            description: arrays are the arrays that may leave in replies to train messages, by name;
+                              * matches any text. They keep the shape and type that the hub sent. The hub gets its
+                              other arrays back unchanged. No default. At most 256 items. May change at any time.
+                            items:
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            maxItems: 256
+                            type: array
+                            x-kubernetes-list-type: set
+                          maximumArrayBytes:
+                            description: maximumArrayBytes is how many bytes the values of these arrays may have
+                              in one reply. The hub chooses the shapes, so set it to the size of the model that
+                              you expect. Default "1Mi". At most 31 characters. May change at any time.
+                            anyOf:
+                              - type: integer
+                              - type: string
+                            maxLength: 31
+                            pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$
+                            x-kubernetes-int-or-string: true
+                          maximumReplies:
+                            description: maximumReplies is how many messages of one training the app may answer;
+                              a round usually has two. Default 1000. Range 1 to 10000000. May change at any time.
+                            maximum: 10000000
+                            minimum: 1
+                            type: integer
+                            format: int32
+                          metrics:
+                            description: 'metrics specifies when metrics leave. LastRound: in one train reply and
+                              one other reply per training, the first whose round has reached the number of rounds
+                              that the training states. Default "LastRound". One of EachRound, LastRound, Never.
+                              May change at any time.'
+                            enum:
+                              - EachRound
+                              - LastRound
+                              - Never
+                            type: string
+                          metricNames:
+                            description: metricNames are the metrics that may leave, each as one number; lists never
+                              do. num-examples is always sent, and is the data set's spec.declare.examples. Default
+                              ["accuracy", "loss"]. At most 64 items. May change at any time.
+                            items:
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            maxItems: 64
+                            type: array
+                            x-kubernetes-list-type: set
+                          metricDecimals:
+                            description: metricDecimals is the number of decimal places to which metrics are rounded.
+                              Default 4. Range 0 to 15. May change at any time.
+                            maximum: 15
+                            minimum: 0
+                            type: integer
+                            format: int32
+                          metricRecord:
+                            description: metricRecord is the name of the MetricRecord in replies, which the app
+                              cannot choose. Default "metrics". At most 253 characters. May change at any time.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          minimumExamples:
+                            description: minimumExamples is how many examples the data set must declare for anything
+                              to leave. A reply for which the app reports fewer is stopped too. No default. Range
+                              1 to 9007199254740992. May change at any time.
+                            maximum: 9007199254740992
+                            minimum: 1
+                            type: integer
+                            format: int64
+                          clipNorm:
+                            description: clipNorm is the largest L2 norm of the change of all arrays; a larger change
+                              is scaled down. No default. At most 42 characters. May change at any time.
+                            maxLength: 42
+                            pattern: ^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$
+                            type: string
+                          roundTo:
+                            description: roundTo is the step to which the change of each array value is rounded,
+                              toward zero. No default. At most 42 characters. May change at any time.
+                            maxLength: 42
+                            pattern: ^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$
+                            type: string
+                          replyIntervalSeconds:
+                            description: 'replyIntervalSeconds is the time grid: a reply leaves a multiple of this
+                              time after its message arrived. 0 sends at once, so that the moment can carry data.
+                              Default 5. Range 0 to 86400. May change at any time.'
+                            maximum: 86400
+                            minimum: 0
+                            type: integer
+                            format: int32
+                          replyDeadlineSeconds:
+                            description: replyDeadlineSeconds is how long the app may take for a message before
+                              it counts as failed. If it is shorter than replyIntervalSeconds by the time for filtering,
+                              all replies take equally long. Default 3600. Range 1 to 86400. May change at any time.
+                            maximum: 86400
+                            minimum: 1
+                            type: integer
+                            format: int32
+                          filters:
+                            description: filters are further filters, which run in this order before clipping and
+                              rounding. If one is missing or fails, nothing leaves. No default. At most 16 items.
+                              May change at any time.
+                            items:
+                              properties:
+                                name:
+                                  description: name is the name of an entry point in the group hanse.filters. Required.
+                                    At most 63 characters. May change at any time.
+                                  maxLength: 63
+                                  minLength: 1
+                                  pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                                  type: string
+                                settings:
+                                  description: settings are passed to the filter. At most 32 entries. May change
+                                    at any time.
+                                  additionalProperties:
+                                    maxLength: 256
+                                    type: string
+                                  maxProperties: 32
+                                  type: object
+                              required:
+                                - name
+                              type: object
+                            maxItems: 16
+                            type: array
+                            x-kubernetes-list-type: atomic
+                        type: object
                       schedule:
                         description: schedule specifies when clients may run; without it, always. No default. May
                           change at any time.
@@ -278,6 +408,9 @@ spec:
                       - fieldPath: .serve
                         message: a rule that denies trainings allows no service; leave serve out
                         rule: '!has(self.serve) || self.serve == ''Deny'' || self.effect == ''Allow'''
+                      - fieldPath: .release
+                        message: a rule that denies trainings releases nothing; leave release out
+                        rule: '!has(self.release) || self.effect == ''Allow'''
                   maxItems: 64
                   type: array
                   x-kubernetes-list-map-keys:

@@ -13,6 +13,7 @@ from pydantic import Field
 
 from federation.api import meta
 from federation.api.meta import Change, Doc, Model, Rule
+from federation.api.release import Release
 
 _DAY = "(Mon|Tue|Wed|Thu|Fri|Sat|Sun)"
 _DAYS = f"{_DAY}(-{_DAY})?"
@@ -144,6 +145,11 @@ class PolicyRule(Model):
             "a rule that denies trainings allows no service; leave serve out",
             ".serve",
         ),
+        Rule(
+            "!has(self.release) || self.effect == 'Allow'",
+            "a rule that denies trainings releases nothing; leave release out",
+            ".release",
+        ),
     )
 
     name: Annotated[meta.DnsLabel, Doc("is the rule's name, which messages quote.", _ANY)]
@@ -189,6 +195,10 @@ class PolicyRule(Model):
     ] = None
     limits: Annotated[
         Limits | None, Doc("are the most that a training may use; without it, there is no limit.", _ANY)
+    ] = None
+    release: Annotated[
+        Release | None,
+        Doc("specifies what may leave the edge; without it, all that the app sends.", _ANY),
     ] = None
     schedule: Annotated[Schedule | None, Doc("specifies when clients may run; without it, always.", _ANY)] = (
         None

@@ -72,10 +72,11 @@ class Outbox:
     message that it is receiving.
     """
 
-    def __init__(self, *, receiver_holds: bool) -> None:
+    def __init__(self, *, receiver_holds: bool, repeats_bytes: bool = False) -> None:
         """Create an empty outbox without a connection. receiver_holds: the receiver keeps the arrays of a
-        message.
+        message. repeats_bytes: a restarted sender has the same bytes for a message, as a gate has.
         """
+        self._continues_predecessor = receiver_holds or repeats_bytes
         self._receiver_holds = receiver_holds
         self._waiting: collections.OrderedDict[str, codec.OutgoingMessage] = collections.OrderedDict()
         self._frames: Iterator[Frame] | None = None
@@ -206,7 +207,7 @@ class Outbox:
         """Whether the receiver has part of a message from an earlier process, which is also part
         of this one.
         """
-        return self._receiver_holds and self._fresh and transfer.is_among_arrays(receiving.offset)
+        return self._continues_predecessor and self._fresh and transfer.is_among_arrays(receiving.offset)
 
     def _cut(self, transfer: transfers.Outgoing, receiving: pb.TransferPosition | None) -> Iterator[Frame]:
         yield transfer.begin(receiving)

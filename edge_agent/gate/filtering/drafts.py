@@ -1,0 +1,132 @@
+"""Builds each byte that leaves, from the hub's message, the rule and the filtered values. Pure."""
+
+from __future__ import annotations
+
+import dataclasses
+import io
+import math
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any
+
+import numpy as np
+
+from edge_agent.gate.filtering import reading
+from edge_agent.gate.filters import replies
+from federation.api import release as api
+from federation.wire import codec, limits, outbox
+from federation.wire import hanse_pb2 as pb
+
+STOPPED_CODE = 2
+"""Flower's code for an exception of the ClientApp. Every stopped reply has it."""
+
+WITHHELD = "the app failed or broke the release rule; ask the edge's owner, who sees the cause"
+"""All that the hub learns about a cause that the app or the data can influence."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Draft:
+    """A message whose arrays are computed while it is written to disk, which sets digests and lengths.
+
+    contents: the serialised bytes of each of `codec.entries_of(header)`. They are read once, in order.
+    """
+
+    header: pb.MessageHeader
+    contents: Sequence[Iterable[codec.Buffer]] = ()
+
+
+def reply_header(message: pb.MessageHeader) -> pb.MessageHeader:
+    """Return the header of the reply to a message, with neither content nor error."""
+    return pb.MessageHeader(
+        message_id=outbox.reply_id(message.message_id),
+        reply_to_message_id=message.message_id,
+        run_id=message.run_id,
+        source_node_id=message.destination_node_id,
+        destination_node_id=message.source_node_id,
+        group_id=message.group_id,
+        message_type=message.message_type,
+        created_at=message.created_at,
+        ttl_seconds=message.ttl_seconds,
+    )
+
+
+def stopped(message: pb.MessageHeader, error: replies.Stopped) -> Draft:
+    """Return the error reply that leaves in place of a stopped one."""
+    cause = str(error) if isinstance(error, replies.Refused) else WITHHELD
+    header = reply_header(message)
+    header.error.CopyFrom(pb.MessageError(code=STOPPED_CODE, reason=api.STOPPED + cause, has_reason=True))
+    return Draft(header)
+
+
+def plain(request: reading.Request, reply: replies.Reply) -> Draft:
+    """Return the reply as Flower's strategies expect it. Arrays that may not leave have the hub's values."""
+    message = request.message
+    header = reply_header(message.header)
+    header.has_content = True
+    header.filters.extend(reply.passed)
+    method = reading.older_method(message.header)
+    released = {(array.record, array.name): array for array in reply.arrays}
+    contents: list[Iterable[codec.Buffer]] = []
+    for record in message.header.records if reading.trains(message.header) else ():
+        if not record.HasField("arrays"):
+            continue
+        name = "fitres.parameters" if record.name == "fitins.parameters" else record.name
+        header.records.add(name=name, arrays=record.arrays)
+        for entry in record.arrays.entries:
+            array = released.get((record.name, entry.name))
+            contents.append(chunks_of(message.arrays[entry.digest]) if array is None else _serialised(array))
+    metrics = {name: float(reply.metrics[name]) for name in request.metric_names if name in reply.metrics}
+    if method is None:
+        values = _values({**metrics, api.EXAMPLES_METRIC: request.examples})
+        header.records.add(name=request.release.metric_record, metrics=values)
+        return Draft(header, contents)
+    if method == "evaluate":
+        header.records.add(name="evaluateres.loss", metrics=_values({"loss": metrics.pop("loss", math.nan)}))
+    header.records.add(name=f"{method}res.num_examples", metrics=_values({"num_examples": request.examples}))
+    header.records.add(name=f"{method}res.metrics", config=_values(metrics))
+    status = header.records.add(name=f"{method}res.status", config=_values({"code": 0}))
+    status.config.entries.add(name="message", value=pb.Value(text="Success"))
+    return Draft(header, contents)
+
+
+def _values(numbers: Mapping[str, float]) -> pb.Values:
+    values = pb.Values()
+    for name, number in numbers.items():
+        value = pb.Value(integer=number) if isinstance(number, int) else pb.Value(real=number)
+        values.entries.add(name=name, value=value)
+    return values
+
+
+def chunks_of(source: codec.Buffer | codec.ByteSource) -> Iterator[codec.Buffer]:
+    for position in range(0, len(source), limits.CHUNK_BYTES):
+        yield codec.slice_of(source, position, min(limits.CHUNK_BYTES, len(source) - position))
+
+
+def npy_header(dtype: np.dtype[Any], shape: tuple[int, ...]) -> bytes:
+    """Return the bytes that numpy writes before the values of an array in C order."""
+    file = io.BytesIO()
+    np.lib.format.write_array_header_1_0(file, {"descr": dtype.str, "fortran_order": False, "shape": shape})
+    return file.getvalue()
+
+
+def _serialised(array: replies.Array) -> Iterator[bytes]:
+    """Yield an array in the hub's type. Values beyond the type's range become its nearest."""
+    yield npy_header(array.dtype, array.shape)
+    lowest, highest = _range(array.dtype)
+    for span in array.spans():
+        block = array.values(*span)
+        if not np.isfinite(block).all():
+            raise replies.Stopped(f"array {array.name} has values that are not finite")
+        if array.dtype.kind != "f":  # toward the hub's value, so that a clipped change does not grow
+            sent = array.sent(*span)
+            block = sent + np.trunc(block - sent)
+        yield np.clip(block, lowest, highest).astype(array.dtype).tobytes()
+
+
+def _range(dtype: np.dtype[Any]) -> tuple[float, float]:
+    if dtype.kind == "b":
+        return 0.0, 1.0
+    if dtype.kind == "f":
+        return float(np.finfo(dtype).min), float(np.finfo(dtype).max)
+    bounds = np.iinfo(dtype)
+    # The largest integer of 64 bits is rounded up as a float.
+    return float(bounds.min), math.nextafter(bounds.max, 0) if dtype.itemsize == 8 else float(bounds.max)

@@ -1,0 +1,181 @@
+"""Decides from the hub's message what a reply may contain, and takes only that from the app's reply. Pure."""
+
+from __future__ import annotations
+
+import dataclasses
+import math
+from collections.abc import Iterator
+
+import numpy as np
+
+from edge_agent.gate.filters import replies
+from federation.api import globs
+from federation.api import release as api
+from federation.wire import codec, npy
+from federation.wire import hanse_pb2 as pb
+
+_ROUND_KEY = "server-round"
+_OLDER_METHODS = ("fit", "evaluate")
+_MAXIMUM_NAME_CHARACTERS = 1024
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Request:
+    """A message of the hub and the form of its reply. Nothing here depends on the app or the data.
+
+    unchanged: the reply of an app that changes no array and reports no metric.
+    metric_names: the metrics that may leave in this reply.
+    examples: the weight of the reply.
+    """
+
+    message: codec.OutgoingMessage
+    release: api.Release
+    unchanged: replies.Reply
+    metric_names: tuple[str, ...]
+    examples: int
+
+
+def trains(header: pb.MessageHeader) -> bool:
+    return header.message_type.partition(".")[0] == "train"
+
+
+def round_of(header: pb.MessageHeader) -> int:
+    """Return the round that the hub claims for a message; 0 if it names none."""
+    for record in header.records:
+        for entry in record.config.entries:
+            if entry.name == _ROUND_KEY and entry.value.integer > 0:
+                return entry.value.integer
+    return int(header.group_id) if header.group_id.isdecimal() and len(header.group_id) < 10 else 0
+
+
+def older_method(header: pb.MessageHeader) -> str | None:
+    """Return "fit" or "evaluate" for a message of Flower's older API, whose replies have other records."""
+    names = {record.name for record in header.records}
+    return next((method for method in _OLDER_METHODS if f"{method}ins.parameters" in names), None)
+
+
+def request_of(
+    message: codec.OutgoingMessage,
+    release: api.Release,
+    *,
+    examples: int,
+    is_last_round: bool,
+    filter_names: tuple[str, ...] = (),
+) -> Request:
+    """Return what the reply to a message may contain. Raises: replies.Refused if there can be no reply."""
+    header = message.header
+    if header.message_type.partition(".")[0] not in ("train", "evaluate", "query"):
+        raise replies.Refused(
+            "only train, evaluate and query messages are answered; give the strategy its first model"
+        )
+    arrays = tuple(_allowed_arrays(message, release)) if trains(header) else ()
+    if trains(header) and release.arrays and not arrays:
+        raise replies.Refused(
+            "the message has no array that release.arrays names; rename the arrays or ask the edge's owner"
+        )
+    if len({(array.record, array.name) for array in arrays}) < len(arrays):
+        raise replies.Refused("the message has two arrays with one name; correct the ServerApp")
+    array_bytes = sum(array.size * array.dtype.itemsize for array in arrays)
+    if array_bytes > release.array_bytes:
+        raise replies.Refused(
+            f"the arrays have {array_bytes:,} bytes, and release.maximumArrayBytes allows "
+            f"{release.array_bytes:,}; use a smaller model or ask the edge's owner"
+        )
+    has_metrics = is_last_round or release.metrics is api.MetricRounds.EACH_ROUND
+    unchanged = replies.Reply(arrays, passed=("arrays", *filter_names))
+    return Request(message, release, unchanged, release.app_metrics if has_metrics else (), examples)
+
+
+def _allowed_arrays(message: codec.OutgoingMessage, release: api.Release) -> Iterator[replies.Array]:
+    for record in message.header.records:
+        for entry in record.arrays.entries:
+            if len(entry.name) > _MAXIMUM_NAME_CHARACTERS:
+                raise replies.Refused(
+                    f"an array's name has more than {_MAXIMUM_NAME_CHARACTERS} characters; shorten it"
+                )
+            if not any(globs.matches(pattern, entry.name) for pattern in release.arrays):
+                continue
+            try:
+                layout, read = open_array(message, entry)
+            except ValueError as error:
+                raise replies.Refused(
+                    f"array {entry.name[:100]} cannot be filtered: {error}; send real numbers as numpy arrays"
+                ) from error
+            yield replies.Array(record.name, entry.name, layout.dtype, layout.shape, read, read)
+
+
+def reply_of(request: Request, message: codec.OutgoingMessage) -> replies.Reply:
+    """Return the allowed values of an app's reply. Raises: replies.Stopped."""
+    header = message.header
+    if header.HasField("error"):
+        raise replies.Stopped(f"the app failed with code {header.error.code}: {header.error.reason}")
+    entries = {
+        (record.name, entry.name): entry for record in header.records for entry in record.arrays.entries
+    }
+    # An app may give its record another name than the hub did.
+    by_name = {name: entry for (_, name), entry in reversed(entries.items())}
+    arrays = []
+    for array in request.unchanged.arrays:
+        entry = entries.get((array.record, array.name), by_name.get(array.name))
+        if entry is None:
+            raise replies.Stopped(f"the reply lacks array {array.name}")
+        try:
+            layout, read = open_array(message, entry)
+        except ValueError as error:
+            raise replies.Stopped(f"array {array.name} cannot be read: {error}") from error
+        if layout.shape != array.shape:
+            raise replies.Stopped(f"array {array.name} has shape {layout.shape}, the hub sent {array.shape}")
+        arrays.append(dataclasses.replace(array, values=read))
+    numbers = _numbers(header, older_method(request.message.header))
+    metrics = {name: numbers[name] for name in request.metric_names if name in numbers}
+    return replies.Reply(tuple(arrays), metrics, numbers.get(api.EXAMPLES_METRIC), request.unchanged.passed)
+
+
+def _numbers(header: pb.MessageHeader, method: str | None) -> dict[str, float]:
+    """Return the metrics that are single finite numbers. method: as from `older_method`."""
+    numbers = {}
+    for record in header.records:
+        if record.name == f"{method}res.status" and any(
+            entry.value.integer for entry in record.config.entries
+        ):
+            raise replies.Stopped("the app's status is not OK")
+        values = record.config if record.name == f"{method}res.metrics" else record.metrics
+        for entry in values.entries:
+            kind = entry.value.WhichOneof("kind")
+            if kind in ("integer", "large_integer", "real") and math.isfinite(getattr(entry.value, kind)):
+                name = api.EXAMPLES_METRIC if record.name == f"{method}res.num_examples" else entry.name
+                numbers[name] = float(getattr(entry.value, kind))
+    return numbers
+
+
+def open_array(message: codec.OutgoingMessage, entry: pb.ArrayEntry) -> tuple[npy.Header, replies.Read]:
+    """Return the layout and the values of an array of real numbers. Raises: ValueError for other arrays."""
+    source = message.arrays[entry.digest]
+    if entry.serialization != npy.SERIALIZATION:
+        raise ValueError("it is not in numpy's format")
+    layout = npy.read_header(bytes(codec.slice_of(source, 0, min(len(source), npy.MAXIMUM_HEADER_BYTES))))
+    width = layout.dtype.itemsize
+    if layout.dtype.kind not in "biuf" or width > 8:
+        raise ValueError(f"its type is {layout.dtype}")
+    if layout.total_bytes != len(source):
+        raise ValueError(f"it has {len(source)} bytes, and its header calls for {layout.total_bytes}")
+
+    def as_stored(start: int, stop: int) -> replies.Block:
+        data = codec.slice_of(source, layout.start + start * width, (stop - start) * width)
+        return np.frombuffer(data, layout.dtype).astype(np.float64)
+
+    def transposed(start: int, stop: int) -> replies.Block:
+        indices = np.unravel_index(np.arange(start, stop), layout.shape)
+        places = np.ravel_multi_index(indices, layout.shape, order="F")
+        order = np.argsort(places)
+        places, block, done = places[order], np.empty(stop - start), 0
+        while done < len(places):  # the values are spread over the whole file
+            first = int(places[done])
+            end = int(np.searchsorted(places, first + replies.BLOCK_VALUES))
+            length = (int(places[end - 1]) + 1 - first) * width
+            window = np.frombuffer(codec.slice_of(source, layout.start + first * width, length), layout.dtype)
+            block[order[done:end]] = window[places[done:end] - first]
+            done = end
+        return block
+
+    return layout, transposed if layout.fortran_order and len(layout.shape) > 1 else as_stored

@@ -1,0 +1,46 @@
+"""The steps between the filtered replies of a route's copies and the one reply that leaves."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Awaitable, Callable
+from typing import TypeAlias
+
+from edge_agent.gate.filtering import drafts, reading
+from edge_agent.gate.filters import replies
+from federation.wire import codec
+from federation.wire import hanse_pb2 as pb
+
+Ask: TypeAlias = Callable[[int], Awaitable[replies.Reply | None]]
+"""Gives the message to the copy with this number, from 0, and returns its filtered reply. None: it failed,
+was stopped or took longer than the release allows. Cancelling it withdraws the message.
+"""
+
+
+async def only_copy(request: reading.Request, ask: Ask) -> replies.Reply:
+    reply = await ask(0)
+    if reply is None:
+        raise replies.Stopped("no reply passed the filters")
+    return reply
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Steps:
+    """What privacy and secure aggregation replace. `answer` and `encode` run on a thread, and may block.
+
+    An exception stops the reply, and the hub reads only the text of a `replies.Refused`. If the gate dies
+    before a reply is on its disk, the steps run again for that message.
+
+    answer: returns the gate's own reply to a message, which no copy gets and which leaves at once; otherwise
+        None. It sees each message first, also while the steps below work on an earlier one.
+    combine: asks copies, for one message at a time. It is cancelled if the hub withdraws the message.
+    encode: turns the combined reply into the message that leaves.
+    greet: adds to the gate's hello.
+    waits_for_client: the gate first connects to the hub when a client is ready, on the time grid.
+    """
+
+    answer: Callable[[codec.OutgoingMessage], drafts.Draft | None] = lambda message: None
+    combine: Callable[[reading.Request, Ask], Awaitable[replies.Reply]] = only_copy
+    encode: Callable[[reading.Request, replies.Reply], drafts.Draft] = drafts.plain
+    greet: Callable[[pb.ClientHello], None] = lambda hello: None
+    waits_for_client: bool = True

@@ -1,0 +1,97 @@
+"""The values of a reply that may leave, and the interface of filters.
+
+A filter is a pure function `(reply, settings) -> reply`. It may change values and remove metrics. To let
+nothing pass, it raises an exception. Arrays are read in blocks, so that a model need not fit into memory:
+
+    def halve(reply, settings):
+        return reply.with_changes(lambda change: change / 2)
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import math
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, TypeAlias
+
+import numpy as np
+import numpy.typing as npt
+
+BLOCK_VALUES = 128 * 1024
+
+Block: TypeAlias = npt.NDArray[np.float64]
+Read: TypeAlias = Callable[[int, int], Block]
+"""Returns the values from one index to before another, flat and in C order. It may be called repeatedly."""
+
+
+class Stopped(Exception):
+    """The reply does not leave. The text may depend on the data, so only the owner reads it."""
+
+
+class Refused(Stopped):
+    """The reply does not leave, and the hub reads the text. Neither app nor data may influence it."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Array:
+    """An array that may leave. All but `values` is from the hub's message; `sent` has the hub's values."""
+
+    record: str
+    name: str
+    dtype: np.dtype[Any]
+    shape: tuple[int, ...]
+    sent: Read
+    values: Read
+
+    @property
+    def size(self) -> int:
+        return math.prod(self.shape)
+
+    def spans(self) -> Iterator[tuple[int, int]]:
+        """Yield the arguments with which a `Read` returns each block."""
+        for start in range(0, self.size, BLOCK_VALUES):
+            yield start, min(start + BLOCK_VALUES, self.size)
+
+    def change(self, start: int, stop: int) -> Block:
+        return self.values(start, stop) - self.sent(start, stop)
+
+    def with_change(self, change: Read) -> Array:
+        """Return the array whose values are the hub's plus `change`."""
+        return dataclasses.replace(
+            self, values=lambda start, stop: self.sent(start, stop) + change(start, stop)
+        )
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Reply:
+    """All that an app can influence in what leaves.
+
+    arrays: the allowed ones, in the order of the hub's message.
+    metrics: the allowed ones that the app reported as finite numbers.
+    claimed_examples: the app's own count, which never leaves.
+    passed: the names of the filters so far. The hub reads them, so they must not depend on the data.
+    """
+
+    arrays: tuple[Array, ...] = ()
+    metrics: Mapping[str, float] = dataclasses.field(default_factory=dict)
+    claimed_examples: float | None = None
+    passed: tuple[str, ...] = ()
+
+    def changes(self) -> Iterator[Block]:
+        """Yield the blocks of all arrays, less the hub's values."""
+        return (array.change(*span) for array in self.arrays for span in array.spans())
+
+    def norm(self) -> float:
+        """Return the L2 norm of the change of all arrays."""
+        return math.sqrt(sum(float(np.square(change).sum()) for change in self.changes()))
+
+    def with_changes(self, convert: Callable[[Block], Block]) -> Reply:
+        """Return the reply in which each block of `changes` is converted when it is read."""
+
+        def converted(array: Array) -> Array:
+            return array.with_change(lambda start, stop: convert(array.change(start, stop)))
+
+        return dataclasses.replace(self, arrays=tuple(map(converted, self.arrays)))
+
+
+Filter: TypeAlias = Callable[[Reply, Mapping[str, str]], Reply]

@@ -1,0 +1,147 @@
+"""The `release` of an EdgePolicy rule: what may leave the edge, whatever the app does."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+from pydantic import Field
+
+from federation.api import meta
+from federation.api.meta import Change, Doc, Model
+
+_ANY = Change.ANY_TIME
+_Name = Annotated[str, Field(min_length=1, max_length=253)]
+
+POSITIVE_PATTERN = r"^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$"
+meta.PATTERN_WORDS[POSITIVE_PATTERN] = 'a decimal number above 0 such as "0.1"'
+_Positive = Annotated[str, Field(max_length=42, pattern=POSITIVE_PATTERN)]
+
+EXAMPLES_METRIC = "num-examples"
+"""The metric by which Flower's strategies weight replies. The gate sets it to the owner's declared count."""
+
+
+STOPPED = "the gate stopped the reply: "
+"""The beginning of the reason in each error reply of a gate."""
+
+
+class MetricRounds(StrEnum):
+    """In which rounds metrics leave."""
+
+    EACH_ROUND = "EachRound"
+    LAST_ROUND = "LastRound"
+    NEVER = "Never"
+
+
+class CustomFilter(Model):
+    """A filter that is installed in the gate's image."""
+
+    name: Annotated[meta.DnsLabel, Doc("is the name of an entry point in the group hanse.filters.", _ANY)]
+    settings: Annotated[
+        dict[str, meta.ShortText], Field(max_length=32), Doc("are passed to the filter.", _ANY)
+    ] = {}  # noqa: RUF012 (pydantic copies it)
+
+
+class Release(Model):
+    """What may leave the edge. The gate builds each reply from these values alone."""
+
+    arrays: Annotated[
+        tuple[_Name, ...],
+        Field(max_length=256),
+        meta.a_set(
+            "are the arrays that may leave in replies to train messages, by name; * matches any text. They "
+            "keep the shape and type that the hub sent. The hub gets its other arrays back unchanged.",
+            _ANY,
+        ),
+    ] = ()
+    maximum_array_bytes: Annotated[
+        meta.Quantity,
+        Doc(
+            "is how many bytes the values of these arrays may have in one reply. The hub chooses the shapes, "
+            "so set it to the size of the model that you expect.",
+            _ANY,
+        ),
+    ] = "1Mi"
+    maximum_replies: Annotated[
+        int,
+        Field(ge=1, le=10_000_000),
+        Doc("is how many messages of one training the app may answer; a round usually has two.", _ANY),
+    ] = 1000
+    metrics: Annotated[
+        MetricRounds,
+        Doc(
+            "specifies when metrics leave. LastRound: in one train reply and one other reply per training, "
+            "the first whose round has reached the number of rounds that the training states.",
+            _ANY,
+        ),
+    ] = MetricRounds.LAST_ROUND
+    metric_names: Annotated[
+        tuple[_Name, ...],
+        Field(max_length=64),
+        meta.a_set(
+            "are the metrics that may leave, each as one number; lists never do. num-examples is always "
+            "sent, and is the data set's spec.declare.examples.",
+            _ANY,
+        ),
+    ] = ("accuracy", "loss")
+    metric_decimals: Annotated[
+        int, Field(ge=0, le=15), Doc("is the number of decimal places to which metrics are rounded.", _ANY)
+    ] = 4
+    metric_record: Annotated[
+        _Name, Doc("is the name of the MetricRecord in replies, which the app cannot choose.", _ANY)
+    ] = "metrics"
+    minimum_examples: Annotated[
+        Annotated[int, Field(ge=1, le=2**53)] | None,
+        Doc(
+            "is how many examples the data set must declare for anything to leave. A reply for which the app "
+            "reports fewer is stopped too.",
+            _ANY,
+        ),
+    ] = None
+    clip_norm: Annotated[
+        _Positive | None,
+        Doc("is the largest L2 norm of the change of all arrays; a larger change is scaled down.", _ANY),
+    ] = None
+    round_to: Annotated[
+        _Positive | None,
+        Doc("is the step to which the change of each array value is rounded, toward zero.", _ANY),
+    ] = None
+    reply_interval_seconds: Annotated[
+        int,
+        Field(ge=0, le=86_400),
+        Doc(
+            "is the time grid: a reply leaves a multiple of this time after its message arrived. 0 sends at "
+            "once, so that the moment can carry data.",
+            _ANY,
+        ),
+    ] = 5
+    reply_deadline_seconds: Annotated[
+        int,
+        Field(ge=1, le=86_400),
+        Doc(
+            "is how long the app may take for a message before it counts as failed. If it is shorter than "
+            "replyIntervalSeconds by the time for filtering, all replies take equally long.",
+            _ANY,
+        ),
+    ] = 3600
+    filters: Annotated[
+        tuple[CustomFilter, ...],
+        Field(max_length=16),
+        meta.atomic(
+            "are further filters, which run in this order before clipping and rounding. If one is missing "
+            "or fails, nothing leaves.",
+            _ANY,
+        ),
+    ] = ()
+
+    @property
+    def array_bytes(self) -> int:
+        """The most bytes of the app's array values in one reply."""
+        return int(meta.quantity(self.maximum_array_bytes)) if self.arrays else 0
+
+    @property
+    def app_metrics(self) -> tuple[str, ...]:
+        """The metrics whose values the app chooses, sorted."""
+        if self.metrics is MetricRounds.NEVER:
+            return ()
+        return tuple(sorted(set(self.metric_names) - {EXAMPLES_METRIC}))

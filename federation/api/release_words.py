@@ -1,0 +1,83 @@
+"""Describes a `release` in plain words, with upper bounds of the data that an app can still send. Pure."""
+
+from __future__ import annotations
+
+import math
+
+from federation.api import release as api
+
+_METRIC_BYTES = 8
+_REPLIES_PER_ROUND = 2
+
+
+def signal_bits(release: api.Release) -> int | None:
+    """Return the bits in the moment of one reply and in whether it failed; None without a time grid."""
+    if not release.reply_interval_seconds:
+        return None
+    moments = release.reply_deadline_seconds // release.reply_interval_seconds + 1
+    return math.ceil(math.log2(2 * moments))
+
+
+def bytes_per_round(release: api.Release) -> int:
+    """Return the most bytes that the app chooses in one train reply and one evaluate reply."""
+    return release.array_bytes + _REPLIES_PER_ROUND * _METRIC_BYTES * len(release.app_metrics)
+
+
+def bytes_per_training(release: api.Release) -> int:
+    """Return the most bytes that the app chooses in all replies, if the hub sends only train messages."""
+    with_metrics = release.maximum_replies
+    if release.metrics is api.MetricRounds.LAST_ROUND:
+        with_metrics = min(with_metrics, _REPLIES_PER_ROUND)
+    metric_bytes = with_metrics * _METRIC_BYTES * len(release.app_metrics)
+    return release.maximum_replies * release.array_bytes + metric_bytes
+
+
+def describe(release: api.Release | None) -> list[str]:
+    """Return sentences about what leaves the edge. None is a rule without `release`."""
+    if release is None:
+        return ["Everything that the app sends leaves: arrays, metrics, error texts and log lines."]
+    lines = [*_arrays(release), _metrics(release)]
+    lines.append("The example count is the one that the data set declares.")
+    if release.minimum_examples:
+        lines.append(f"Nothing leaves with fewer than {release.minimum_examples:,} examples.")
+    if release.filters:
+        lines.append(f"Replies must pass the filters {', '.join(custom.name for custom in release.filters)}.")
+    return [
+        *lines,
+        "Other values, names, error texts and log lines stay at the edge.",
+        f"Up to {bytes_per_round(release):,} bytes per round can carry data, and "
+        f"{bytes_per_training(release):,} bytes in the {release.maximum_replies:,} replies of a training.",
+        _timing(release),
+    ]
+
+
+def _arrays(release: api.Release) -> list[str]:
+    if not release.arrays:
+        return ["No arrays leave."]
+    subject = "All arrays" if "*" in release.arrays else f"Arrays named {', '.join(release.arrays)}"
+    lines = [f"{subject} leave, in the shapes that the hub sent, up to {release.array_bytes:,} bytes."]
+    if release.clip_norm:
+        lines.append(f"Their change is clipped to a norm of {release.clip_norm}.")
+    if release.round_to:
+        lines.append(f"Their change is rounded to steps of {release.round_to}.")
+    return lines
+
+
+def _metrics(release: api.Release) -> str:
+    if not release.app_metrics:
+        return "No metrics leave."
+    rounds = "each round" if release.metrics is api.MetricRounds.EACH_ROUND else "the last round"
+    return (
+        f"Metrics named {', '.join(release.app_metrics)} leave in {rounds}, "
+        f"with {release.metric_decimals} decimal places."
+    )
+
+
+def _timing(release: api.Release) -> str:
+    bits = signal_bits(release)
+    if bits is None:
+        return "Replies leave at once, so their timing can carry more."
+    return (
+        f"Replies leave on a grid of {release.reply_interval_seconds} s; the moment and the failure of one "
+        f"can carry {bits} more {'bit' if bits == 1 else 'bits'}."
+    )
