@@ -8,9 +8,10 @@ through these packages in order:
 2. `federation.policy`: pure functions that check an assignment against the owner's EdgePolicy objects.
 3. `datasets`: the data sets that the owner offers, as volumes that clients can mount.
 4. `fetch`: a separate program that copies a data set from an S3 bucket to a volume.
-5. `clients`: prepares and starts a client, with its app, certificate and state.
+5. `clients`: prepares and starts a client, with its app, pass and state.
 6. `client`: the client's process. It runs the ClientApp beside the data and exchanges messages with the
    aggregator.
+7. `gate`: the process through which these messages pass. It enforces what may leave.
 
 `serving` runs the model servers of this edge.
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import abc
 import dataclasses
+import functools
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from edge_agent.agent import owner_files
+from edge_agent.agent import gate_access, owner_files
 from edge_agent.clients import app_bundles, workloads
 from edge_agent.datasets import offers
 from federation.policy import decision
@@ -44,6 +45,10 @@ class Backend(abc.ABC):
     servers: model_servers.ModelServers | None = None
     """Runs model servers; None where there can be none."""
 
+    @functools.cached_property
+    def gate(self) -> gate_access.GateAccess:
+        return gate_access.GateAccess(self.paths.routes, self.paths.gate_state, self.paths.pass_authority)
+
     @abc.abstractmethod
     async def declared(self) -> owner_files.Resources:
         """Return the owner's current data sets and policies. The same object is returned while nothing has
@@ -68,10 +73,6 @@ class Backend(abc.ABC):
         Raises: offers.DatasetUnavailable; port.RuntimeFailure (a port.RuntimeUnavailable may be retried);
             pydantic.ValidationError; OSError.
         """
-
-    async def has_moved(self, assignment: assignments.Assignment) -> bool:
-        """Whether the client has lost its aggregator and would reach it after a restart."""
-        return False
 
     async def show_use(
         self, in_use: Mapping[str, Sequence[str]], waiting: Mapping[str, Sequence[str]]

@@ -114,6 +114,8 @@ class AgentConfig(pydantic.BaseModel):
     """The lowest level that is logged."""
     client_log: pathlib.Path | None = None
     """The log file of clients that are processes; empty: one for each in the state directory."""
+    gate_log: pathlib.Path | None = None
+    """The log file of a gate that is a process; empty: one in the state directory."""
     keeps_earlier_clients: bool = False
     """Whether the state of an earlier agent's client processes stays until the hub assigns their training."""
     stop_grace_seconds: Annotated[float, pydantic.Field(ge=0, le=600)] = 5.0

@@ -23,6 +23,7 @@ from edge_agent.agent import hub_link as links
 from edge_agent.client import config as client_config
 from edge_agent.clients import app_bundles, name_resolution, workloads
 from edge_agent.datasets import offers
+from edge_agent.gate import routes
 from federation.api import reasons
 from federation.policy import decision
 from federation.runtime import failpoints, port, tasks
@@ -41,10 +42,6 @@ Delays grow from RETRY_SECONDS to this value. Stopping such a training may take 
 REPORT_AFTER_SECONDS = 30.0
 """After this time the hub receives the reason why the client does not start. A restarting API server is back
 earlier.
-"""
-
-FOLLOW_SECONDS = 30.0
-"""How often to check whether aggregators have moved to another address. A hub waits minutes for a lost edge.
 """
 
 _TEMPORARY_ERRORS = (port.RuntimeUnavailable, port.WorkloadNotStarted)
@@ -132,7 +129,6 @@ class Agent:
                     self.link.run(),
                     self._watch_runtime(),
                     self._work(),
-                    self._follow_aggregators(),
                 )
         except ExceptionGroup as group:
             raise group.exceptions[0] from group.exceptions[0].__cause__
@@ -188,29 +184,47 @@ class Agent:
                 waiting.setdefault(decided.policy, []).append(assignment.training)
         await self._backend.show_use(in_use, waiting)
 
-    async def _follow_aggregators(self) -> None:
-        # This runs in its own task, because a name server that does not answer would block the main loop.
-        while True:
-            await asyncio.sleep(FOLLOW_SECONDS)
-            running = self._table.using_data()
-            moved = await asyncio.gather(*(self._backend.has_moved(workload) for workload in running))
-            for assignment in itertools.compress(running, moved):
-                _log.warning("aggregator moved", uid=assignment.uid, address=assignment.aggregator_address)
-                self._enqueue(facts.AggregatorMoved(assignment.uid))
-
     def _advance(self, now: float) -> None:
         happened = tuple(self._facts)
         self._facts.clear()
         instructions = self._table.handle(now, *happened)
-        decided = [
-            facts.Decided(assignment.uid, self._decided(assignment))
+        decisions = {assignment.uid: self._decided(assignment) for assignment in self._table.assignments()}
+        allowed_routes = {
+            assignment.uid: self._backend.gate.route_of(self._hub, assignment, allowed)
             for assignment in self._table.assignments()
-        ]
-        instructions += self._table.handle(now, *decided)
+            if isinstance(allowed := decisions[assignment.uid], decision.Allowed)
+        }
+        instructions += self._table.handle(
+            now,
+            *(facts.Decided(uid, decided) for uid, decided in decisions.items()),
+            *map(self._hold_of, allowed_routes.values()),
+        )
+        self._publish(allowed_routes)
         for instruction in instructions:
             self._execute(instruction)
         if any(isinstance(fact, facts.AssignmentsReceived) for fact in happened):
             self._tasks.create_task(self._backend.prune(self._table.has_client))
+
+    def _hold_of(self, route: routes.Route) -> facts.Decided | facts.GateHolds:
+        """Return what the gate says about an allowed training. It may replace the policy's decision."""
+        hold = self._backend.gate.hold_of(route)
+        if hold is None or (hold.until is not None and self._settings.now() >= hold.until):
+            return facts.GateHolds(route.uid)
+        if hold.stops_client:
+            return facts.Decided(
+                route.uid, decision.Waiting(hold.reason, route.rule, hold.until, hold.message)
+            )
+        return facts.GateHolds(route.uid, hold.reason, hold.message)
+
+    def _publish(self, allowed_routes: dict[str, routes.Route]) -> None:
+        """Open the gate for the running clients, and close it for all others."""
+        states = self._table.states()
+        try:
+            self._backend.gate.publish(
+                [route for uid, route in allowed_routes.items() if states[uid] is lifecycle.State.RUNNING]
+            )
+        except OSError as error:  # the next poll tries again
+            _log.warning("routes not published", error=str(error))
 
     def _decided(self, assignment: assignments.Assignment) -> decision.Decision:
         try:
@@ -402,7 +416,9 @@ class Agent:
     async def _discard(self, order: facts.Discard) -> None:
         self._credentials.end(order.uid)
         self._evaluations.pop(order.uid, None)
-        self._uid_of.pop(workloads.name_of(order.uid, order.assignment.name), None)
+        name = workloads.name_of(order.uid, order.assignment.name)
+        self._uid_of.pop(name, None)
+        await asyncio.to_thread(self._backend.gate.discard, name)
         await self._backend.discard(order.assignment)
         failpoints.reach("agent.client-forgotten")
 

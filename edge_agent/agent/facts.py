@@ -103,10 +103,12 @@ class ClientExited:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class AggregatorMoved:
-    """The aggregator's name now resolves to another address than the one to which the client connects."""
+class GateHolds:
+    """Why the gate cannot serve a running client. Without a reason: it can."""
 
     uid: str
+    reason: str = ""
+    message: str = ""
 
 
 Fact = (
@@ -121,7 +123,7 @@ Fact = (
     | ClientStarted
     | ClientWaiting
     | ClientExited
-    | AggregatorMoved
+    | GateHolds
 )
 
 

@@ -14,8 +14,6 @@ A client crashes:
 A training is suspended and resumed:
     Running -> Resting (StopClient) Stopping -> the client has ended -> Deciding -> Preparing -> Ready
     -> the aggregator has an address (StartClient) Running, with the saved state of the previous client
-The hub's name resolves to another address than when the client was started:
-    Running -> AggregatorMoved (StopClient) Stopping -> the client has ended -> Deciding -> ... -> Running
 A client of an earlier agent is still running:
     ClientFound Running -> as above; the app and the certificate are fetched if the client must be restarted
 """
@@ -164,6 +162,7 @@ class _Entry:
     running_address: str = ""
     running_generation: int = 0
     reported: facts.Report | None = None
+    reported_hold: facts.Report | None = None
 
     @property
     def prepared(self) -> bool:
@@ -253,9 +252,8 @@ class Table:
             self._not_prepared(now, entry, fact)
         elif isinstance(fact, facts.ClientExited):
             self._client_exited(now, entry, fact)
-        elif isinstance(fact, facts.AggregatorMoved):
-            if entry.state is State.RUNNING:  # a client that has ended is not restarted
-                entry.running_address = ""
+        elif isinstance(fact, facts.GateHolds):
+            self._gate_holds(entry, fact)
         elif entry.state is State.RUNNING:
             self._client_begins(now, entry, fact)
 
@@ -421,6 +419,17 @@ class Table:
             return
         entry.started_at = now
         self._report(entry, facts.Reported.RUNNING, "", "the client is running")
+
+    def _gate_holds(self, entry: _Entry, fact: facts.GateHolds) -> None:
+        """Report the gate's hold in place of "running". Any other report says more, and stays."""
+        if entry.state is not State.RUNNING or entry.reported is None:
+            return
+        shows_hold = entry.reported is entry.reported_hold
+        if fact.reason and (shows_hold or entry.reported.state is facts.Reported.RUNNING):
+            self._report(entry, facts.Reported.WAITING, fact.reason, fact.message)
+            entry.reported_hold = entry.reported
+        elif shows_hold:
+            self._report(entry, facts.Reported.RUNNING, "", "the client is running")
 
     def _client_exited(self, now: float, entry: _Entry, fact: facts.ClientExited) -> None:
         if entry.state is State.STOPPING:

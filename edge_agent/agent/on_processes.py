@@ -7,13 +7,19 @@ from __future__ import annotations
 import asyncio
 
 from edge_agent.agent import config as configs
-from edge_agent.agent import membership, owner_files, process_backend
+from edge_agent.agent import gate_process, membership, owner_files, process_backend
 from edge_agent.clients import workloads
+from edge_agent.gate import config as gate_config
 from federation.runtime import processes, tasks
 
 
 async def run(config: configs.AgentConfig, stop: asyncio.Event) -> None:
-    """Run until `stop`, then stop the clients."""
+    """Run until `stop`, then stop the gate and the clients."""
+    with gate_process.reserved_address() as gate_address:
+        await _run(config, gate_address, stop)
+
+
+async def _run(config: configs.AgentConfig, gate_address: str, stop: asyncio.Event) -> None:
     assert config.resource_directory is not None
     paths = workloads.AgentPaths(config.state_directory.absolute())
     await asyncio.to_thread(processes.make_private_directory, paths.state_directory)
@@ -26,13 +32,26 @@ async def run(config: configs.AgentConfig, stop: asyncio.Event) -> None:
         directory=directory,
         log_path=runtime.log_path,
         log_level=config.log_level,
+        gate_address=gate_address,
         keeps_earlier_clients=config.keeps_earlier_clients,
     )
+    gate = gate_config.GateConfig(
+        cluster=config.cluster,
+        listen_address=gate_address,
+        routes_directory=paths.routes,
+        state_directory=paths.gate_state,
+        log_level=config.log_level,
+    )
+    await asyncio.to_thread(backend.gate.certify_gate)
+    backend.gate.publish(())  # the clients of an earlier agent have ended with it
+    gate_log = config.gate_log or paths.logs / "gate.log"
     # Reading the manifests takes as long as joining, so both run at the same time.
     reading = asyncio.create_task(backend.declared())
     try:
         # The session ends first, so that the hub does not receive the end of these clients as failures.
-        await tasks.together(membership.take_part(config, backend), stop.wait())
+        await tasks.together(
+            membership.take_part(config, backend), gate_process.run(gate, gate_log), stop.wait()
+        )
     finally:
         await asyncio.wait({reading})
         await runtime.close(config.stop_grace_seconds)

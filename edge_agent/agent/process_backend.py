@@ -15,6 +15,7 @@ from edge_agent.agent import backends, owner_files
 from edge_agent.client import config as client_config
 from edge_agent.clients import app_bundles, workloads
 from edge_agent.datasets import offers
+from edge_agent.gate import passes
 from federation.policy import decision
 from federation.runtime import port, processes
 from federation.wire import assignments
@@ -30,6 +31,7 @@ class ProcessBackend(backends.Backend):
         directory: owner_files.Directory,
         log_path: Callable[[str], pathlib.Path],
         log_level: client_config.LogLevel,
+        gate_address: str,
         keeps_earlier_clients: bool = False,
     ) -> None:
         """`log_path` returns the log file of a workload."""
@@ -39,6 +41,7 @@ class ProcessBackend(backends.Backend):
         self._directory = directory
         self._log_path = log_path
         self._log_level = log_level
+        self._gate_address = gate_address
         self._keeps_earlier_clients = keeps_earlier_clients
         self._tails: dict[str, LogTail] = {}
         self.bundle_store = app_bundles.Unpacked(paths.bundles)  # clients read them from the agent's disk
@@ -59,6 +62,9 @@ class ProcessBackend(backends.Backend):
             node_config=offers.node_config(offer, location),
             results=offer.results,
             state_key=state_key,
+            gate_address=self._gate_address,
+            gate_server_name=passes.SERVER_NAME,
+            pass_files=self.gate.issue_pass(assignment).files,
             python=sys.executable,
             log_level=self._log_level,
         )
@@ -80,6 +86,7 @@ class ProcessBackend(backends.Backend):
         """Remove the directories of clients that ended with an earlier agent."""
         if self._keeps_earlier_clients:
             return
+        await asyncio.to_thread(self.gate.prune, is_wanted)
         names = await asyncio.to_thread(self.paths.client_names)
         for name in names:
             if not is_wanted(name):

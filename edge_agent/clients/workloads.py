@@ -106,8 +106,24 @@ class AgentPaths:
         """The file with the key that encrypts the client's saved state."""
         return self.client(assignment) / STATE_KEY_NAME
 
+    @property
+    def routes(self) -> pathlib.Path:
+        """What the agent tells its gate, see `edge_agent.gate.routes`."""
+        return self.state_directory / "routes"
+
+    @property
+    def gate_state(self) -> pathlib.Path:
+        """The gate's durable files, unless they have a volume of their own."""
+        return self.state_directory / "gate"
+
+    @property
+    def pass_authority(self) -> pathlib.Path:
+        """The key that signs the clients' passes."""
+        return self.state_directory / "pass-authority"
+
     def client_credentials(self, assignment: assignments.Assignment) -> pathlib.Path:
-        return self.client(assignment) / "credentials"
+        """The certificate with which the gate connects for this client."""
+        return self.routes / name_of(assignment.uid, assignment.name) / CREDENTIALS.name
 
 
 def name_of(uid: str, training_name: str) -> str:
@@ -173,6 +189,9 @@ def process(
     node_config: Mapping[str, config.Scalar],
     results: pathlib.Path | None = None,
     state_key: bytes,
+    gate_address: str,
+    gate_server_name: str,
+    pass_files: Mapping[str, bytes],
     python: str,
     log_level: config.LogLevel,
 ) -> port.Workload:
@@ -189,8 +208,9 @@ def process(
     client_config = _configuration(
         assignment,
         cluster=cluster,
-        aggregator_address=assignment.aggregator_address,
-        credential_directory=paths.client_credentials(assignment),
+        aggregator_address=gate_address,
+        aggregator_server_name=gate_server_name,
+        credential_directory=directory,
         app_directory=paths.bundle(assignment.app_digest) if assignment.from_bundle else None,
         node_config=dict(node_config),
         state_directory=directory / "state",
@@ -204,7 +224,11 @@ def process(
         argv=(python, "-P", "-m", "edge_agent.client", "--config", str(directory / CONFIG_NAME)),
         directory=directory,
         environment={"PYTHONUNBUFFERED": "1"},
-        files={CONFIG_NAME: client_config.model_dump_json(indent=1).encode(), STATE_KEY_NAME: state_key},
+        files={
+            CONFIG_NAME: client_config.model_dump_json(indent=1).encode(),
+            STATE_KEY_NAME: state_key,
+            **pass_files,
+        },
         resources=port.Resources(requests=assignment.requests, limits=allowed.limits),
         image=assignment.image,
     )
@@ -228,6 +252,7 @@ def pod(
         assignment,
         cluster=settings.cluster,
         aggregator_address=target(prepared.destinations),
+        aggregator_server_name=assignment.aggregator_server_name,
         credential_directory=pathlib.Path(CREDENTIALS),
         app_bundle=pathlib.Path(APP) if prepared.bundle is not None else None,
         app_digest=assignment.app_digest if prepared.bundle is not None else "",
@@ -300,7 +325,6 @@ def _configuration(assignment: assignments.Assignment, **fields: Any) -> config.
         training_namespace=assignment.namespace,
         training_name=assignment.name,
         training_uid=assignment.uid,
-        aggregator_server_name=assignment.aggregator_server_name,
         client_app=assignment.client_app,
         run_config=json.loads(assignment.run_config),
         promises_privacy=json.loads(assignment.privacy).get("differentialPrivacy") is not None,

@@ -1,7 +1,7 @@
 """Keeps what an unfinished simulation needs to continue.
 
     $XDG_STATE_HOME/hanse/simulations/UID/checkpoint.json
-                                         /state/    the journal, and each client's saved state with its key
+                                         /state/    the journal, the gates' state, the clients' state and keys
 
 A checkpoint is not among the results, because people hand results on. It has the updates of single edges and
 the randomness that protects them. It has no certificates and no tokens: a resumed run creates new ones.
@@ -33,6 +33,7 @@ _SAVED = (
     _JOURNALS,
     "edges/*/state/clients/*/state",
     "edges/*/state/clients/*/state.key",
+    "edges/*/state/gate",
 )
 
 

@@ -288,6 +288,7 @@ class Simulation:
             "resource_directory": str(directory / "resources"),
             "state_directory": str(directory / "state"),
             "client_log": str(logs / f"{edge.name}.client.log"),
+            "gate_log": str(logs / f"{edge.name}.gate.log"),
             "keeps_earlier_clients": self._options.resumed is not None,
         }
         write_private_file(directory / "config.json", json.dumps(config).encode())

@@ -20,6 +20,7 @@ from federation.runtime.processes import Child
 PRELOADED = (
     "federation.trust.tls",  # before grpc
     "edge_agent.agent.app",
+    "edge_agent.gate.app",
     "edge_agent.client.app",
     "coordinator.aggregator.app",
 )

@@ -242,6 +242,7 @@ class Edge:
                 directory=owner_files.Directory(self.declared),
                 log_path=lambda name: self.paths.logs / f"{name}.log",
                 log_level="INFO",
+                gate_address="127.0.0.1:8444",
             ),
             channel=channel,
             stop_grace_seconds=1,
@@ -495,26 +496,6 @@ async def test_a_start_that_nobody_answers_is_told_and_given_up_when_nobody_want
         assert report.reason == reasons.ClusterReason.NOT_ADMITTED
         edge.hub.want()
         await edge.hub.hear_state("STOPPED")
-
-
-async def test_a_client_whose_aggregator_moved_is_started_again(
-    edge: Edge, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Once, and with no restart used up; the hub says the same address as before."""
-    monkeypatch.setattr(agents, "FOLLOW_SECONDS", 0.01)
-    dials_elsewhere = False
-
-    async def has_moved(*_: object) -> bool:
-        return dials_elsewhere and edge.runtime.started.empty()
-
-    monkeypatch.setattr(process_backend.ProcessBackend, "has_moved", has_moved)
-    async with working(edge):
-        edge.hub.want(edge.hub.assignment(maximum_restarts=0))
-        await edge.hub.hear_until_running()
-        first = await edge.runtime.started.get()
-        dials_elsewhere = True
-        assert {report.reason for report in await edge.hub.hear_until_running()} == {""}
-        assert edge.runtime.started.get_nowait().name == first.name
 
 
 async def test_a_client_whose_aggregator_has_no_address_for_now_is_started_later(

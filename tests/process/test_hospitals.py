@@ -25,6 +25,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 HOSPITALS = running.ROOT / "simulations" / "hospitals"
 EDGES = {"cleveland", "budapest", "zurich", "long-beach"}
+CLIENTS_AND_GATES = {f"{name}.{program}" for name in EDGES for program in ("client", "gate")}
 ROUNDS = 20
 TRAINING_ROWS = {"cleveland": 228, "budapest": 221, "zurich": 93, "long-beach": 151}
 
@@ -152,7 +153,7 @@ def test_peak_memory_is_told_for_every_process(runs: Runs) -> None:
     """Coordinator, aggregator, every agent, every client; each a plausible Python process."""
     peaks = runs.as_json.report["peakMemoryBytes"]
 
-    assert set(peaks) == {"coordinator", "aggregator"} | EDGES | {f"{name}.client" for name in EDGES}
+    assert set(peaks) == {"coordinator", "aggregator"} | EDGES | CLIENTS_AND_GATES
     assert all(20e6 < peak < 1e9 for peak in peaks.values())
 
 
@@ -228,7 +229,7 @@ def test_logs_of_every_process_are_there(runs: Runs) -> None:
     """Each process has one log, which is not empty and contains no traceback."""
     logs = {path.stem: path.read_text() for path in (runs.results / "logs").glob("*.log")}
 
-    assert set(logs) == {"coordinator", "aggregator"} | EDGES | {f"{name}.client" for name in EDGES}
+    assert set(logs) == {"coordinator", "aggregator"} | EDGES | CLIENTS_AND_GATES
     assert all(logs.values())
     assert not [name for name, text in logs.items() if "Traceback" in text]
 

@@ -315,15 +315,19 @@ def test_a_moved_aggregator_restarts_the_client() -> None:
     assert kinds(table.handle(4, wanted(ADDRESSED))) == ["StartClient", "PREPARING"]
 
 
-def test_an_aggregator_whose_name_leads_elsewhere_restarts_the_client() -> None:
-    """The hub says the same address as before; a client that has ended is not started for it."""
+def test_a_hold_of_the_gate_is_reported_while_it_lasts() -> None:
     table = running()
-    assert kinds(table.handle(1, facts.AggregatorMoved(UID))) == ["StopClient"]
-    assert kinds(table.handle(2, facts.AggregatorMoved(UID), died(0))) == ["StartClient"]
-    assert kinds(table.handle(3, wanted(ADDRESSED))) == []
-    table.handle(4, died(0))
-    assert kinds(table.handle(5, facts.AggregatorMoved(UID))) == []
-    assert table.states() == {UID: State.ENDED}
+    table.handle(1, facts.ClientStarted(UID))
+    hold = facts.GateHolds(UID, reasons.ClusterReason.NETWORK_NOT_READY, "no name server")
+    assert kinds(table.handle(2, hold, hold)) == ["WAITING"]
+    assert kinds(table.handle(3, facts.GateHolds(UID), facts.GateHolds(UID))) == ["RUNNING"]
+
+
+def test_a_client_that_waits_for_a_node_is_not_reported_as_running_by_its_gate() -> None:
+    table = running()
+    table.handle(1, facts.ClientWaiting(UID, reasons.ClusterReason.UNSCHEDULABLE, "no node"))
+    hold = facts.GateHolds(UID, reasons.ClusterReason.NETWORK_NOT_READY, "no name server")
+    assert table.handle(2, hold, facts.GateHolds(UID)) == []
 
 
 def test_an_aggregator_that_is_away_leaves_the_client_running() -> None:
@@ -353,7 +357,8 @@ FACTS = st.sampled_from(
         ISSUED,
         facts.BundleNotFetched(UID, DIGEST, reasons.ClusterReason.LINK_LOST, "away", may_retry=True),
         facts.CertificateNotIssued(UID, reasons.ClusterReason.CREDENTIALS_REFUSED, "no", may_retry=False),
-        facts.AggregatorMoved(UID),
+        facts.GateHolds(UID),
+        facts.GateHolds(UID, reasons.ClusterReason.NETWORK_NOT_READY, "no name server"),
         facts.SessionOpened(),
     ]
 )

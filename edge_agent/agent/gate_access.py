@@ -1,0 +1,96 @@
+"""The agent's side of the gate: publishes routes, issues passes, and reads why the gate holds a route."""
+
+from __future__ import annotations
+
+import functools
+import pathlib
+from collections.abc import Callable, Sequence
+
+from edge_agent.clients import workloads
+from edge_agent.gate import holds, passes, routes
+from federation.policy import decision
+from federation.runtime import processes
+from federation.trust import directory
+from federation.wire import assignments
+
+
+class GateAccess:
+    """The two directories that the agent shares with its gate. Methods block briefly, and raise OSError."""
+
+    def __init__(
+        self, routes_directory: pathlib.Path, state_directory: pathlib.Path, authority_directory: pathlib.Path
+    ) -> None:
+        """Take the two directories of `GateConfig`, and one that only the agent needs."""
+        self._authority_directory = authority_directory
+        self.routes_directory = routes_directory
+        self.state_directory = state_directory
+        self._routes = routes.RouteDirectory(routes_directory)
+
+    @functools.cached_property
+    def _authority(self) -> passes.Authority:
+        return passes.Authority(self._authority_directory)
+
+    def certify_gate(self) -> None:
+        """Write the gate's certificate. The gate listens once it has one."""
+        directory.write(self.routes_directory / routes.SERVER, self._authority.issue_for_gate())
+
+    def issue_pass(self, assignment: assignments.Assignment, copy: int = 0) -> directory.Material:
+        """Return the credentials of a client. Earlier ones stay valid."""
+        purpose = passes.purpose_of(assignment.dataset, assignment.proven_digest)
+        name = workloads.name_of(assignment.uid, assignment.name)
+        return self._authority.issue(passes.Pass(name, copy, purpose))
+
+    def route_of(
+        self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed
+    ) -> routes.Route:
+        name = workloads.name_of(assignment.uid, assignment.name)
+        return routes.Route(
+            name=name,
+            hub=hub,
+            namespace=assignment.namespace,
+            training=assignment.name,
+            uid=assignment.uid,
+            rounds=assignment.rounds,
+            dataset=assignment.dataset,
+            app_digest=assignment.proven_digest,
+            policy=allowed.policy,
+            rule=allowed.rule,
+            aggregator_address=assignment.aggregator_address,
+            aggregator_server_name=assignment.aggregator_server_name,
+            credential_directory=self.routes_directory / name / workloads.CREDENTIALS.name,
+            egress_bytes_per_day=allowed.egress_bytes_per_day,
+        )
+
+    def publish(self, wanted: Sequence[routes.Route]) -> None:
+        """Make these the only routes. If one cannot be written, its earlier version does not stay open."""
+        published = self._routes.read()
+        for name in published.keys() - {route.name for route in wanted}:
+            self._routes.withdraw(name)
+        changed = []
+        for route in wanted:
+            earlier = published.get(route.name)
+            if not route.aggregator_address and earlier is not None:
+                # A restarted hub does not know the address at first, while the aggregator continues.
+                place = earlier.model_dump(include={"aggregator_address", "aggregator_server_name"})
+                route = route.model_copy(update=place)
+            if route != earlier and route.aggregator_address:
+                self._routes.withdraw(route.name)
+                changed.append(route)
+        for route in changed:
+            self._routes.publish(route)
+
+    def hold_of(self, route: routes.Route) -> holds.Hold | None:
+        return holds.HoldFile(self.routes_directory, route).read()
+
+    def discard(self, name: str) -> None:
+        """Remove a client's route, its certificate, and the messages that the gate has kept for it."""
+        self._routes.withdraw(name)
+        processes.remove_tree(self.routes_directory / name)
+        processes.remove_tree(routes.state_of(self.state_directory, name))
+
+    def prune(self, is_wanted: Callable[[str], bool]) -> None:
+        """Discard what an earlier agent has left."""
+        for parent in (self.routes_directory, routes.state_of(self.state_directory)):
+            for path in list(parent.glob("client-*")):
+                if not is_wanted(path.name):
+                    self.discard(path.name)

@@ -1,0 +1,164 @@
+"""Runs a gate: keeps one handler for each route that the agent has published, and gives calls to them."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import datetime as dt
+import fcntl
+import functools
+import pathlib
+from collections.abc import AsyncIterator, Callable
+
+from edge_agent.gate import config as configs
+from edge_agent.gate import egress, holds, passes, routes, server, sessions, streaming, upstream
+from federation import durable
+from federation.audit import writer
+from federation.telemetry import logs
+from federation.trust import credentials
+from federation.wire import denials
+
+_log = logs.get_logger(__name__)
+
+POLL_SECONDS = 0.5
+"""A changed or withdrawn route ends its open sessions within this time. A new call sees it at once."""
+
+_UTC_NOW = functools.partial(dt.datetime.now, dt.UTC)
+
+
+def _handler_of(outlet: sessions.Outlet) -> sessions.RouteHandler:
+    return streaming.Streaming(outlet)
+
+
+class Gate:
+    """The gate of one edge. `run` runs it until it is cancelled."""
+
+    def __init__(self, config: configs.GateConfig, now: Callable[[], dt.datetime] = _UTC_NOW) -> None:
+        self._config = config
+        self._now = now
+        self._published = routes.RouteDirectory(config.routes_directory)
+        self._audit = writer.AuditLog(config.state_directory, config.cluster)
+        self._open: dict[str, _OpenRoute] = {}
+        self._counts: dict[pathlib.Path, egress.DailyCount] = {}
+        self._refreshing = asyncio.Lock()
+        self.listening = asyncio.Event()
+        self.port = 0
+        """Known once `listening` is set."""
+
+    async def run(self) -> None:
+        """Raises: OSError if the gate cannot use its state directory or its port."""
+        certificate = credentials.CredentialDirectory(self._config.routes_directory / routes.SERVER)
+        while not certificate.exists():  # noqa: ASYNC110  (the agent writes it, and may start later)
+            await asyncio.sleep(POLL_SECONDS)
+        async with _alone_in(self._config.state_directory):
+            listener, self.port = await server.listen(self._config.listen_address, certificate, self._serve)
+            self.listening.set()
+            _log.info("gate listens", address=self._config.listen_address)
+            try:
+                while True:
+                    await self._refresh()
+                    await asyncio.sleep(POLL_SECONDS)
+            finally:
+                await listener.stop(None)
+                await asyncio.gather(*(open_route.close() for open_route in self._open.values()))
+                for count in self._counts.values():
+                    count.close()
+
+    async def _serve(self, client: passes.Pass, call: sessions.ClientCall) -> None:
+        await self._refresh()
+        open_route = self._open.get(client.route)
+        if open_route is None or client.purpose != open_route.purpose:
+            raise sessions.Interrupted("the gate has no route for this client now")
+        await open_route.serve(call)
+
+    async def _refresh(self) -> None:
+        async with self._refreshing:
+            published = self._published.read()
+            for name, open_route in tuple(self._open.items()):
+                if open_route.is_over or published.get(name) != open_route.route:
+                    await open_route.close()
+                    del self._open[name]
+                    _log.info("route closed", name=name)
+            for name in published.keys() - self._open.keys():
+                try:
+                    self._open[name] = _OpenRoute(published[name], _handler_of(self._outlet(published[name])))
+                except Exception:  # one route must not end the others
+                    _log.exception("route not opened", name=name)
+                else:
+                    _log.info("route opened", name=name)
+
+    def _outlet(self, route: routes.Route) -> sessions.Outlet:
+        config = self._config
+        count_path = egress.path_of(config.state_directory, route)
+        if count_path not in self._counts:
+            self._counts[count_path] = egress.DailyCount(count_path, self._now().date())
+        hold_file = holds.HoldFile(config.routes_directory, route)
+        return sessions.Outlet(
+            cluster=config.cluster,
+            route=route,
+            upstream=upstream.Upstream(route, config, hold_file),
+            egress=egress.Egress(config.cluster, route, self._counts[count_path], hold_file, self._now),
+            audit=self._audit,
+            holds=hold_file,
+            state_directory=config.state_directory,
+            now=self._now,
+        )
+
+
+class _OpenRoute:
+    """A handler with its tasks. Each copy has at most one call, so an app cannot fill the gate's memory."""
+
+    def __init__(self, route: routes.Route, handler: sessions.RouteHandler) -> None:
+        self.route = route
+        self.purpose = passes.purpose_of(route.dataset, route.app_digest)
+        self.is_over = False
+        self._handler = handler
+        self._calls: dict[int, asyncio.Task[None]] = {}
+        self._running = asyncio.create_task(self._run())
+
+    async def serve(self, call: sessions.ClientCall) -> None:
+        while (previous := self._calls.get(call.copy)) is not None and not previous.done():
+            await _end(previous)
+        if not self.is_over:
+            serving = self._calls[call.copy] = asyncio.create_task(self._handler.serve(call))
+            try:
+                await asyncio.wait({serving})
+            finally:
+                await _end(serving)
+            if not serving.cancelled():
+                return serving.result()
+        if self.is_over:
+            raise sessions.Interrupted("the client's route has changed")
+        raise denials.Denied(denials.Reason.SESSION_REPLACED, identity=self.route.name)
+
+    async def close(self) -> None:
+        self.is_over = True
+        await _end(self._running, *self._calls.values())
+
+    async def _run(self) -> None:
+        try:
+            await self._handler.run()
+        except Exception:
+            _log.exception("route failed", name=self.route.name)
+            self.is_over = True
+
+
+async def _end(*running: asyncio.Task[None]) -> None:
+    """Cancel tasks and wait for them. A second cancellation would interrupt their last audit lines."""
+    for task in running:
+        if not task.cancelling():
+            task.cancel()
+    await asyncio.wait(running)
+
+
+@contextlib.asynccontextmanager
+async def _alone_in(state_directory: pathlib.Path) -> AsyncIterator[None]:
+    """Wait until an earlier gate has ended. Two gates would each spend the same limits."""
+    durable.make_directory(state_directory, 0o700)
+    with (state_directory / "gate.lock").open("ab") as lock:
+        while True:
+            with contextlib.suppress(BlockingIOError):
+                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                break
+            await asyncio.sleep(POLL_SECONDS)
+        yield

@@ -1,0 +1,62 @@
+"""Tells the agent why the gate lets nothing of a route leave, so that the training's status can say it."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import datetime as dt
+import pathlib
+
+import pydantic
+
+from edge_agent.gate import routes
+from federation import durable
+from federation.api import reasons
+from federation.telemetry import logs
+
+_log = logs.get_logger(__name__)
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Hold:
+    """Why a route waits.
+
+    message: a sentence with the next step. The hub receives it, so the app must have no part in it.
+    stops_client: the agent stops the client and withdraws the route, as outside the owner's hours. The hold
+        then lasts until `until` (UTC) or until the route's terms change. Otherwise the gate ends it.
+    """
+
+    reason: reasons.ClusterReason
+    message: str
+    stops_client: bool = False
+    until: dt.datetime | None = None
+
+
+_STORED = pydantic.TypeAdapter(tuple[str, Hold])
+
+
+class HoldFile:
+    """The hold of one route. The gate writes it and the agent reads it."""
+
+    def __init__(self, routes_directory: pathlib.Path, route: routes.Route) -> None:
+        self._path = routes_directory / route.name / "hold.json"
+        self._route = route
+
+    def read(self) -> Hold | None:
+        """Return the hold; None if there is none, or if it was about other terms."""
+        try:
+            terms, hold = _STORED.validate_json(self._path.read_bytes())
+        except (OSError, pydantic.ValidationError):
+            return None
+        return hold if terms == self._route.terms else None
+
+    def show(self, hold: Hold) -> None:
+        if hold != self.read():
+            _log.warning("route held", name=self._route.name, reason=hold.reason, message=hold.message)
+            with contextlib.suppress(OSError):  # the route waits even if only the log says why
+                durable.replace(self._path, _STORED.dump_json((self._route.terms, hold)))
+
+    def clear(self, reason: reasons.ClusterReason) -> None:
+        """End the hold if it has this reason."""
+        if (hold := self.read()) is not None and hold.reason == reason:
+            self._path.unlink(missing_ok=True)

@@ -1,0 +1,100 @@
+"""What the agent tells the gate about each running client, through a directory that both see.
+
+DIR/server/             the gate's certificate for its clients (`passes`)
+DIR/NAME/route.json     exists while the client NAME may reach its aggregator
+DIR/NAME/credentials/   the certificate that the aggregator accepts
+DIR/NAME/hold.json      written by the gate (`holds`)
+"""
+
+from __future__ import annotations
+
+import hashlib
+import pathlib
+from typing import Annotated
+
+import pydantic
+
+from federation import durable
+from federation.telemetry import logs
+
+_log = logs.get_logger(__name__)
+
+SERVER = "server"
+_FILE = "route.json"
+
+
+class Route(pydantic.BaseModel):
+    """The way of one client to its aggregator, with the owner's limits.
+
+    An unknown field is an error, because it may be a limit that this gate would not enforce.
+    """
+
+    model_config = pydantic.ConfigDict(extra="forbid", frozen=True)
+
+    name: Annotated[str, pydantic.Field(pattern=r"^[a-z0-9][a-z0-9-]{0,62}$")]
+    """The name of the client's workload."""
+    hub: str = ""
+    namespace: str
+    training: str
+    """The training's name in `namespace`."""
+    uid: str
+    rounds: int = 0
+    """0 if the training does not state them."""
+    dataset: str
+    app_digest: str = ""
+    """Empty for an app that is installed in the client's image."""
+    policy: str = ""
+    rule: str
+    aggregator_address: str
+    aggregator_server_name: str
+    credential_directory: pathlib.Path
+    egress_bytes_per_day: Annotated[int, pydantic.Field(ge=0)] | None = None
+    """Of all routes with this policy and rule together."""
+
+    @property
+    def terms(self) -> str:
+        """A digest of all fields except the aggregator's place, which a paused training does not have."""
+        text = self.model_dump_json(exclude={"aggregator_address", "aggregator_server_name"})
+        return hashlib.sha256(text.encode()).hexdigest()
+
+
+def state_of(state_directory: pathlib.Path, name: str = "") -> pathlib.Path:
+    """Return the directory of a route's durable files. The agent removes it with the assignment."""
+    return state_directory / "routes" / name
+
+
+class RouteDirectory:
+    """The routes as files. One process may write them; any number may read."""
+
+    def __init__(self, path: pathlib.Path) -> None:
+        self.path = path
+        self._parsed: dict[tuple[str, bytes], Route | None] = {}
+
+    def publish(self, route: Route) -> None:
+        """Add or replace a route. Raises: OSError."""
+        (self.path / route.name).mkdir(mode=0o700, parents=True, exist_ok=True)
+        content = route.model_dump_json(indent=1, by_alias=True, exclude_none=True).encode()
+        durable.replace(self.path / route.name / _FILE, content, mode=0o600)
+
+    def withdraw(self, name: str) -> None:
+        (self.path / name / _FILE).unlink(missing_ok=True)
+
+    def read(self) -> dict[str, Route]:
+        """Return the routes by name, without those that cannot be read."""
+        parsed = {}
+        for file in self.path.glob(f"*/{_FILE}"):
+            try:
+                key = file.parent.name, file.read_bytes()
+            except OSError:  # it was just withdrawn
+                continue
+            parsed[key] = self._parsed[key] if key in self._parsed else _parse(*key)
+        self._parsed = parsed
+        return {name: route for (name, _), route in parsed.items() if route and route.name == name}
+
+
+def _parse(name: str, content: bytes) -> Route | None:
+    try:
+        return Route.model_validate_json(content)
+    except pydantic.ValidationError as error:
+        _log.error("route not understood, so it is closed", name=name, error=str(error))
+        return None

@@ -1,0 +1,147 @@
+"""Connects a route to its aggregator, directly or through an HTTP proxy.
+
+The hub chooses the aggregator's address, and the owner of a name chooses what it resolves to. Either could
+point into the edge's own network. So the gate resolves the name itself, checks the addresses, and connects to
+exactly those.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+from collections.abc import AsyncIterator
+
+import grpc.aio
+
+from edge_agent.clients import name_resolution
+from edge_agent.gate import config as configs
+from edge_agent.gate import holds, routes
+from federation.api import reasons
+from federation.telemetry import logs
+from federation.trust import calls, credentials, directory
+from federation.wire import addresses, cloud_metadata, keepalive, limits, proxies
+
+_log = logs.get_logger(__name__)
+
+METHOD = "/hanse.v1.Exchange/Session"
+
+WINDOW_BYTES = 8 * 1024 * 1024
+"""What an aggregator may send ahead of the client's reading. It fills a link of 1 Gbit/s and 60 ms."""
+
+CHANNEL_OPTIONS = (
+    ("grpc.max_receive_message_length", limits.MAX_FRAME_BYTES),
+    ("grpc.max_send_message_length", limits.MAX_FRAME_BYTES),
+    *keepalive.options(20, 10),
+    ("grpc.keepalive_permit_without_calls", 1),
+    ("grpc.http2.max_pings_without_data", 0),
+    ("grpc.http2.bdp_probe", 0),
+    ("grpc.http2.lookahead_bytes", WINDOW_BYTES),
+    ("grpc.enable_retries", 0),
+)
+
+POLL_SECONDS = 2.0
+"""How often a route that waits for its aggregator checks for other addresses and a new certificate."""
+
+
+class _NoDestination(Exception):
+    """The gate cannot or must not connect. The text is a sentence for users."""
+
+
+class Upstream:
+    """Opens the sessions of one route."""
+
+    def __init__(self, route: routes.Route, config: configs.GateConfig, hold_file: holds.HoldFile) -> None:
+        self._route = route
+        self._config = config
+        self._holds = hold_file
+        self._credentials = credentials.CredentialDirectory(route.credential_directory)
+        self._target = ""
+
+    @contextlib.asynccontextmanager
+    async def session(self) -> AsyncIterator[grpc.aio.StreamStreamCall]:
+        """Wait, without a time limit, until the aggregator admits a call. Its messages are bytes.
+
+        Raises: grpc.aio.AioRpcError if the aggregator denies the call, or the connection breaks.
+        """
+        while True:
+            stamp = self._credentials.stamp()
+            try:
+                target = await self._find_target()
+                channel = self._credentials.channel(
+                    target, self._route.aggregator_server_name, CHANNEL_OPTIONS
+                )
+            except (_NoDestination, proxies.ProxyUnusable) as error:
+                self._holds.show(holds.Hold(reasons.ClusterReason.NETWORK_NOT_READY, str(error)))
+            except directory.CredentialsUnusable as error:  # a new agent has not received it yet
+                _log.info("waiting for the certificate", name=self._route.name, error=str(error))
+            else:
+                self._holds.clear(reasons.ClusterReason.NETWORK_NOT_READY)
+                async with channel:
+                    call = channel.stream_stream(METHOD)(wait_for_ready=True)
+                    try:
+                        if await self._is_admitted(call, target, stamp):
+                            yield call
+                            return
+                    finally:
+                        call.cancel()
+                continue
+            await asyncio.sleep(POLL_SECONDS)
+
+    async def _is_admitted(
+        self, call: grpc.aio.StreamStreamCall, target: str, stamp: tuple[object, ...]
+    ) -> bool:
+        """Wait for the aggregator. False: there are other addresses or another certificate to try."""
+        admission = asyncio.create_task(calls.admitted(call))
+        change = asyncio.create_task(self._until_changed(target, stamp))
+        try:
+            await asyncio.wait({admission, change}, return_when=asyncio.FIRST_COMPLETED)
+            if admission.done():
+                admission.result()
+            return admission.done()
+        finally:
+            admission.cancel()
+            change.cancel()
+
+    async def _until_changed(self, target: str, stamp: tuple[object, ...]) -> None:
+        with contextlib.suppress(_NoDestination):
+            while True:
+                await asyncio.sleep(POLL_SECONDS)
+                if self._credentials.stamp() != stamp or await self._find_target() != target:
+                    return
+
+    async def _find_target(self) -> str:
+        """Return the gRPC target. Raises: _NoDestination, proxies.ProxyUnusable."""
+        address, hub = self._route.aggregator_address, self._config.hub_address
+        if not addresses.is_host_port(address):
+            raise _NoDestination("the aggregator's address is not HOST:PORT; ask the hub's operator")
+        host, port = addresses.split(address)
+        has_proxy = bool(proxies.choose(address, os.environ))
+        if hub:
+            hub_host, hub_port = addresses.split(hub)
+            if host.lower() != hub_host.lower() or (has_proxy and port != hub_port):
+                raise _NoDestination(
+                    f"the hub sends clients to {address}, and {self._config.cluster} connects only to "
+                    f"{hub if has_proxy else hub_host}, with which it joined; ask the hub's operator to make "
+                    "aggregators reachable there"
+                )
+        if has_proxy:  # the proxy resolves the name
+            return address
+        try:
+            ips = await name_resolution.ips(host, port)
+        except (OSError, UnicodeError) as error:
+            if self._target:  # a training outlasts an outage of the name server
+                return self._target
+            raise _NoDestination(
+                f"the aggregator's address {address} cannot be found: {error}; check the edge's name server"
+            ) from error
+        for ip in map(addresses.ip, ips):
+            place = addresses.join(str(ip), port)
+            if cloud_metadata.is_no_peer(ip) or place in self._config.closed_addresses:
+                raise _NoDestination(
+                    f"the aggregator's address is {place}, which cannot belong to a hub; ask the hub's "
+                    "operator to which address its name resolves"
+                )
+        scheme = "ipv6" if ":" in ips[0] else "ipv4"
+        self._target = f"{scheme}:" + ",".join(addresses.join(ip, port) for ip in ips)
+        return self._target
