@@ -8,7 +8,8 @@ import re
 import shlex
 import shutil
 import stat
-from collections.abc import Iterator
+import sys
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Annotated
 
@@ -16,6 +17,7 @@ import typer
 
 import simulations
 from coordinator.cli.common import output
+from coordinator.cli.simulation import templates
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 
@@ -42,11 +44,12 @@ spec:
   app:
     source:
       path: app
-    runConfig: {{}}  # other values than those of [tool.flwr.app.config] in app/pyproject.toml
+    runConfig:{run_config}
   dataset: samples
   clusters:
-    minimum: {edges}
+    minimum: 2
 """
+_NO_OVERRIDES = " {}  # other values than those of [tool.flwr.app.config] in app/pyproject.toml"
 _EDGE = """\
 # What the owner of this edge's data declares: the data set, and who may train on it.
 apiVersion: hanse.dev/v1alpha1
@@ -89,21 +92,32 @@ def new(
             "--app", metavar="APP", help="Copy this Flower app, the directory with its pyproject.toml."
         ),
     ] = None,
+    template: Annotated[
+        templates.Template | None,
+        typer.Option(
+            help="Create a classifier for any tables with this library. It takes text columns, missing "
+            "values, and several CSV or Parquet files for each edge."
+        ),
+    ] = None,
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Create a small Flower app with its training and three edges, ready to run.
 
     With --app, the training is for your own app, and two edges have an empty directory for data.
 
-    Examples: `hanse new prices`, `hanse new mine --app ../my-flower-app`
+    Examples: `hanse new prices`, `hanse new study --template sklearn`, `hanse new mine --app ../my-app`
     """
+    if app is not None and template is not None:
+        output.refuse("--app and --template both name the app; leave one out")
     target = directory.resolve()  # `missing/..` does not exist, but leads to a directory that does
     name = re.sub(r"[^a-z0-9]+", "-", target.name.lower())[:63].strip("-") or NAME
     try:
         if target.exists() and (not target.is_dir() or any(target.iterdir())):
             output.refuse(f"{directory} exists already; choose a new directory")
         with _removed_on_failure(target):
-            if app is None:
+            if template is not None:
+                _make_from(template, directory, name)
+            elif app is None:
                 _copy_example(directory, name)
             else:
                 _make_for(app, directory, name)
@@ -127,6 +141,8 @@ def new(
             f"next      put data into {directory / 'edges'}/EDGE/data; the ClientApp finds them by "
             'context.node_config["data"]',
         ]
+    if template is not None and template.missing_package:
+        lines.insert(1, f"install   {shlex.quote(sys.executable)} -m pip install {template.missing_package}")
     output.result(form, "\n".join(lines), {"path": str(directory), "training": name})
 
 
@@ -161,12 +177,25 @@ def _make_for(app: Path, directory: Path, name: str) -> None:
     """Copy an app, and write a training and edges for it. Raises: AppError, OSError."""
     app_config.client_app(app_config.load(app))
     _copy(app, directory / "app", frozenset({directory.resolve()}))
-    edges = len(EDGES)
-    (directory / "training.yaml").write_text(_TRAINING.format(name=name, edges=edges), "utf-8")
-    for number, edge in enumerate(EDGES):
+    _write_manifests(directory, _TRAINING.format(name=name, run_config=_NO_OVERRIDES), EDGES)
+
+
+def _make_from(template: templates.Template, directory: Path, name: str) -> None:
+    for source in template.directories:
+        _copy(source, directory, frozenset({directory.resolve()}))
+    templates.add_reader(directory / "app")
+    training = _TRAINING.format(name=name, run_config=templates.RUN_CONFIG) + template.further_spec
+    _write_manifests(directory, training, templates.EDGES)
+    for edge in templates.EDGES:
+        (directory / "edges" / edge / "data" / "data.csv").write_text(templates.example_table(edge), "utf-8")
+
+
+def _write_manifests(directory: Path, training: str, edges: Sequence[str]) -> None:
+    (directory / "training.yaml").write_text(training, "utf-8")
+    for number, edge in enumerate(edges):
         data = directory / "edges" / edge / "data"
         data.mkdir(parents=True)
-        (data.parent / "site.yaml").write_text(_EDGE.format(number=number, edges=edges), "utf-8")
+        (data.parent / "site.yaml").write_text(_EDGE.format(number=number, edges=len(edges)), "utf-8")
 
 
 def _copy(source: Path, target: Path, skipped: frozenset[Path]) -> None:

@@ -1,0 +1,77 @@
+"""What the federations of `hanse new --template` consist of."""
+
+from __future__ import annotations
+
+import enum
+import importlib.util
+import random
+from pathlib import Path
+
+import simulations
+from federation.apps import comparison
+
+EDGES = ("north", "south", "west")
+
+_SOURCES = Path(simulations.__file__).parent / "templates"
+_READER = Path(comparison.__file__).parent / "dataset_statistics"
+_READER_FILES = ("notation.py", "table_files.py", "table_formats.py", "tables.py")
+
+RUN_CONFIG = """
+      label: ""  # the column to predict (default: the last one)
+      ignore: ""  # columns that the model must not see, separated by commas"""
+_TEST_SET = """\
+  # server:
+  #   data:
+  #     path: test-set  # a directory with tables on which the hub evaluates each round
+"""
+_GROWING_ARRAYS = """\
+  updateChecks:
+    structure: Any  # an update has new trees, so its size varies
+"""
+
+
+class Template(enum.StrEnum):
+    """Each value is the name of a library's module."""
+
+    SKLEARN = "sklearn"
+    TORCH = "torch"
+    XGBOOST = "xgboost"
+
+    @property
+    def directories(self) -> tuple[Path, Path]:
+        return _SOURCES / "common", _SOURCES / self.value
+
+    @property
+    def further_spec(self) -> str:
+        return (_GROWING_ARRAYS if self is Template.XGBOOST else "") + _TEST_SET
+
+    @property
+    def missing_package(self) -> str:
+        """What pip has to install; empty if the library is there."""
+        package = "scikit-learn" if self is Template.SKLEARN else self.value
+        return "" if importlib.util.find_spec(self.value) else package
+
+
+def add_reader(app: Path) -> None:
+    """Copy Hanse's reader of tables into an app, which then does not depend on the release of an edge."""
+    package = app / "tabular" / "reader"
+    package.mkdir()
+    (package / "__init__.py").write_text(
+        '"""Reads CSV and Parquet files. Copied by `hanse new`."""\n', "utf-8"
+    )
+    for name in _READER_FILES:
+        (package / name).write_bytes((_READER / name).read_bytes())
+
+
+def example_table(edge: str) -> str:
+    """Return made-up inspections of machines as CSV, with a text column and gaps."""
+    generator = random.Random(edge)  # noqa: S311 - the same example each time
+    lines = ["age,temperature,load,condition"]
+    for _ in range(150):
+        age, heat = generator.randint(1, 12) + 3 * EDGES.index(edge), generator.gauss(0, 1)
+        load, strain = generator.choice([("light", -1), ("normal", 0), ("heavy", 1)])
+        scores = {"good": 0.3, "worn": (age - 10) / 3 + strain, "overheated": 2 * heat - 0.5}
+        condition = max(scores, key=lambda name: scores[name] + generator.gauss(0, 0.4))
+        temperature = "" if generator.random() < 0.05 else f"{60 + 8 * heat:.1f}"
+        lines.append(f"{age},{temperature},{load},{condition}")
+    return "\n".join(lines) + "\n"

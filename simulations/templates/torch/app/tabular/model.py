@@ -1,0 +1,53 @@
+"""A neural network with PyTorch. Features are rows x numbers, and targets are numbers of classes."""
+
+import numpy as np
+import torch
+from torch import nn
+
+
+def network(feature_count, hidden_units, class_count):
+    return nn.Sequential(
+        nn.Linear(feature_count, hidden_units), nn.ReLU(), nn.Linear(hidden_units, class_count)
+    )
+
+
+def new(feature_count, class_count, settings):
+    torch.manual_seed(0)
+    return _weights(network(feature_count, settings["hidden-units"], class_count))
+
+
+def train(weights, features, targets, settings, seed):
+    torch.manual_seed(seed)
+    module, features, targets = _module(weights), torch.from_numpy(features), torch.from_numpy(targets)
+    optimizer = torch.optim.SGD(module.parameters(), lr=settings["learning-rate"])
+    for _ in range(settings["local-steps"]):
+        for batch in torch.randperm(len(targets)).split(settings["batch-size"]):
+            optimizer.zero_grad()
+            nn.functional.cross_entropy(module(features[batch]), targets[batch]).backward()
+            optimizer.step()
+    return _weights(module)
+
+
+@torch.no_grad()
+def probabilities(weights, features):
+    """Return rows x classes."""
+    return _module(weights).eval()(torch.from_numpy(features)).softmax(dim=1).numpy()
+
+
+def combine(weights, updates, shares):
+    """Return the average of the models of the edges. shares: their parts of all rows."""
+    return {
+        name: np.average([update[name] for update in updates], 0, shares).astype(values.dtype)
+        for name, values in weights.items()
+    }
+
+
+def _module(weights):
+    first, *_, last = weights.values()
+    module = network(first.shape[1], first.shape[0], len(last))
+    module.load_state_dict({name: torch.tensor(values) for name, values in weights.items()})
+    return module
+
+
+def _weights(module):
+    return {name: tensor.numpy() for name, tensor in module.state_dict().items()}
