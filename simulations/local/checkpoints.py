@@ -6,28 +6,28 @@
 A checkpoint is not among the results, because people hand results on. It has the updates of single edges and
 the randomness that protects them. It has no certificates and no tokens: a resumed run creates new ones.
 A resumed run works on a copy, so the checkpoint outlasts a failure of that run.
+
+A directory cannot replace another one in one step. So the earlier checkpoint becomes UID.previous, which
+counts for as long as UID is missing.
 """
 
 from __future__ import annotations
 
-import contextlib
 import os
 import shutil
-import time
 import uuid
 from pathlib import Path
 from typing import Any
 
 import pydantic
 
+from federation import durable
 from federation.runtime import processes
 from simulations.local import live_status
 
-ORPHAN_SECONDS = 30 * 86_400
-"""How long a checkpoint stays if its results are gone. They may only have been moved."""
-
 _RECORD = "checkpoint.json"
 _STATE = "state"
+_PREVIOUS, _PARTIAL = ".previous", ".partial"
 _JOURNALS = "coordinator/state/aggregators/*/*/work/journal"
 _SAVED = (
     _JOURNALS,
@@ -71,7 +71,12 @@ class Checkpoint(pydantic.BaseModel, frozen=True):
 
     @property
     def directory(self) -> Path:
-        return _home() / str(self.uid)
+        return _directory(str(self.uid))
+
+    @property
+    def is_orphaned(self) -> bool:
+        """Whether the results are gone. They may only have been moved."""
+        return not os.path.lexists(self.results)
 
     def journals(self) -> list[Path]:
         return list((self.directory / _STATE).glob(_JOURNALS))
@@ -87,15 +92,22 @@ class Checkpoint(pydantic.BaseModel, frozen=True):
         Raises: OSError; then an earlier checkpoint of the run is unchanged.
         """
         processes.make_private_directory(_home())
-        _remove_orphans()
-        partial = self.directory.with_suffix(".partial")
+        current = _home() / str(self.uid)
+        partial, previous = current.with_suffix(_PARTIAL), current.with_suffix(_PREVIOUS)
         processes.remove_tree(partial)
         try:
             (partial / _STATE).mkdir(mode=0o700, parents=True)
             _transfer(state, partial / _STATE, copies=keeps_state)
             processes.write_private_file(partial / _RECORD, self.model_dump_json(indent=1).encode())
-            self.remove()
-            partial.rename(self.directory)
+            for path in (*partial.rglob("*"), partial):
+                if not path.is_symlink() and (path.is_file() or path.is_dir()):
+                    durable.sync(path)
+            if current.exists():
+                processes.remove_tree(previous)
+                current.rename(previous)
+            partial.rename(current)
+            durable.sync(_home())
+            processes.remove_tree(previous)
         finally:
             processes.remove_tree(partial)
 
@@ -105,7 +117,8 @@ class Checkpoint(pydantic.BaseModel, frozen=True):
 
     def remove(self) -> None:
         """Delete its files. The results stay."""
-        processes.remove_tree(self.directory)
+        for suffix in (_PARTIAL, _PREVIOUS, ""):
+            processes.remove_tree(_home() / f"{self.uid}{suffix}")
 
 
 def of_run(results: Path) -> Checkpoint | None:
@@ -114,12 +127,20 @@ def of_run(results: Path) -> Checkpoint | None:
         uid = uuid.UUID(str(live_status.read(results)["training"]["metadata"]["uid"]))
     except (KeyError, TypeError, ValueError):
         return None
-    return _read(_home() / str(uid))
+    return _read(_directory(str(uid)))
 
 
 def listed() -> list[Checkpoint]:
     """Return all checkpoints of this user."""
-    return [checkpoint for directory in _home().glob("*") if (checkpoint := _read(directory))]
+    uids = sorted({path.stem for path in _home().glob("*")})
+    return [
+        checkpoint for uid in uids if (checkpoint := _read(_directory(uid))) and str(checkpoint.uid) == uid
+    ]
+
+
+def _directory(uid: str) -> Path:
+    current, previous = _home() / uid, _home() / f"{uid}{_PREVIOUS}"
+    return previous if os.path.lexists(previous) and not os.path.lexists(current) else current
 
 
 def _home() -> Path:
@@ -147,11 +168,3 @@ def _transfer(source: Path, target: Path, *, copies: bool) -> None:
                 shutil.copy2(path, target / name)
         except shutil.Error as error:  # it lists every file, all with the same cause
             raise OSError(error.args[0][0][2]) from error
-
-
-def _remove_orphans() -> None:
-    for checkpoint in listed():
-        with contextlib.suppress(OSError):
-            age_seconds = time.time() - checkpoint.directory.stat().st_mtime
-            if age_seconds > ORPHAN_SECONDS and not Path(checkpoint.results).exists():
-                checkpoint.remove()
