@@ -14,9 +14,10 @@ from coordinator.cli import completion
 from coordinator.cli.common import groups
 from coordinator.cli.dataset import datasets
 from coordinator.cli.edge import approvals, join, leave
+from coordinator.cli.experiment import run_commands
 from coordinator.cli.membership import join_tokens, memberships
 from coordinator.cli.model import models, serve
-from coordinator.cli.simulation import doctor, lab, new, simulate
+from coordinator.cli.simulation import checkpoint_commands, doctor, lab, new, simulate
 from coordinator.cli.training import apply, apps, assistant, journal, logs, tracking, trainings, ui, watch
 from federation import release
 
@@ -28,6 +29,8 @@ app = groups.group(
 )
 app.command("new")(new.new)
 app.command("simulate")(simulate.simulate)
+app.add_typer(run_commands.app)
+app.add_typer(checkpoint_commands.app)
 app.command("serve", connects=True)(serve.serve)
 app.command("track")(tracking.track)
 app.command("ui", connects=True)(ui.ui)

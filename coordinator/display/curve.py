@@ -117,15 +117,11 @@ def picture(
     # without a writable home directory it warns that it uses a temporary one
     logging.getLogger("matplotlib").setLevel(logging.ERROR)
     # importing matplotlib takes half a second, so this is done only when it is needed
-    import matplotlib as mpl
-
-    mpl.use("Agg")
-    from matplotlib import pyplot as plt
+    from matplotlib.figure import Figure  # pyplot would change the backend of a notebook
     from PIL import Image
 
-    figure, axes = plt.subplots(
-        1, max(len(series), 1), figsize=(4.5 * max(len(series), 1), 3.2), squeeze=False
-    )
+    figure = Figure(figsize=(4.5 * max(len(series), 1), 3.2))
+    axes = figure.subplots(1, max(len(series), 1), squeeze=False)
     for axis, (name, points) in zip(axes[0], series.items(), strict=False):
         changes = (steady or {}).get(name, Steady())
         axis.plot(
@@ -153,6 +149,5 @@ def picture(
     figure.tight_layout()
     drawn = io.BytesIO()
     figure.savefig(drawn, dpi=120)
-    plt.close(figure)
     # With a palette the file is much smaller. This method keeps the colours of thin lines.
     Image.open(drawn).convert("RGB").quantize(128, Image.Quantize.MAXCOVERAGE).save(path, optimize=True)

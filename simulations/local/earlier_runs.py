@@ -9,6 +9,7 @@ import json
 import os
 import pwd
 import re
+import unicodedata
 import urllib.parse
 import uuid
 from collections.abc import Mapping, Sequence
@@ -19,7 +20,7 @@ from federation import stored_models
 from federation.api import meta
 from federation.api import training as training_api
 from federation.telemetry import round_history
-from simulations.local import live_status, results, scenario
+from simulations.local import live_status, results, run_notes, scenario
 from simulations.local.errors import SimulationError
 
 RUNS = Path("hanse-runs")
@@ -141,7 +142,10 @@ def with_models(directories: Sequence[Path] | None = None) -> list[Run]:
 
 
 def latest_of(name: str, directories: Sequence[Path]) -> Path | None:
-    """Return the last run of a training (NAME or NAMESPACE/NAME), or of a model (start of its SHA-256)."""
+    """Return the last run with this name, of this training (NAME or NAMESPACE/NAME) or model (SHA-256)."""
+    for directory in reversed(directories):
+        if name and run_notes.read(directory).name == unicodedata.normalize("NFC", name):
+            return directory
     for directory in reversed(directories):
         if (directory / STATISTICS_FILE).exists():
             continue
@@ -215,6 +219,7 @@ def with_first_model(plan: scenario.Scenario) -> scenario.Scenario:
         return plan
     runs, training = with_models(), f"{plan.training.metadata.namespace or 'default'}/{first.training}"
     matching = [run for run in runs if run.directory.name == first.training]
+    matching = matching or [run for run in runs if run_notes.read(run.directory).name == first.training]
     matching = matching or [run for run in runs if run.card.get("training") == training]
     if not matching:
         recent_names = ", ".join(run.directory.name for run in runs[-5:])

@@ -99,6 +99,10 @@ class Options:
     request: checkpoints.Request | None = None
     """What a resumed run repeats. None: a run that ends early leaves neither model nor checkpoint."""
     resumed: checkpoints.Checkpoint | None = None
+    fork_server: str = ""
+    """A server that several runs share; empty for a run that starts its own."""
+    parallel_runs: int = 1
+    """How many runs share the machine's cores."""
 
 
 NewToken = Callable[[str, dt.datetime], tuple[str, Mapping[str, Any]]]
@@ -131,7 +135,7 @@ class Simulation:
         self._live_status = live_status.Writer(options.results)
         self._agents: dict[str, Child] = {}
         self._drilled: set[Drill] = set()
-        self._threads = processes.threads_of_each(len(plan.edges))
+        self._threads = processes.threads_of_each(len(plan.edges) * options.parallel_runs)
 
     async def run(self) -> results.Outcome:
         """Run until the training ends, the timeout passes, or the call is cancelled. Afterwards no process is
@@ -183,7 +187,9 @@ class Simulation:
     async def _run(self, state: Path, logs: Path) -> results.Outcome:
         self._view.start("starting the coordinator")
         async with contextlib.AsyncExitStack() as stack:
-            server = stack.enter_context(processes.fork_server(state, extra=self._threads))
+            server = self._options.fork_server or stack.enter_context(
+                processes.fork_server(state, extra=self._threads)
+            )
             coordinator = await self._start_coordinator(state, logs, server)
             stack.push_async_callback(self._stop, coordinator)
             endpoints = await self._endpoints(coordinator, state / "coordinator")
@@ -255,7 +261,8 @@ class Simulation:
             if self._plan.training.spec.server.env_from
             else trace_ids.settings(os.environ),
             server=server,
-            is_fork=forkserver.has_server(),  # a new server is still importing its modules
+            # A new server is still importing its modules.
+            is_fork=bool(self._options.fork_server) or forkserver.has_server(),
         )
 
     async def _endpoints(self, coordinator: Child, directory: Path) -> Mapping[str, str]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import re
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -32,10 +33,10 @@ class PeakMemory:
         return dict(sorted(self._peaks.items()))
 
 
-def descendants(pid: int) -> Iterator[int]:
-    """Yield all living descendants of a process, parents before children."""
+def descendants(pid: int, thread: int | None = None) -> Iterator[int]:
+    """Yield all living descendants of a thread (default: the main one), parents before children."""
     try:
-        children = (_PROC / str(pid) / "task" / str(pid) / "children").read_text().split()
+        children = (_PROC / str(pid) / "task" / str(thread or pid) / "children").read_text().split()
     except OSError:
         return
     for child in children:
@@ -63,6 +64,7 @@ def log_of(pid: int) -> Path | None:
 def named_processes(logs: Path) -> Iterator[tuple[int, str]]:
     """Yield id and NAME of each descendant that writes to `logs`/NAME.log. Forks share one command line."""
     directory = logs.resolve()
-    for pid in descendants(os.getpid()):
+    threads = {os.getpid(), threading.get_native_id()}  # `import hanse` runs a simulation in a thread
+    for pid in (pid for thread in threads for pid in descendants(os.getpid(), thread)):
         if (log := log_of(pid)) and log.parent == directory:
             yield pid, log.stem

@@ -37,17 +37,24 @@ reports that itself.
 
 
 def check(
-    scenario: Scenario, *, results: Path, port: int, metrics_port: int = 0, on_clusters: bool = False
+    scenario: Scenario,
+    *,
+    results: Path,
+    port: int,
+    metrics_port: int = 0,
+    on_clusters: bool = False,
+    imports_app: bool = True,
 ) -> None:
     """Check the app, the data set, the quorum, the port and the disk.
 
     on_clusters: whether the app's dependencies are in images, so that this machine need not have them.
+    imports_app: False if an earlier check has imported the same app.
 
     Raises: SimulationError with the first fault.
     """
     _check_names(scenario)
     _check_dataset_and_quorum(scenario)
-    _check_app(scenario, on_clusters)
+    _check_app(scenario, on_clusters, imports_app)
     _check_port("--port", port)
     _check_port("--metrics-port", metrics_port)
     for directory in (results.parent, Path(tempfile.gettempdir())):
@@ -151,7 +158,7 @@ def _check_dataset_and_quorum(scenario: Scenario) -> None:
         )
 
 
-def _check_app(scenario: Scenario, on_clusters: bool) -> None:
+def _check_app(scenario: Scenario, on_clusters: bool, imports_app: bool) -> None:
     spec = scenario.training.spec
     directory = scenario.app_directory
     try:
@@ -172,7 +179,7 @@ def _check_app(scenario: Scenario, on_clusters: bool) -> None:
                 kinds[described.server_app] = "ServerApp"
         _check_server_app(scenario, "ServerApp" in kinds.values())
         further = processes.further_environment() if spec.server.env_from else {}
-        failure = _import(directory, kinds, {**further, **processes.environment()})
+        failure = _import(directory, kinds, {**further, **processes.environment()}) if imports_app else None
     except app_errors.AppError as error:
         raise SimulationError(f"{scenario.title}: {error}") from error
     if failure is not None:

@@ -43,13 +43,16 @@ def further_environment() -> dict[str, str]:
     }
 
 
+def cores() -> int:
+    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+
+
 def threads_of_each(clients: int) -> dict[str, str]:
     """Return the variables that divide this machine's cores among clients that train at the same time.
 
     The user's own setting takes precedence.
     """
-    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
-    return library_settings.thread_limits(max(cores // clients, 1), os.environ)
+    return library_settings.thread_limits(max(cores() // clients, 1), os.environ)
 
 
 def fork_server(

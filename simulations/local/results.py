@@ -24,7 +24,7 @@ from federation import stored_models, training_status
 from federation.apps import written_files
 from federation.runtime import processes
 from federation.telemetry import round_history
-from simulations.local import live_status
+from simulations.local import live_status, run_notes
 from simulations.local.errors import SimulationError
 
 MODEL_FILE = stored_models.MODEL
@@ -303,7 +303,7 @@ def is_running(directory: Path) -> bool:
 
 
 def _remove_empty_logs(directory: Path) -> None:
-    """Remove logs without a line, and the status of a run that has no other log: it has reached nothing."""
+    """Remove logs without a line, and status and notes of a run without a log: it has reached nothing."""
     logs = directory / LOGS
     for log in logs.glob("*.log"):
         if log.stat().st_size == 0:
@@ -311,6 +311,8 @@ def _remove_empty_logs(directory: Path) -> None:
     with contextlib.suppress(OSError):
         logs.rmdir()
         (directory / live_status.FILE).unlink(missing_ok=True)
+    if not logs.exists():
+        (directory / run_notes.FILE).unlink(missing_ok=True)
 
 
 def _has_files(directory: Path) -> bool:

@@ -36,6 +36,9 @@ class Notes:
     note: str = ""
     tags: tuple[str, ...] = ()
 
+    def added_to(self, earlier: Notes) -> Notes:
+        return Notes(self.name or earlier.name, self.note or earlier.note, (*earlier.tags, *self.tags))
+
 
 def checked(name: object = "", note: object = "", tags: object = ()) -> Notes:
     """Return the notes without surrounding spaces, and each tag once. Raises: SimulationError."""

@@ -10,7 +10,7 @@ import numpy as np
 import pytest
 from safetensors import numpy as safetensors
 
-from coordinator.cli.simulation import simulate
+from coordinator.cli.simulation import local_run
 from coordinator.display import view
 from federation.apps import written_files
 from simulations.local import engine, results, scenario
@@ -126,7 +126,7 @@ def test_strategy_that_cannot_be_made(name: str, reason: str, word: str, tmp_pat
     with results.claim(tmp_path / "run"):
         options = engine.Options(results=tmp_path / "run")
         run = engine.Simulation(
-            scenario.read(tmp_path / "scenario"), options, view.Silent(), simulate.new_token
+            scenario.read(tmp_path / "scenario"), options, view.Silent(), local_run.new_token
         )
         outcome = asyncio.run(run.run())
 

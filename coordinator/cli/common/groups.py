@@ -10,7 +10,7 @@ import difflib
 import errno
 import re
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -87,17 +87,25 @@ class Command(core.TyperCommand):
     def invoke(self, ctx: click.Context) -> Any:
         """Run the command. An error that the user can correct ends it with one sentence."""
         try:
-            return super().invoke(ctx)
+            with refusals(ctx):
+                return super().invoke(ctx)
         except output.Refused as error:
             output.refuse(str(error), error.code)
-        except KubernetesError as error:
-            output.refuse(kube_api.sentence(error))
-        except (AppError, ManifestError, ModelUnreadable, SimulationError) as error:
-            output.refuse(str(error))
-        except OSError as error:
-            if error.errno in (None, errno.EPIPE):  # click ends quietly when a pipe's reader has ended
-                raise
-            output.refuse(f"{error.filename or ctx.info_name}: {error.strerror}")
+
+
+@contextlib.contextmanager
+def refusals(ctx: click.Context) -> Iterator[None]:
+    """Refuse with one sentence for each error that the user can correct."""
+    try:
+        yield
+    except KubernetesError as error:
+        output.refuse(kube_api.sentence(error))
+    except (AppError, ManifestError, ModelUnreadable, SimulationError) as error:
+        output.refuse(str(error))
+    except OSError as error:
+        if error.errno in (None, errno.EPIPE):  # click ends quietly when a pipe's reader has ended
+            raise
+        output.refuse(f"{error.filename or ctx.info_name}: {error.strerror}")
 
 
 class Connecting(Command):

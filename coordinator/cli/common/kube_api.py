@@ -9,7 +9,6 @@ import asyncio
 import contextlib
 import os
 import re
-import signal
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Annotated, TypeVar
@@ -17,7 +16,7 @@ from typing import Annotated, TypeVar
 import click
 import typer
 
-from coordinator.cli.common import output
+from coordinator.cli.common import event_loop, output
 from federation.api import meta
 from federation.kube import client, connection, errors, kubeconfig
 
@@ -52,15 +51,12 @@ EdgeNamespace = Annotated[
 def run(work: Callable[[client.Client], Awaitable[_T]]) -> _T:
     """Connect, run `work`, and return its result. Raises: Refused, KubernetesError."""
     try:
-        return asyncio.run(_connected(work))
+        return event_loop.run(_connected(work))
     except (KeyboardInterrupt, asyncio.CancelledError):
         output.refuse("interrupted", output.INTERRUPTED)
 
 
 async def _connected(work: Callable[[client.Client], Awaitable[_T]]) -> _T:
-    task = asyncio.current_task()
-    assert task is not None
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
     async with await connect() as connected:
         return await work(connected)
 

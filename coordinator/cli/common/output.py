@@ -38,6 +38,8 @@ QUIET, VERBOSE = "hanse.quiet", "hanse.verbose"
 """What `-q` and `-v` set in the meta of a command's context."""
 KUBECONFIG, CONTEXT = "hanse.kubeconfig", "hanse.context"
 """What `--kubeconfig` and `--context` set there."""
+LIBRARY = "hanse.library"
+"""What `import hanse` sets there. The process then belongs to the caller, who gets errors as exceptions."""
 
 
 class Refused(Exception):
@@ -132,10 +134,17 @@ def confirm(question: str, *, yes: bool) -> None:
 
 def refuse(message: str, code: int = CANNOT_START) -> NoReturn:
     """Print one sentence to standard error, without terminal control characters, and end the command."""
+    if is_set(LIBRARY):
+        raise Refused(message, code)
     Console(stderr=True, soft_wrap=True).print(
-        f"hanse: {tables.plain(_pasteable(message))}", style="red", highlight=False, markup=False
+        f"hanse: {sentence(message)}", style="red", highlight=False, markup=False
     )
     raise typer.Exit(code)
+
+
+def sentence(message: str) -> str:
+    """Return an error's text as users read it."""
+    return tables.plain(_pasteable(message))
 
 
 # ---- commands that are suggested -------------------------------------------------------------------------

@@ -20,7 +20,7 @@ from simulations.local import earlier_runs
 
 RUNS = earlier_runs.RUNS
 
-SIMULATION = "A simulation: its directory, or a name that `hanse models list` prints"
+SIMULATION = "A simulation: its directory, or a name that `hanse runs list` prints"
 """The help of an argument for `simulation`, without a full stop."""
 
 SIMULATION_OR_TRAINING = f"{SIMULATION}. Or a training on a cluster: NAMESPACE/NAME, or NAME with -n"

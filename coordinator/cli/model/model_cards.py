@@ -35,7 +35,7 @@ def settings(card: Card) -> dict[str, Any]:
     """Return everything that the model depends on, by dotted path."""
     criterion = {key: value for key, value in (card.get("kept") or {}).items() if key in ("metric", "mode")}
     return dict(
-        _flat(
+        flat(
             {
                 "app": card.get("app_digest"),
                 "dataset": card.get("dataset"),
@@ -60,10 +60,10 @@ def rounds(card: Card) -> int | None:
     )
 
 
-def _flat(value: Mapping[str, Any], before: str = "") -> Iterator[tuple[str, Any]]:
+def flat(value: Mapping[str, Any], before: str = "") -> Iterator[tuple[str, Any]]:
     for key, item in value.items():
         if isinstance(item, Mapping):
-            yield from _flat(item, f"{before}{key}.")
+            yield from flat(item, f"{before}{key}.")
         elif item not in (None, "", []):
             yield f"{before}{key}", item
 
@@ -197,4 +197,4 @@ def _parent(parent: Mapping[str, Any]) -> str:
 
 
 def _pairs(values: Mapping[str, Any]) -> str:
-    return ", ".join(f"{name} {shown(value)}" for name, value in _flat(values))
+    return ", ".join(f"{name} {shown(value)}" for name, value in flat(values))

@@ -5,37 +5,27 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
-import datetime as dt
 import enum
-import functools
-import os
-import secrets
 import shlex
 import signal
 import sys
-from collections.abc import Callable, Coroutine, Mapping
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 from rich.console import Console
 
 import simulations
-from coordinator.cli.common import output, times
-from coordinator.cli.simulation import lab, resuming, summary
+from coordinator.cli.common import event_loop, output, times
+from coordinator.cli.experiment import grid, run_commands, sweep_summary, sweeps
+from coordinator.cli.simulation import lab, local_run, resuming, summary
 from coordinator.cli.training import apply, tracking, ui
-from coordinator.display import curve, view
-from coordinator.hub import config as coordinator_config
-from coordinator.hub.enrollment import tokens
+from coordinator.display import view
 from federation.apps import bundle
-from federation.runtime import library_settings
-from simulations.local import checkpoints, earlier_runs, engine, preflight, results, scenario
-from simulations.local.errors import SimulationFailed
+from simulations.local import checkpoints, engine, results, run_notes
 
 EXAMPLES = Path(simulations.__file__).parent
-
-REPEATED_SIGNAL_SECONDS = 1.0
-"""Signals within this time count as one: `timeout` and `make` repeat a signal to the process group."""
 
 
 class Where(enum.StrEnum):
@@ -63,6 +53,25 @@ def simulate(
         ),
     ] = None,
     settings: apply.Settings = None,
+    sweep: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="NAME=A,B",
+            help="Run once with each value of a setting of the app, or of a field spec.PATH. Repeat it for "
+            f"all combinations, up to {grid.MAX_RUNS:,}.",
+        ),
+    ] = None,
+    parallel: Annotated[
+        int | None,
+        typer.Option(
+            help="With --sweep: the runs at a time, each with its own memory (default: by the cores).",
+            min=1,
+            max=sweeps.MAX_PARALLEL,
+        ),
+    ] = None,
+    name: run_commands.Name = None,
+    note: run_commands.Note = None,
+    tags: run_commands.Tags = None,
     keep: Annotated[
         Path | None,
         typer.Option(
@@ -157,122 +166,100 @@ def simulate(
         offline=offline,
         track=track,
     )
-    resumed: checkpoints.Checkpoint | None = None
-    console = Console(stderr=form.is_document)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # later see to_the_end
-    begun: Path | None = None
-    pages = contextlib.ExitStack()
-    try:
+    notes = run_notes.checked(name or "", note or "", tags or ())
+    on_clusters = on is not Where.PROCESS
+    if on_clusters and resume:
+        output.refuse("--resume is for --on process; a run on clusters leaves only its last model")
+    if on_clusters and (drills or port or metrics_port):
+        output.refuse(
+            "--drill, --port and --metrics-port are for --on process; `hanse lab cut EDGE` cuts a "
+            "cluster's link"
+        )
+    if not on_clusters and (kubernetes or keep_lab):
+        output.refuse("--kubernetes and --keep-lab are for --on bare and --on kind")
+    if sweep and (on_clusters or resume or keep or drills or port or metrics_port or page):
+        output.refuse(
+            "--on, --resume, --keep, --drill, --port, --metrics-port and --ui are for one run, not for "
+            "--sweep; `hanse ui` shows a sweep while it runs"
+        )
+    if parallel and not sweep:
+        output.refuse("--parallel is for the runs of --sweep")
+    console, is_quiet = Console(stderr=form.is_document), output.is_set(output.QUIET)
+    with _interruptible(), contextlib.ExitStack() as pages:
+        if sweep:
+            experiment = sweeps.Sweep(request, grid.parse(sweep), notes, timeout)
+            experiment.run(parallel, view.Silent() if is_quiet else view.Lines(console))
+            sweep_summary.show(experiment, form)
+            return
+        resumed = None
         if resume:
-            if on is not Where.PROCESS:
-                output.refuse("--resume is for --on process; a run on clusters leaves only its last model")
             keep, resumed = resuming.find(keep or place)
             request = resuming.repeated(keep, resumed, request)
-        directory, track = Path(request.directory), request.track
-        plan = _scenario(request, on, resumed)
-        where = (keep or new_run(plan)).resolve()
-        if track:
-            tracking.check(track, "--track")
-        if request.offline:
-            os.environ.update(library_settings.OFFLINE)  # which every process of the run inherits
-        if on is Where.PROCESS:
-            if kubernetes or keep_lab:
-                output.refuse("--kubernetes and --keep-lab are for --on bare and --on kind")
-            options = engine.Options(
-                results=where,
-                keep=request.keep,
-                timeout_seconds=timeout,
-                drills=tuple(engine.Drill.parse(text) for text in drills or []),
-                port=port,
-                beside=functools.partial(tracking.follow, where, track, plan) if track else None,
-                metrics_port=metrics_port,
-                request=request,
-                resumed=resumed,
-            )
-        elif drills or port or metrics_port:
-            output.refuse(
-                "--drill, --port and --metrics-port are for --on process; `hanse lab cut EDGE` cuts a "
-                "cluster's link"
-            )
-        with results.claim(where, resumes=resume), scenario.unpacked(plan, where) as plan:
-            begun = where
-            on_clusters = on is not Where.PROCESS
-            preflight.check(
-                plan, results=where, port=port, metrics_port=metrics_port or 0, on_clusters=on_clusters
-            )
-            if resumed:
-                resuming.check_inputs(plan, where, resumed, request)
-            for note in preflight.notes(plan, on_clusters=on_clusters):
-                output.note(note)
+        simulation = local_run.planned(
+            request, notes, keep=keep, timeout=timeout, resumed=resumed, on_clusters=on_clusters
+        )
+        simulation.options = dataclasses.replace(
+            simulation.options,
+            drills=tuple(map(engine.Drill.parse, drills or ())),
+            port=port,
+            metrics_port=metrics_port,
+        )
+        with local_run.environment_of(request), simulation.prepared():
             if page:
-                pages.enter_context(ui.beside(where))
-            display = view.Silent() if output.is_set(output.QUIET) else view.for_console(console)
-            if on is Where.PROCESS:
-                run = engine.Simulation(plan, options, display, new_token).run
-            else:
-                run = _on_clusters(plan, where, on, kubernetes, node_image, keep_lab, timeout, display)
-            outcome = asyncio.run(to_the_end(run, display))
-            can_continue = outcome.is_unfinished or checkpoints.of_run(where) is not None
-            continuation = resuming.next_command(where, request) if can_continue else ""
-            if outcome.state == results.INTERRUPTED and not continuation:
-                raise KeyboardInterrupt  # there is nothing to sum up
-            outcome.configuration = results.configuration(where) or scenario.configuration(plan)
-            (where / results.REPORT_FILE).write_text(outcome.to_json() + "\n", encoding="utf-8")
-            if continuation and (form.is_document or not sys.stdout.isatty()):
-                # Ctrl-C also ends the reader of a pipe, and then the summary is lost.
-                output.note(f"the training is unfinished; to continue: {continuation}")
-            if form.is_document:
-                if track:
-                    outcome.tracking = tracking.finish(where, track)
-                output.show(form, dataclasses.asdict(outcome))  # a program need not wait for a picture
-            else:
-                summary.show(
-                    console,
-                    outcome,
-                    directory,
-                    drilled=bool(drills),
-                    edges=request.edges,
-                    settings=request.settings,
-                    continuation=continuation,
-                )
-                if track:
-                    tracking.show(tracking.finish(where, track))
-                _draw(console, outcome, where)  # last, because it takes a second and nothing depends on it
+                pages.enter_context(ui.beside(simulation.directory))
+            display = view.Silent() if is_quiet else view.for_console(console)
+            outcome = event_loop.run(
+                _on_clusters(simulation, on, kubernetes, node_image, keep_lab, display)
+                if on_clusters
+                else simulation.train(display)
+            )
+            _sum_up(simulation, request, outcome, console, form)
         if outcome.state == results.INTERRUPTED:
             raise typer.Exit(output.INTERRUPTED)
         if page and sys.stdout.isatty():
             _until_interrupted()
-    except SimulationFailed as error:
-        output.refuse(f"{error}{_to_continue(begun, request)}", output.FAILED)
-    except OSError as error:
-        output.refuse(f"{error.filename or where}: {error.strerror or error}{_to_continue(begun, request)}")
-    except (KeyboardInterrupt, asyncio.CancelledError):
-        next_step = _to_continue(begun, request) or _logs_hint(begun)
-        output.refuse(f"interrupted; every process was ended{next_step}", output.INTERRUPTED)
-    finally:
-        pages.close()
     if not outcome.succeeded:
         raise typer.Exit(output.FAILED)
 
 
-def _scenario(
-    request: checkpoints.Request, on: Where, resumed: checkpoints.Checkpoint | None
-) -> scenario.Scenario:
-    """Read the manifests and apply the options. Raises: SimulationError, ManifestError."""
-    plan = scenario.with_settings(scenario.read(Path(request.directory)), request.settings)
-    plan = scenario.with_edges(plan, request.edges) if request.edges else plan
-    if resumed:
-        return resuming.with_first_model(plan, resumed)
-    if on is Where.PROCESS:
-        return earlier_runs.with_first_model(plan)
-    if (first := plan.training.spec.model.first) is not None and first.training is not None:
-        output.refuse("spec.model.from.training is for --on process; on clusters name a url")
-    return plan
+@contextlib.contextmanager
+def _interruptible() -> Iterator[None]:
+    """End with one sentence at Ctrl-C or SIGTERM. While an event loop runs, that handles the signals."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        yield
+    except (KeyboardInterrupt, asyncio.CancelledError):
+        raise local_run.interruption() from None
 
 
-def _to_continue(run: Path | None, request: checkpoints.Request) -> str:
-    """Return the end of a message about a run that has a checkpoint."""
-    return f"; to continue: {resuming.next_command(run, request)}" if run and checkpoints.of_run(run) else ""
+def _sum_up(
+    simulation: local_run.LocalRun,
+    request: checkpoints.Request,
+    outcome: results.Outcome,
+    console: Console,
+    form: output.Output,
+) -> None:
+    continuation = simulation.record(outcome)
+    if continuation and (form.is_document or not sys.stdout.isatty()):
+        # Ctrl-C also ends the reader of a pipe, and then the summary is lost.
+        output.note(f"the training is unfinished; to continue: {continuation}")
+    if form.is_document:
+        if request.track:
+            outcome.tracking = tracking.finish(simulation.directory, request.track)
+        output.show(form, dataclasses.asdict(outcome))  # a program need not wait for a picture
+        return
+    summary.show(
+        console,
+        outcome,
+        Path(request.directory),
+        drilled=bool(simulation.options.drills),
+        edges=request.edges,
+        settings=request.settings,
+        continuation=continuation,
+    )
+    if request.track:
+        tracking.show(tracking.finish(simulation.directory, request.track))
+    summary.draw(console, outcome, simulation.directory)  # last, because it takes a second
 
 
 def _until_interrupted() -> None:
@@ -301,83 +288,26 @@ def federation(place: Path | None) -> Path:
     return place
 
 
-def _logs_hint(run: Path | None) -> str:
-    """Return a message about the files of an interrupted run."""
-    logs = run is not None and any((run / results.LOGS).glob("*.log"))
-    return f"; see what they wrote with: {output.command('logs', shlex.quote(str(run)))}" if logs else ""
-
-
-Run = Callable[[], Coroutine[Any, Any, results.Outcome]]
-
-
-def _on_clusters(
-    plan: scenario.Scenario,
-    where: Path,
+async def _on_clusters(
+    simulation: local_run.LocalRun,
     on: Where,
     kubernetes: str,
     node_image: str,
     keep_lab: bool,
-    timeout: float | None,
     display: view.View,
-) -> Run:
-    """Return the run on clusters. Its modules are imported only when they are needed."""
+) -> results.Outcome:
+    """Run on clusters, and close the view. The lab's modules are imported only when they are needed."""
     from simulations.clusters import engine as clusters
     from simulations.lab import port as labs
 
     options = clusters.Options(
-        results=where,
+        results=simulation.directory,
         provider=labs.Provider(on.value),
         node_image=node_image,
         keep_lab=keep_lab,
-        timeout_seconds=timeout,
+        timeout_seconds=simulation.options.timeout_seconds,
     )
     if kubernetes:
         options = dataclasses.replace(options, kubernetes=kubernetes)
-    return clusters.Simulation(plan, options, display).run
-
-
-async def to_the_end(run: Run, display: view.View) -> results.Outcome:
-    """Run until the end. Ctrl-C, SIGTERM and a closed terminal cancel the run, which then cleans up."""
-    task = asyncio.current_task()
-    assert task is not None
-    loop = asyncio.get_running_loop()
-    not_before = loop.time()
-
-    def interrupt() -> None:
-        nonlocal not_before
-        if loop.time() >= not_before:
-            not_before = loop.time() + REPEATED_SIGNAL_SECONDS
-            task.cancel()
-
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) is not signal.SIG_IGN:  # as below nohup
-            loop.add_signal_handler(number, interrupt)
-    try:
-        return await run()
-    finally:
-        display.close()
-
-
-def new_token(cluster: str, expires_at: dt.datetime) -> tuple[str, Mapping[str, Any]]:
-    """Return a join token for a simulation's edge, and the hub's record of it."""
-    random_bytes = secrets.token_bytes(tokens.ID_BYTES + tokens.SECRET_BYTES)
-    token, record = tokens.create(random_bytes, expires_at=expires_at, cluster=cluster, approves=True)
-    return token.text, coordinator_config.JoinToken.of(record).model_dump(mode="json")
-
-
-def new_run(plan: scenario.Scenario) -> Path:
-    """Return the directory for the results of a run that starts now."""
-    now = dt.datetime.now(dt.UTC)
-    return earlier_runs.RUNS / f"{plan.training.metadata.name}-{now:%Y%m%d-%H%M%S}-{os.getpid()}"
-
-
-def _draw(console: Console, outcome: results.Outcome, where: Path) -> None:
-    """Draw the curves, or print why that failed. A missing picture must not make the run fail."""
-    series = summary.curves(outcome)
-    if not series:
-        return
-    try:
-        steady, kept_round = summary.steady_curves(outcome), (outcome.model or {}).get("round")
-        curve.picture(where / results.CURVE_FILE, outcome.training, series, steady, kept_round)
-    except Exception as error:  # matplotlib raises many kinds of errors, for example for very large numbers
-        console.print(f"{results.CURVE_FILE} could not be drawn: {error}", highlight=False, markup=False)
+    with contextlib.closing(display):
+        return await clusters.Simulation(simulation.plan, options, display).run()

@@ -197,3 +197,15 @@ def _tool(name: str) -> str:
     if not place.exists() or shutil.which(name) == str(place):
         return name
     return shlex.quote(str(place.relative_to(Path.cwd()) if place.is_relative_to(Path.cwd()) else place))
+
+
+def draw(console: Console, outcome: results.Outcome, where: Path) -> None:
+    """Draw the curves, or print why that failed. A missing picture must not make the run fail."""
+    series = curves(outcome)
+    if not series:
+        return
+    try:
+        steady, kept_round = steady_curves(outcome), (outcome.model or {}).get("round")
+        curve.picture(where / results.CURVE_FILE, outcome.training, series, steady, kept_round)
+    except Exception as error:  # matplotlib raises many kinds of errors, for example for very large numbers
+        console.print(f"{results.CURVE_FILE} could not be drawn: {error}", highlight=False, markup=False)

@@ -15,7 +15,7 @@ from typing import Annotated, Any
 
 import typer
 
-from coordinator.cli.common import output, runs
+from coordinator.cli.common import event_loop, output, runs
 from coordinator.tracker import export, mlflow_client, run_files
 from federation.api.training import TRACKER_PATTERN
 from simulations.local import earlier_runs, live_status, scenario
@@ -105,7 +105,9 @@ def finish(results: Path, url: str) -> dict[str, str]:
         options = ["--to", shlex.quote(url)]
     configuration = earlier_runs.read_json(results / REPORT_FILE).get("configuration") or {}
     try:
-        logged = asyncio.run(_export(results, url, configuration))
+        logged = event_loop.run(_export(results, url, configuration))
+    except asyncio.CancelledError:
+        raise KeyboardInterrupt from None
     except (mlflow_client.TrackerFailed, OSError) as error:
         again = output.command("track", shlex.quote(earlier_runs.shown(results)), *options)
         return {"url": "", "message": f"{str(error).rstrip('.')}. To log the run later: {again}"}

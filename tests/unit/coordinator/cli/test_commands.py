@@ -14,7 +14,7 @@ from typer import testing
 
 from coordinator.cli import hanse
 from coordinator.cli.common import times
-from coordinator.cli.simulation import simulate, summary
+from coordinator.cli.simulation import local_run, simulate, summary
 from federation import release
 from simulations.local import engine, results
 from simulations.local.errors import SimulationFailed
@@ -238,8 +238,8 @@ class Engine:
 def ends(monkeypatch: pytest.MonkeyPatch) -> type[Engine]:
     """Put it there."""
     monkeypatch.setattr(simulate.engine, "Simulation", Engine)
-    monkeypatch.setattr(simulate.preflight, "check", lambda plan, **_: None)
-    monkeypatch.setattr(simulate.curve, "picture", lambda path, title, series: path.write_bytes(b"PNG"))
+    monkeypatch.setattr(local_run.preflight, "check", lambda plan, **_: None)
+    monkeypatch.setattr(summary.curve, "picture", lambda path, title, series: path.write_bytes(b"PNG"))
     return Engine
 
 
@@ -280,7 +280,7 @@ def test_a_picture_that_cannot_be_drawn_fails_no_run(
     def fail(*_: object) -> None:
         raise ValueError("arange: cannot compute length")
 
-    monkeypatch.setattr(simulate.curve, "picture", fail)
+    monkeypatch.setattr(summary.curve, "picture", fail)
     ends.end = outcome()
 
     result = invoke("simulate", "scenario", "--keep", "kept")

@@ -1,5 +1,6 @@
 """Which run `hanse simulate --resume` continues, and when it refuses."""
 
+import errno
 import json
 import os
 import shlex
@@ -7,7 +8,9 @@ import uuid
 from pathlib import Path
 
 import pytest
+from typer import testing
 
+from coordinator.cli import hanse
 from coordinator.cli.simulation import resuming
 from simulations.local import checkpoints, fingerprints, live_status, results, scenario
 from simulations.local.errors import SimulationError
@@ -124,13 +127,50 @@ def test_what_does_not_affect_the_model_may_change() -> None:
     check("spec.round.deadlineSeconds=7200", "spec.server.onDivergence=RestartRound")
 
 
-def test_only_old_checkpoints_without_results_are_removed(study: Path) -> None:
-    orphan, old, moved = unfinished("orphan"), unfinished("old"), unfinished("moved")
-    for checkpoint in (orphan, old):
-        os.utime(checkpoint.directory, (1, 1))
-    for checkpoint in (orphan, moved):
-        Path(checkpoint.results).rename(study / str(checkpoint.uid))
+def checkpoints_command(*words: str) -> testing.Result:
+    return testing.CliRunner().invoke(hanse.app, ["checkpoints", *words])
 
+
+def test_a_checkpoint_stays_until_its_user_deletes_it(study: Path) -> None:
+    moved = unfinished("moved")
+    os.utime(moved.directory, (1, 1))
+    Path(moved.results).rename(study / "elsewhere")
     newest = unfinished("newest")
 
-    assert {checkpoint.uid for checkpoint in checkpoints.listed()} == {old.uid, moved.uid, newest.uid}
+    listing = json.loads(checkpoints_command("list", "-o", "json").stdout)
+    assert [(entry["id"], entry["orphaned"]) for entry in listing] == [
+        (str(moved.uid), True),
+        (str(newest.uid), False),
+    ]
+    for words in (["--orphaned"], ["--yes"], ["", "--yes"], ["newest", "unknown", "--yes"]):
+        assert checkpoints_command("delete", *words).exit_code == 2
+    with results.claim(Path(newest.results), resumes=True):
+        assert "is running" in checkpoints_command("delete", "newest", "--yes").stderr
+    assert len(checkpoints.listed()) == 2
+
+    assert moved.results in checkpoints_command("delete", "--orphaned", "--yes").stderr
+    assert checkpoints.listed() == [newest]
+    assert checkpoints_command("delete", "newest", "--yes").exit_code == 0
+    assert not checkpoints.listed()
+    assert Path(newest.results, results.MODEL_FILE).exists()
+
+
+def test_the_earlier_checkpoint_outlasts_a_failed_replacement(monkeypatch: pytest.MonkeyPatch) -> None:
+    earlier = unfinished("run")
+    later, target, rename = earlier.model_copy(update={"round": 9}), earlier.directory, os.rename
+
+    def failing_disk(source: Path, destination: Path) -> None:
+        if Path(destination) == target:
+            raise OSError(errno.EIO, "Input/output error")
+        rename(source, destination)
+
+    for _ in range(2):
+        with monkeypatch.context() as patch:
+            patch.setattr(os, "rename", failing_disk)
+            with pytest.raises(OSError):
+                later.save(Path("no-state"), keeps_state=False)
+        assert resuming.find(None)[1] == earlier
+
+    later.save(Path("no-state"), keeps_state=False)
+    assert checkpoints.listed() == [later]
+    assert list(target.parent.iterdir()) == [target]
