@@ -170,6 +170,16 @@ spec:
                   required:
                     - source
                   type: object
+                signatures:
+                  description: 'signatures are signatures and reviews of the app, each as JSON text: a Sigstore
+                    bundle, or a signature of Flower. Edges check them. `hanse apply` adds those in the app''s directory
+                    .signatures. No default. At most 16 items. May change at any time.'
+                  items:
+                    maxLength: 8192
+                    type: string
+                  maxItems: 16
+                  type: array
+                  x-kubernetes-list-type: atomic
                 strategy:
                   description: strategy defines the ServerApp of an app that has only a ClientApp. No default. Cannot
                     change after creation, except its rounds.

@@ -12,7 +12,6 @@ import contextlib
 import dataclasses
 import datetime as dt
 import itertools
-import json
 import random
 from collections.abc import Awaitable, Callable, Coroutine
 
@@ -250,22 +249,13 @@ class Agent:
             if offer is not None and offer.pending:
                 return decision.Waiting(reasons.ClusterReason.DATASET_UNAVAILABLE, "", None, message)
             return decision.Refused(reasons.ClusterReason.DATASET_UNAVAILABLE, "", message)
-        request = decision.Request(
+        request = decision.request_of(
+            assignment,
             hub=self._hub,
             cluster=self._settings.cluster,
-            namespace=assignment.namespace,
-            training=assignment.training.partition("/")[2],
-            dataset=assignment.dataset,
-            app_digest=assignment.proven_digest,
-            image=assignment.image or self._backend.default_image,
             own_image=self._backend.default_image,
-            strategy=assignment.strategy,
-            rounds=assignment.rounds,
-            requests=assignment.requests,
-            limits=assignment.limits,
-            privacy=json.loads(assignment.privacy),
             declared_examples=offer.examples,
-            use=decision.Use.TRAINING if assignment.evaluates is None else decision.Use.EVALUATION,
+            config_maps=self._declared.config_maps,
         )
         return decision.decide(request, self._declared.policies, self._settings.now())
 

@@ -486,11 +486,16 @@ def _trigger_of(decision: policy.Decision | None) -> Trigger | None:
 
 
 def _task(assignment: assignments.Assignment) -> assignments.Assignment:
-    """Return the assignment without its address, generation and suspension: a change of these needs no new
-    decision.
+    """Return the assignment without its address, generation, suspension and signatures: a change of these
+    needs no new client.
     """
     return dataclasses.replace(
-        assignment, aggregator_address="", aggregator_server_name="", on_hold=False, generation=0
+        assignment,
+        aggregator_address="",
+        aggregator_server_name="",
+        on_hold=False,
+        generation=0,
+        signatures=(),
     )
 
 

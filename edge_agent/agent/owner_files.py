@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import pathlib
 import threading
+from collections.abc import Mapping
 
 from edge_agent.datasets import offers
 from federation.api import dataset, errors, manifests, policy
@@ -20,10 +21,14 @@ Signature = tuple[tuple[str, int, int], ...]
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Resources:
-    """The owner's data sets and policies at one moment."""
+    """The owner's data sets and policies at one moment.
+
+    config_maps: the data of those that policies refer to, by name.
+    """
 
     offers: tuple[offers.Offer, ...] = ()
     policies: tuple[policy.EdgePolicy, ...] = ()
+    config_maps: Mapping[str, Mapping[str, str]] = dataclasses.field(default_factory=dict)
 
 
 class Directory:
@@ -82,5 +87,10 @@ class Directory:
         self._resources = Resources(
             offers.read(datasets, config_maps),
             tuple(resource for resource in objects if isinstance(resource, policy.EdgePolicy)),
+            {
+                config_map.name: config_map.data
+                for config_map in config_maps
+                if config_map.name in policy.CONFIG_MAPS
+            },
         )
         _log.info("manifests read", path=str(self._path), count=len(objects))

@@ -7,6 +7,7 @@ While the API server is unreachable, the last known resources stay in force.
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import datetime as dt
 import pathlib
 from collections.abc import Callable, Mapping, Sequence
@@ -86,6 +87,7 @@ class Owner:
         """Watch until cancelled."""
         await tasks.together(
             *(self._follow(kind) for kind in KINDS),
+            *(self._follow("ConfigMap", name) for name in policies.CONFIG_MAPS),
             self._check_volumes(),
             self._write_statuses(),
             self._buckets.run(self._changed.set),
@@ -122,18 +124,22 @@ class Owner:
             return published.model_copy(update={"storage": audit.storage})
         return audit
 
-    async def _follow(self, kind: str) -> None:
+    async def _follow(self, kind: str, name: str = "") -> None:
+        """Keep the objects of a kind current, or only the one with this name."""
+        fields = f"metadata.name={name}" if name else ""
         while True:
             try:
-                async with object_watch.following(self._api, kind, self._namespace) as listings:
-                    async for self._objects[kind] in listings:
+                async with object_watch.following(
+                    self._api, kind, self._namespace, fields=fields
+                ) as listings:
+                    async for self._objects[name or kind] in listings:
                         self._read()
             except errors.KubernetesError as error:
                 _log.warning("owner's objects cannot be watched", kind=kind, error=str(error))
                 await asyncio.sleep(RETRY_SECONDS)
 
     def _read(self) -> None:
-        if len(self._objects) < len(KINDS):
+        if len(self._objects) < len(KINDS) + len(policies.CONFIG_MAPS):
             return
         before = self._owned
         self._owned = owner_objects.read(*(self._objects[kind].values() for kind in KINDS))
@@ -146,6 +152,10 @@ class Owner:
 
     def _declare(self) -> None:
         fresh = owner_objects.declared(self._owned, self._volume_states)
+        config_maps = {
+            name: self._objects[name].get(name, {}).get("data") or {} for name in policies.CONFIG_MAPS
+        }
+        fresh = dataclasses.replace(fresh, config_maps=config_maps)
         if fresh != self._declared:
             self._declared = fresh
 

@@ -25,7 +25,7 @@ class Evaluation:
     metric: the metric of spec.rollout; empty without one.
     value: of the model, as a decimal number, or `nan` if the app does not report it.
     beside: the model that was in service, evaluated on the same data; empty if there was none.
-    app_digest: of the app that is stored with the model, for the owner's policy.
+    app_digest, signatures: of the app that is stored with the model, for the owner's policy.
     """
 
     metric: str = ""
@@ -33,6 +33,7 @@ class Evaluation:
     beside: str = ""
     beside_value: str = "nan"
     app_digest: str = ""
+    signatures: tuple[str, ...] = ()
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

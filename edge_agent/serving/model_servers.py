@@ -144,7 +144,7 @@ class ModelServers:
                 return
             evaluations = {name: server.record.stored.get(name, choice.Evaluation()) for name in stored}
             evaluations[f"{evaluated.training}.{evaluated.version}"] = choice.Evaluation(
-                **texts, app_digest=assignment.proven_digest
+                **texts, app_digest=assignment.proven_digest, signatures=assignment.signatures
             )
             server.record = dataclasses.replace(server.record, stored=evaluations)
             server.due_at = 0.0
@@ -312,6 +312,9 @@ class ModelServers:
             limits=model.limits,
             declared_examples=None if offer is None else offer.examples,
             use=decision.Use.SERVICE,
+            signatures=None if stored is None else stored.signatures,
+            config_maps=declared.config_maps,
+            predictor=model.predictor,
         )
 
     async def _state(self, record: choice.Record, deployment: client.Object) -> pod_states.State:

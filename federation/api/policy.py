@@ -55,6 +55,13 @@ class TrainingPattern(Model):
     name: Annotated[Glob, Doc("is a pattern of the name; * matches any text.", _ANY)] = "*"
 
 
+SIGNING_KEYS = "hanse-signing-keys"
+"""The ConfigMap in the agent's namespace with the public keys that `signedBy` names."""
+
+CONFIG_MAPS = (SIGNING_KEYS,)
+"""The owner's ConfigMaps on which decisions depend."""
+
+
 class AppsRule(Model):
     """Matches apps."""
 
@@ -66,8 +73,9 @@ class AppsRule(Model):
         Annotated[tuple[meta.DnsLabel, ...], Field(max_length=32)] | None,
         meta.a_set(
             (
-                "are names of keys, one of which must have signed the app; without it, no signature is "
-                "needed. Not available yet: no app matches."
+                f"are names of public keys in the ConfigMap {SIGNING_KEYS}, whose entries are called NAME or "
+                "NAME.pub. One must have signed the app, and none rejected it. A hub can withhold "
+                "signatures and rejections, so deny an app by its digest. Without it, no signature is needed."
             ),
             _ANY,
         ),
@@ -178,8 +186,8 @@ class PolicyRule(Model):
         | None,
         meta.a_set(
             "are patterns of client images in which * matches any text, for example *@sha256:* for images "
-            "named by digest. Without it, all images match, but in a rule with apps.digests only the edge's"
-            " own client image.",
+            "named by digest. Without it, all images match, but in a rule with apps.digests or "
+            "apps.signedBy only the edge's own client image.",
             _ANY,
         ),
     ] = None

@@ -643,6 +643,10 @@ _APP_REFUSED = (
 )
 
 
+MAXIMUM_SIGNATURES = 16
+MAXIMUM_SIGNATURE_CHARACTERS = 8192
+
+
 class FederatedTrainingSpec(Model):
     """The training as requested by a data scientist."""
 
@@ -672,6 +676,18 @@ class FederatedTrainingSpec(Model):
     )
 
     app: Annotated[App, Doc("is the Flower app.", Change.UNTIL_STARTED)]
+    signatures: Annotated[
+        Annotated[
+            tuple[Annotated[str, Field(max_length=MAXIMUM_SIGNATURE_CHARACTERS)], ...],
+            Field(max_length=MAXIMUM_SIGNATURES),
+        ]
+        | None,
+        meta.atomic(
+            "are signatures and reviews of the app, each as JSON text: a Sigstore bundle, or a signature of "
+            "Flower. Edges check them. `hanse apply` adds those in the app's directory .signatures.",
+            Change.ANY_TIME,
+        ),
+    ] = None
     strategy: Annotated[
         StrategySpec | None,
         Doc("defines the ServerApp of an app that has only a ClientApp.", Change.BUT_ROUNDS),

@@ -51,3 +51,7 @@ class InvalidBundle(AppError):
 
 class BundleTooLarge(AppError):
     """The app's files exceed the limit of a bundle."""
+
+
+class UnusableSignature(AppError):
+    """A file with a signature or a key cannot be used."""

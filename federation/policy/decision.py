@@ -12,11 +12,14 @@ import dataclasses
 import datetime as dt
 import decimal
 import enum
+import json
 from collections.abc import Callable, Mapping, Sequence
 
 from federation.api import globs, images, meta, reasons
 from federation.api import policy as api
+from federation.apps import signatures
 from federation.policy import rules
+from federation.wire import assignments
 
 _Reason = reasons.ClusterReason
 
@@ -46,6 +49,10 @@ class Request:
     privacy: the training's spec.privacy, as received.
     declared_examples: of the data set; None if not declared.
     use: the rules are about the training that made the model, also where its model is used.
+    signatures: of the app, unchecked. None for a model that is not at the edge yet: it can only arrive with
+        an evaluation, which has them.
+    config_maps: the data of the owner's ConfigMaps, by name.
+    predictor: the function that a model server is to call instead of the app's own.
     """
 
     hub: str
@@ -63,6 +70,9 @@ class Request:
     privacy: Mapping[str, object] = dataclasses.field(default_factory=dict)
     declared_examples: int | None = None
     use: Use = Use.TRAINING
+    signatures: tuple[str, ...] | None = ()
+    config_maps: Mapping[str, Mapping[str, str]] = dataclasses.field(default_factory=dict)
+    predictor: str = ""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -79,6 +89,7 @@ class Allowed:
     policy: str = ""
     egress_bytes_per_day: int | None = None
     other_rules: tuple[str, ...] = ()
+    signed_by: tuple[signatures.Verified, ...] = ()
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -116,6 +127,36 @@ class _Finding:
 
 
 _Check = Callable[[Request, rules.Rule, dt.datetime], _Finding | None]
+
+
+def request_of(
+    assignment: assignments.Assignment,
+    *,
+    hub: str,
+    cluster: str,
+    own_image: str,
+    declared_examples: int | None,
+    config_maps: Mapping[str, Mapping[str, str]],
+) -> Request:
+    return Request(
+        hub=hub,
+        cluster=cluster,
+        namespace=assignment.namespace,
+        training=assignment.training.partition("/")[2],
+        dataset=assignment.dataset,
+        app_digest=assignment.proven_digest,
+        image=assignment.image or own_image,
+        own_image=own_image,
+        strategy=assignment.strategy,
+        rounds=assignment.rounds,
+        requests=assignment.requests,
+        limits=assignment.limits,
+        privacy=json.loads(assignment.privacy),
+        declared_examples=declared_examples,
+        use=Use.TRAINING if assignment.evaluates is None else Use.EVALUATION,
+        signatures=assignment.signatures,
+        config_maps=config_maps,
+    )
 
 
 def decide(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetime) -> Decision:
@@ -178,6 +219,7 @@ def _by_strictest(request: Request, allowing: Sequence[rules.Rule]) -> Decision:
         rule.name,
         _granted(request, rule),
         policy=rule.policy,
+        signed_by=_signatures(request, rule),
         egress_bytes_per_day=rule.egress_bytes_per_day,
         other_rules=tuple(other.name for other in allowing if other is not rule),
     )
@@ -273,7 +315,7 @@ def _dataset(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding |
 
 def _image(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     if rule.images is None:
-        return _image_beside_digests(request, rule)
+        return _image_beside_apps(request, rule)
     if any(images.matches(pattern, request.image) for pattern in rule.images):
         return None
     return _Finding(
@@ -282,16 +324,15 @@ def _image(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | N
     )
 
 
-def _image_beside_digests(request: Request, rule: rules.Rule) -> _Finding | None:
-    """An image contains code, too. An owner who allows only approved app digests does not allow
-    other images.
-    """
+def _image_beside_apps(request: Request, rule: rules.Rule) -> _Finding | None:
+    """An image contains code, too. An owner who allows only approved apps does not allow other images."""
     is_own = images.full_name(request.image) == images.full_name(request.own_image)
-    if _denies(request, rule) or rule.digests is None or is_own:
+    if _denies(request, rule) or (rule.digests is None and rule.signers is None) or is_own:
         return None
+    proof = "signature" if rule.digests is None else "digest"
     return _Finding(
         _Reason.IMAGE_NOT_ALLOWED,
-        f"allows apps by digest, and those run in the edge's own client image only, not in {request.image}; "
+        f"allows apps by {proof}, and those run in the edge's own client image only, not in {request.image}; "
         "ask its owner to name the image in the rule's images, or leave out spec.client.image",
     )
 
@@ -303,13 +344,37 @@ def _app(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | Non
             f"allows apps with digest {_one_of(rule.digests)} only, and this one is "
             f"{request.app_digest or 'without a digest'}; ask its owner to review and add it",
         )
-    if rule.signers is not None:
+    if rule.signers is not None and (problem := _signature_problem(request, rule)):
         return _Finding(
-            _Reason.APP_NOT_ALLOWED,
-            f"allows apps signed by {_one_of(rule.signers)} only, and apps are not signed yet; "
-            "ask its owner to allow the app's digest",
+            _Reason.APP_NOT_ALLOWED, f"allows apps signed by {_one_of(rule.signers)} only, and {problem}"
         )
     return None
+
+
+def _signature_problem(request: Request, rule: rules.Rule) -> str:
+    verified = _signatures(request, rule)
+    if _denies(request, rule):  # nothing that the hub adds may lift a denial
+        return "" if any(signature.approves for signature in verified) else "this one is not"
+    if not any(map(signatures.public_keys, _keys(request, rule).values())):
+        return f"its ConfigMap {api.SIGNING_KEYS} has no such public key; ask its owner to add it"
+    if not request.app_digest:
+        return "an app that is installed in an image has no signature; pack the app"
+    if request.predictor:
+        return "a signature covers only the predictor that the app names; leave out spec.predictor"
+    if rejecting := [signature.key for signature in verified if not signature.approves]:
+        return f"{rejecting[0]} has rejected this one; `hanse app verify` shows the review"
+    if verified or request.signatures is None:
+        return ""
+    return f"the hub sent no such signature of {request.app_digest}; have it signed with `hanse app sign`"
+
+
+def _keys(request: Request, rule: rules.Rule) -> dict[str, str]:
+    entries = request.config_maps.get(api.SIGNING_KEYS, {})
+    return {name: text for name, text in entries.items() if signatures.key_name(name) in (rule.signers or ())}
+
+
+def _signatures(request: Request, rule: rules.Rule) -> tuple[signatures.Verified, ...]:
+    return signatures.verify(request.app_digest, request.signatures or (), _keys(request, rule))
 
 
 def _strategy(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:

@@ -47,6 +47,7 @@ class Assignment:
     generation: the generation of the training's spec. It increases when the training is suspended and when it
         is resumed.
     evaluates: set if the training only evaluates a model.
+    signatures: of the app, as received.
     """
 
     uid: str
@@ -68,6 +69,7 @@ class Assignment:
     on_hold: Annotated[bool, pydantic.Field(alias="resting")] = False  # its name in annotations
     generation: int = 0
     evaluates: EvaluatedModel | None = None
+    signatures: tuple[str, ...] = ()
 
     @property
     def from_bundle(self) -> bool:
@@ -147,6 +149,7 @@ def to_wire(assignment: Assignment, *, same_address: bool = False) -> hanse_pb2.
         same_address=same_address,
         resting=assignment.on_hold,
         generation=assignment.generation,
+        signatures=assignment.signatures,
         evaluates=None
         if assignment.evaluates is None
         else hanse_pb2.EvaluatedModel(**dataclasses.asdict(assignment.evaluates)),
@@ -175,6 +178,10 @@ def from_wire(message: hanse_pb2.Assignment, hub_address: str = "") -> Assignmen
                 raise InvalidAssignment(f"{title}: {field} is no JSON object")
         except (ValueError, RecursionError) as error:
             raise InvalidAssignment(f"{title}: {field} is not JSON: {error}") from error
+    if len(message.signatures) > training_api.MAXIMUM_SIGNATURES or any(
+        len(signature) > training_api.MAXIMUM_SIGNATURE_CHARACTERS for signature in message.signatures
+    ):
+        raise InvalidAssignment(f"{title}: its signatures are too many or too long")
     return Assignment(
         uid=message.uid,
         namespace=message.namespace,
@@ -198,6 +205,7 @@ def from_wire(message: hanse_pb2.Assignment, hub_address: str = "") -> Assignmen
         ),
         on_hold=message.resting,
         generation=message.generation,
+        signatures=tuple(message.signatures),
         evaluates=_evaluated(message, title),
     )
 

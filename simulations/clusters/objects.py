@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from federation.apps import bundle, config, on_clusters
+from federation.apps import bundle, config, on_clusters, signature_files
 from federation.apps.errors import AppError
 from simulations.lab.images import targets
 from simulations.local.errors import SimulationError
@@ -96,7 +96,11 @@ def hub(scenario: Scenario, images: Mapping[str, str] | None = None) -> tuple[li
     if scenario.app_directory is None:
         return objects, training
     try:
-        app, training = on_clusters.training(training, bundle.pack(scenario.app_directory))
+        packed = bundle.pack(scenario.app_directory)
+        app, training = on_clusters.training(training, packed)
+        signature_files.attach(
+            training["spec"], signature_files.of_app(scenario.app_directory), packed.digest
+        )
     except AppError as error:
         raise SimulationError(f"{scenario.title}: {error}") from error
     return [*objects, app], training

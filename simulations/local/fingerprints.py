@@ -28,6 +28,7 @@ _MAY_CHANGE = (
     "spec.model.from",  # the journal has a copy
     "spec.round.deadlineSeconds",
     "spec.server.onDivergence",
+    "spec.signatures",
     "spec.tracking",
 )
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 from federation import scratch
 from federation.api import model_urls
-from federation.apps import bundle, probe
+from federation.apps import bundle, probe, signature_files
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.trust import identity as identities
@@ -72,11 +72,11 @@ def notes(scenario: Scenario, *, on_clusters: bool = False) -> list[str]:
     """
     app = scenario.app_directory
     try:
-        note = "" if app is None else bundle.about_left_out(bundle.pack(app))
+        about_app = [] if app is None else _about_app(app)
     except app_errors.AppError as error:
         raise SimulationError(f"{scenario.title}: {error}") from error
     return [
-        *([note] if note else []),
+        *about_app,
         *_without_namespace(scenario),
         *dict.fromkeys(f"{file.location}: {file.problem}" for file in missing_files.find(scenario)),
         *shared_folders.warnings(scenario),
@@ -111,6 +111,12 @@ def _about_tracking(scenario: Scenario, on_clusters: bool) -> list[str]:
     if mlflow is None or on_clusters:
         return []
     return [f"spec.tracking applies to clusters; `--track {mlflow.url}` logs a simulation"]
+
+
+def _about_app(directory: Path) -> list[str]:
+    packed = bundle.pack(directory)
+    outdated = signature_files.attach({}, signature_files.of_app(directory), packed.digest)
+    return [note for note in (bundle.about_left_out(packed), *outdated) if note]
 
 
 def _without_namespace(scenario: Scenario) -> list[str]:

@@ -23,7 +23,7 @@ from federation.api.dataset import EdgeDataset
 from federation.api.errors import ManifestError
 from federation.api.policy import EdgePolicy
 from federation.api.training import ConfigMapSource, FederatedTraining
-from federation.apps import bundle, run_record
+from federation.apps import bundle, run_record, signature_files
 from federation.apps import config as app_config
 from federation.apps.errors import AppError
 from simulations.local import original_files
@@ -285,6 +285,8 @@ def write_hub(scenario: Scenario, path: Path) -> None:
     document = copy.deepcopy(scenario.training.manifest())
     if scenario.app_directory is not None:
         document["spec"]["app"]["source"]["path"] = str(scenario.app_directory)
+        if paths := signature_files.of_app(scenario.app_directory):
+            signature_files.attach(document["spec"], paths, bundle.pack(scenario.app_directory).digest)
     _write(path, [document, *(cluster.manifest() for cluster in scenario.clusters)])
 
 

@@ -143,9 +143,10 @@ spec:
                           type: array
                           x-kubernetes-list-type: set
                         signedBy:
-                          description: 'signedBy are names of keys, one of which must have signed the app; without
-                            it, no signature is needed. Not available yet: no app matches. No default. At most 32
-                            items. May change at any time.'
+                          description: signedBy are names of public keys in the ConfigMap hanse-signing-keys, whose
+                            entries are called NAME or NAME.pub. One must have signed the app, and none rejected
+                            it. A hub can withhold signatures and rejections, so deny an app by its digest. Without
+                            it, no signature is needed. No default. At most 32 items. May change at any time.
                           items:
                             maxLength: 63
                             minLength: 1
@@ -158,8 +159,8 @@ spec:
                     images:
                       description: images are patterns of client images in which * matches any text, for example
                         *@sha256:* for images named by digest. Without it, all images match, but in a rule with
-                        apps.digests only the edge's own client image. No default. At most 64 items. May change
-                        at any time.
+                        apps.digests or apps.signedBy only the edge's own client image. No default. At most 64 items.
+                        May change at any time.
                       items:
                         maxLength: 1024
                         minLength: 1

@@ -90,6 +90,7 @@ rules:
   verbs:
   - get
   - list
+  - watch
   - create
   - delete
 - apiGroups:

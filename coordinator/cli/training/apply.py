@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 
 from coordinator.cli.common import kube_api, output, times
-from coordinator.cli.training import apps, watch
+from coordinator.cli.training import app_signing, apps, watch
 from federation.api import manifests as api_manifests
 from federation.api import meta, overrides
 from federation.api.training import FederatedTraining
@@ -56,6 +56,7 @@ def apply(
         ),
     ] = "",
     settings: Settings = None,
+    signature_paths: app_signing.Signatures = None,
     dry_run: Annotated[
         DryRun,
         typer.Option(
@@ -86,7 +87,7 @@ def apply(
         document = resource.manifest(defaults=False)
         if namespace:
             document["metadata"]["namespace"] = namespace
-        objects += apps.for_cluster(document, _file(path).parent)
+        objects += apps.for_cluster(document, _file(path).parent, signature_paths or ())
     trainings = [manifest for manifest in objects if manifest["kind"] == watch.KIND]
     names = [f"{training['metadata']['namespace']}/{training['metadata']['name']}" for training in trainings]
 

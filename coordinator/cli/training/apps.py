@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -9,18 +10,21 @@ import typer
 
 from coordinator.cli.common import groups, output
 from coordinator.cli.edge import edge_manifests
+from coordinator.cli.training import app_signing
 from federation import durable
 from federation.api import manifests as api_manifests
-from federation.apps import bundle, on_clusters
+from federation.apps import bundle, on_clusters, signature_files
 
 app = groups.group(
-    "app", "Flower apps: pack them for a cluster.", "hanse app manifests simulations/hospitals/training.yaml"
+    "app", "Flower apps: pack and sign them.", "hanse app manifests simulations/hospitals/training.yaml"
 )
+app.command("sign")(app_signing.sign)
+app.command("verify")(app_signing.verify)
 
 
 @app.callback()
 def commands() -> None:
-    """Flower apps: pack them for a cluster."""
+    """Flower apps: pack and sign them."""
 
 
 @app.command("build")
@@ -93,15 +97,25 @@ def _namespaces_to_create(printed: list[dict[str, Any]]) -> str:
     return " && ".join(f"kubectl create namespace {name}" for name in names if name != "default")
 
 
-def for_cluster(resource: dict[str, Any], directory: Path) -> list[dict[str, Any]]:
+def for_cluster(
+    resource: dict[str, Any], directory: Path, signature_paths: Sequence[Path] = ()
+) -> list[dict[str, Any]]:
     """Return the objects for a cluster. For a training with a local path, this includes its packed app.
+
+    signature_paths: a training gets these signatures, and those in its app's directory.
 
     Raises: errors.AppError, OSError.
     """
-    source = resource["spec"]["app"]["source"] if resource["kind"] == "FederatedTraining" else {}
-    if "path" not in source:
+    if resource["kind"] != "FederatedTraining":
         return [resource]
-    return [*on_clusters.training(resource, _pack(directory / source["path"]))]
+    objects = [resource]
+    if path := resource["spec"]["app"]["source"].get("path"):
+        objects = [*on_clusters.training(resource, _pack(directory / path))]
+        signature_paths = [*signature_files.of_app(directory / path), *signature_paths]
+    spec = objects[-1]["spec"]
+    for note in signature_files.attach(spec, signature_paths, spec["app"].get("digest", "")):
+        output.note(note)
+    return objects
 
 
 def _pack(directory: Path) -> bundle.Bundle:

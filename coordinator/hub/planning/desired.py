@@ -243,11 +243,21 @@ def is_paused(snap: snapshot.Snapshot, stage: Stage) -> bool:
 
 
 def _assignment(snap: snapshot.Snapshot, stage: Stage, lacks_slot: bool) -> assignments.Assignment:
-    training, spec, app = snap.training, snap.training.spec, snap.training.app
-    assert isinstance(app, snapshot.App)
     is_halted = stage is Stage.SUSPENDED or is_paused(snap, stage)
     on_hold = is_halted or lacks_slot
     ready = not on_hold and (stage in ACTIVE or stage is Stage.STOPPING)
+    return dataclasses.replace(
+        assignment_of(snap.training),
+        aggregator_address=snap.aggregator.address if ready else "",
+        aggregator_server_name=snap.aggregator.server_name if ready else "",
+        on_hold=on_hold,
+    )
+
+
+def assignment_of(training: snapshot.Training) -> assignments.Assignment:
+    """Return what edges are asked to do, before there is an aggregator. The app must have been read."""
+    spec, app = training.spec, training.app
+    assert isinstance(app, snapshot.App)
     strategy = _strategy(training)
     return assignments.Assignment(
         uid=training.uid,
@@ -256,8 +266,7 @@ def _assignment(snap: snapshot.Snapshot, stage: Stage, lacks_slot: bool) -> assi
         dataset=spec.dataset,
         app_digest=app.digest,
         client_app=app.client_app or None,
-        aggregator_address=snap.aggregator.address if ready else "",
-        aggregator_server_name=snap.aggregator.server_name if ready else "",
+        signatures=spec.signatures or (),
         run_config=json.dumps(spec.app.run_config, sort_keys=True),
         privacy=json.dumps(spec.privacy.manifest(), sort_keys=True),
         image=spec.client.image or "",
@@ -266,7 +275,6 @@ def _assignment(snap: snapshot.Snapshot, stage: Stage, lacks_slot: bool) -> assi
         limits=spec.client.resources.limits,
         requests=spec.client.resources.requests,
         maximum_restarts=spec.client.maximum_restarts,
-        on_hold=on_hold,
         generation=training.generation,
         evaluates=training.evaluates,
     )

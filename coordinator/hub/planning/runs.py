@@ -23,7 +23,9 @@ from federation.api import training as api
 OBJECT_UID = "objectUid"
 """The key of metadata for the uid that the API server gave the object, where `uid` is that of the run."""
 
-_NOT_TRAINED = frozenset({"ttl_seconds_after_finished", "suspend", "retrain_policy", "tracking"})
+_NOT_TRAINED = frozenset(
+    {"ttl_seconds_after_finished", "signatures", "suspend", "retrain_policy", "tracking"}
+)
 """Fields that do not affect what is trained."""
 
 

@@ -64,10 +64,10 @@ rules:
     resources: [poddisruptionbudgets]
     verbs: [create, patch, delete]
   # Passes apps to clients, checks whether a data set's ConfigMap exists, and confirms `hanse leave`. Keeps the
-  # last lines of clients that ended, and deletes them after a week.
+  # last lines of clients that ended, and deletes them after a week. Watches the keys that policies name.
   - apiGroups: [""]
     resources: [configmaps]
-    verbs: [get, list, create, delete]
+    verbs: [get, list, watch, create, delete]
   # Stores the agent's identity, and the certificates and settings of clients.
   - apiGroups: [""]
     resources: [secrets]

@@ -162,7 +162,7 @@ REFUSALS = {
         {},
         Reason.APP_NOT_ALLOWED,
         "policy cardiology-only of budapest allows apps signed by cardiology-keys only, "
-        "and apps are not signed yet; ask its owner to allow the app's digest",
+        "and its ConfigMap hanse-signing-keys has no such public key; ask its owner to add it",
     ),
     "own server app": (
         {"strategies": ["FedAvg"]},

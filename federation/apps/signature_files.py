@@ -1,0 +1,86 @@
+"""Reads the signatures that lie with an app, and adds them to its training.
+
+They are in the app's hidden directory `.signatures`. It is never packed, so signing keeps the digest.
+"""
+
+from __future__ import annotations
+
+import json
+import pathlib
+from collections.abc import Sequence
+from typing import Any
+
+from federation.api import training, yaml_text
+from federation.apps import errors, signatures
+
+DIRECTORY = ".signatures"
+MAXIMUM_FILE_BYTES = 256 * 1024
+_SIGNED_PARTS = ("messageSignature", "dsseEnvelope", "base64Signature", "signature")
+
+
+def directory_of(app: pathlib.Path) -> pathlib.Path:
+    """app: a directory, or a packed app."""
+    return app / DIRECTORY if app.is_dir() else app.with_name(app.name + DIRECTORY)
+
+
+def of_app(app: pathlib.Path) -> list[pathlib.Path]:
+    return sorted(directory_of(app).glob("[!.]*.json"))
+
+
+def read_text(path: pathlib.Path) -> str:
+    """Read a key or a signature. Raises: UnusableSignature, ManifestError, OSError."""
+    with path.open("rb") as file:
+        content = file.read(MAXIMUM_FILE_BYTES + 1)
+    if len(content) > MAXIMUM_FILE_BYTES:
+        raise errors.UnusableSignature(
+            f"{path} has more than {MAXIMUM_FILE_BYTES} bytes, so it is no key or signature"
+        )
+    return yaml_text.decode(content, str(path))
+
+
+def read(path: pathlib.Path) -> list[str]:
+    """Return the documents in a file, without the parts that edges ignore. Raises: as `read_text`.
+
+    A file may also have a list, or Flower Hub's answer with `verifications`.
+    """
+    text = read_text(path)
+    try:
+        content = json.loads(text)
+    except (ValueError, RecursionError):
+        content = None
+    if isinstance(content, dict):
+        content = content.get("verifications", [content])
+    if not isinstance(content, list) or not all(
+        isinstance(document, dict) and document.keys() & _SIGNED_PARTS for document in content
+    ):
+        raise errors.UnusableSignature(
+            f"{path} is neither a Sigstore bundle nor a signature of Flower; make one with `hanse app sign`"
+        )
+    kept = (*_SIGNED_PARTS, "signed_at")
+    return [json.dumps({name: document[name] for name in kept if name in document}) for document in content]
+
+
+def attach(spec: dict[str, Any], paths: Sequence[pathlib.Path], app_digest: str = "") -> list[str]:
+    """Add signatures to a training's spec. Return a sentence for each that is not about `app_digest`.
+
+    Raises: as `read_text`.
+    """
+    documents, notes = dict.fromkeys(spec.get("signatures") or ()), []
+    for path in paths:
+        for document in read(path):
+            if app_digest and not signatures.may_be_about(app_digest, document):
+                notes.append(f"{path} is no signature of this version of the app; have it signed again")
+            elif len(document) > training.MAXIMUM_SIGNATURE_CHARACTERS:
+                raise errors.UnusableSignature(
+                    f"{path}: a signature has at most {training.MAXIMUM_SIGNATURE_CHARACTERS} characters; "
+                    "shorten the review"
+                )
+            else:
+                documents[document] = None
+        if len(documents) > training.MAXIMUM_SIGNATURES:
+            raise errors.UnusableSignature(
+                f"{path}: a training has at most {training.MAXIMUM_SIGNATURES} signatures; remove some"
+            )
+    if documents:
+        spec["signatures"] = list(documents)
+    return notes
