@@ -11,7 +11,7 @@ import pathlib
 from collections.abc import AsyncIterator, Callable
 
 from edge_agent.gate import config as configs
-from edge_agent.gate import egress, holds, passes, routes, server, sessions, streaming, upstream
+from edge_agent.gate import egress, holds, passes, routes, server, sessions, stream_audit, streaming, upstream
 from federation import durable
 from federation.audit import writer
 from federation.telemetry import logs
@@ -51,6 +51,8 @@ class Gate:
         while not certificate.exists():  # noqa: ASYNC110  (the agent writes it, and may start later)
             await asyncio.sleep(POLL_SECONDS)
         async with _alone_in(self._config.state_directory):
+            with contextlib.suppress(OSError, writer.AuditError):  # each route tries again, and reports it
+                stream_audit.recover(self._config.state_directory, self._audit)
             listener, self.port = await server.listen(self._config.listen_address, certificate, self._serve)
             self.listening.set()
             _log.info("gate listens", address=self._config.listen_address)

@@ -125,7 +125,7 @@ class Egress:
         request = "ask its owner to raise limits.egressBytesPerDay"
         until = None
         if size_bytes > limit_bytes:
-            message = f"{limit}, and one reply has more; use a smaller model, or {request}"
+            message = f"{limit}, and one message has more; use a smaller model, or {request}"
         else:
             until = dt.datetime.combine(self._count.day + dt.timedelta(days=1), dt.time(), dt.UTC)
             message = f"{limit}, and too few are left; wait until {until:%Y-%m-%d %H:%M} UTC, or {request}"

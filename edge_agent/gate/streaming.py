@@ -1,35 +1,137 @@
-"""The handler of a route without filters: passes the bytes of a session on as they arrive."""
+"""The handler of a route without filters: passes the bytes of a session on as they arrive.
+
+Each call of the client has one call to the aggregator, and they end together. The gate stores no message, so
+client and aggregator resume their transfers as after any lost connection, also when the gate has died.
+"""
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import time
+from collections.abc import Sequence
 
 import grpc.aio
+from google.protobuf import message as protobuf_message
 
-from edge_agent.gate import sessions
-from federation.runtime import tasks
+from edge_agent.gate import holds, sessions, stream_audit
+from federation.api import reasons
+from federation.audit import writer
+from federation.runtime import failpoints, tasks
+from federation.telemetry import logs
 from federation.trust import calls
+from federation.wire import codec, denials, frames, limits, transfers
+from federation.wire import hanse_pb2 as pb
+
+_log = logs.get_logger(__name__)
+
+FREE_LINES, LINES_PER_MESSAGE, SECONDS_PER_LINE = 256, 8, 5.0
+"""An app must not push earlier lines out of the audit log. A client may cause FREE_LINES lines, some for each
+message of the hub, and one more every few seconds. Beyond that its frames wait.
+"""
 
 
 class Streaming:
     def __init__(self, outlet: sessions.Outlet) -> None:
         self._outlet = outlet
+        self._audit = stream_audit.StreamAudit(outlet.route, outlet.directory, outlet.audit)
+        self._opened_at = time.monotonic()
+        self._granted_lines = FREE_LINES
+        self._synced_lines = 0
+        #: A reply is counted whole when it begins, so that no day's bytes are wasted on half of one.
+        self._prepaid_bytes, self._prepaid_day = 0, outlet.now().date()
 
     async def run(self) -> None:
         """Do nothing: a session with the aggregator lasts as long as the client's call."""
 
     async def serve(self, client: sessions.ClientCall) -> None:
-        async with self._outlet.upstream.session() as aggregator:
-            await client.admit()
-            await tasks.together(self._pass_down(aggregator, client), self._pass_up(client, aggregator))
+        try:
+            self._outlet.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+            async with self._outlet.upstream.session() as aggregator:
+                await client.admit()
+                failpoints.reach("gate.session-open")
+                await tasks.together(self._pass_down(aggregator, client), self._pass_up(client, aggregator))
+        except (OSError, writer.AuditError) as error:
+            _log.error("state of the gate not written", error=str(error))
+            message = (
+                f"the gate of {self._outlet.cluster} cannot write its audit log or its counts, so nothing "
+                "leaves; ask its owner to check the gate's disk"
+            )
+            self._outlet.holds.show(holds.Hold(reasons.ClusterReason.STORAGE_FULL, message))
+            raise sessions.Interrupted(message) from error
+        finally:
+            self._refund()
+            with contextlib.suppress(OSError, writer.AuditError):  # the next reply writes the line first
+                self._audit.interrupt()
+                await self._sync()
 
     async def _pass_down(self, aggregator: grpc.aio.StreamStreamCall, client: sessions.ClientCall) -> None:
         while (message := await aggregator.read()) is not grpc.aio.EOF:
+            for frame in frames.aggregator_frames(message):
+                if self._audit.arrives(frame):
+                    self._granted_lines += LINES_PER_MESSAGE
+                elif isinstance(frame, frames.Chunk):
+                    failpoints.reach("gate.chunk-arrived")
             await client.write(message)
 
     async def _pass_up(self, client: sessions.ClientCall, aggregator: grpc.aio.StreamStreamCall) -> None:
+        is_first = True
         while (message := await client.read()) is not None:
-            await self._outlet.egress.spend(len(message))
+            due_at = self._opened_at + (self._audit.lines - self._granted_lines) * SECONDS_PER_LINE
+            if (delay_seconds := due_at - time.monotonic()) > 0:
+                await asyncio.sleep(delay_seconds)
+            try:
+                message = await self._account_for(message)
+            except (protobuf_message.DecodeError, codec.WireError) as error:
+                self._audit.stopped(len(message), denials.Reason.BAD_MESSAGE, "its frames are not valid")
+                raise denials.Denied(denials.Reason.BAD_MESSAGE, detail=str(error)) from error
+            if is_first:
+                self._outlet.holds.clear(reasons.ClusterReason.STORAGE_FULL)
+                is_first = False
             await calls.write(aggregator, message)
         await aggregator.done_writing()
         await asyncio.Event().wait()  # the aggregator ends the session
+
+    async def _account_for(self, message: bytes) -> bytes:
+        """Count and audit a message of the client. Return the bytes that may leave."""
+        together = frames.client_frames(message)
+        if frames.serialised_bytes(together) != len(message):  # it has bytes that belong to no frame
+            message = frames.serialise(together)
+        chunk_bytes = sum(len(frame.data) for frame in together if isinstance(frame, frames.Chunk))
+        announced_bytes = _announced_bytes(together)
+        due_bytes = len(message) - chunk_bytes + announced_bytes
+        if announced_bytes:
+            self._audit.interrupt()  # if the client has given up the rest of the previous reply
+            self._refund()
+        day = await self._outlet.egress.spend(
+            due_bytes, lambda hold: self._audit.stopped(due_bytes, hold.reason, hold.message)
+        )
+        if announced_bytes:
+            self._prepaid_bytes, self._prepaid_day = announced_bytes, day
+        self._audit.leave(together)
+        await self._sync()
+        self._prepaid_bytes = self._audit.unsent_bytes
+        if chunk_bytes:
+            failpoints.reach("gate.chunk-audited")
+        return message
+
+    def _refund(self) -> None:
+        self._outlet.egress.refund(self._prepaid_bytes, self._prepaid_day)
+        self._prepaid_bytes = 0
+
+    async def _sync(self) -> None:
+        if (lines := self._audit.lines) > self._synced_lines:
+            await asyncio.to_thread(self._outlet.audit.sync)
+            self._synced_lines = lines
+
+
+def _announced_bytes(together: Sequence[pb.ClientFrame | frames.Chunk]) -> int:
+    """Return how many bytes the transfers have that begin in these frames. Raises: codec.WireError."""
+    begins = [
+        frame.begin for frame in together if not isinstance(frame, frames.Chunk) and frame.HasField("begin")
+    ]
+    for begin in begins:
+        codec.check_size("transfer id", len(begin.transfer_id), limits.MAX_ID_CHARACTERS, "characters")
+        if begin.offset > begin.total_bytes:
+            raise transfers.OffsetMismatch(begin.transfer_id, begin.total_bytes, begin.offset)
+    return sum(begin.total_bytes - begin.offset for begin in begins)

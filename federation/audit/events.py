@@ -38,11 +38,13 @@ _CANONICAL_JSON = 2
 class Kind(enum.StrEnum):
     """What happened.
 
+    SENDING: at most this many bytes of a long message are about to leave. A line SENT follows.
     SENT, STOPPED: the gate let a message leave, or kept it back.
     ALLOWED, REFUSED, WAITING: the agent decided about a training.
     REPAIRED: a writer removed a line that a crash had left incomplete.
     """
 
+    SENDING = "Sending"
     SENT = "Sent"
     STOPPED = "Stopped"
     ALLOWED = "Allowed"
@@ -52,6 +54,7 @@ class Kind(enum.StrEnum):
 
 
 _ACTIONS = {
+    Kind.SENDING: (1, "Allowed"),
     Kind.SENT: (1, "Allowed"),
     Kind.ALLOWED: (1, "Allowed"),
     Kind.STOPPED: (2, "Denied"),

@@ -40,14 +40,23 @@ def serialise(together: Outgoing | Sequence[Outgoing]) -> bytes:
 
     Law: the bytes are the same as protobuf's for ClientFrames or AggregatorFrames.
     """
+    return b"".join(_serialised_parts(together if isinstance(together, Sequence) else (together,)))
+
+
+def serialised_bytes(together: Sequence[Outgoing]) -> int:
+    """Return the length of `serialise(together)`, without copying a chunk."""
+    return sum(map(len, _serialised_parts(together)))
+
+
+def _serialised_parts(together: Sequence[Outgoing]) -> list[codec.Buffer]:
     parts: list[codec.Buffer] = []
-    for frame in together if isinstance(together, Sequence) else (together,):
+    for frame in together:
         if isinstance(frame, Chunk):
             parts += _chunk_frame(frame)
         else:
             serialised: bytes = frame.SerializeToString()
             parts += (bytes((_FRAMES,)), _varint(len(serialised)), serialised)
-    return b"".join(parts)
+    return parts
 
 
 def client_frames(data: bytes) -> list[pb.ClientFrame | Chunk]:

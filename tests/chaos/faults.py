@@ -176,6 +176,7 @@ def draw(seed: int, *, disks: bool = True) -> Plan:
         shape = dataclasses.replace(shape, declared=True)
     faults += _step(random.Random(f"steps {seed}"), shape, faults)
     faults += _twice(random.Random(f"twice {seed}"))
+    faults += _gate(random.Random(f"gate {seed}"), shape)
     return Plan(
         seed, shape, tuple(faults), SHORT_GRACE_SECONDS if short else GRACE_SECONDS, snapshots=snapshots
     )
@@ -237,6 +238,8 @@ def visits(name: str, shape: Shape) -> int:
     if name.startswith("client."):
         by_process = ("client.app-loaded", "client.link-up")
         return edges if name in by_process else 4 * replies if name == "client.keep-sync" else replies
+    if name.startswith("gate."):
+        return edges if name == "gate.session-open" else replies
     if name in STEPS or name.startswith("agent."):
         return edges
     if name.startswith("coordinator."):
@@ -368,6 +371,25 @@ def _twice(rng: random.Random) -> list[Fault]:
     if rng.random() >= TWICE_SHARE:
         return []
     return [Fault("twice", rng.choice(("aggregator", "client")))]
+
+
+# -- the gate ------------------------------------------------------------------------------------------------
+
+GATE_SHARE = 1 / 5
+"""Of all seeds."""
+
+
+def _gate(rng: random.Random, shape: Shape) -> list[Fault]:
+    """In some runs, add a gate that dies or stands still."""
+    if rng.random() >= GATE_SHARE:
+        return []
+    name = rng.choice([name for name in PLACES if name.startswith("gate.")])
+    choices = (
+        Fault("point", name, value=rng.randint(1, visits(name, shape))),
+        Fault("kill", "gate", **_instant(rng, shape)),
+        Fault("stop", "gate", value=rng.choice((1.0, 35.0)), **_instant(rng, shape)),
+    )
+    return rng.choices(choices, (5, 3, 1))
 
 
 Make = Callable[[random.Random, Shape], list[Fault]]

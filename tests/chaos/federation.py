@@ -1,7 +1,7 @@
 """A federation whose processes may be killed. They are restarted, as on a cluster.
 
 The coordinator and the agents are child processes of the harness, and they restart aggregators and clients as
-usual. All connections between edges and hub, and between clients and aggregator, go through a proxy.
+usual. All connections between edges and hub, and between gates and aggregator, go through a proxy.
 """
 
 from __future__ import annotations
@@ -55,6 +55,7 @@ MODULES = {
     "aggregator": "coordinator.aggregator",
     "agent": "edge_agent",
     "client": "edge_agent.client",
+    "gate": "edge_agent.gate",
 }
 
 
@@ -179,6 +180,7 @@ class Federation:
             "aggregator": self._places.aggregator_logs,
             "agent": [self._places.logs / f"{edge}.log" for edge in edges],
             "client": [log for edge in edges for log in self._places.client_logs(edge)],
+            "gate": [self._places.gate_log(edge) for edge in edges],
         }[role]
         writers = {pid: memory.log_of(pid) for pid in system.pids()}
         return [pid for log in map(Path.resolve, logs) for pid in writers if writers[pid] == log]

@@ -63,7 +63,10 @@ class Places:
 
     def client_logs(self, name: str) -> list[Path]:
         """What an edge's clients say, all that ran there."""
-        return sorted((self.edge(name) / "state" / "logs").glob("*.log"))
+        return sorted((self.edge(name) / "state" / "logs").glob("client-*.log"))
+
+    def gate_log(self, name: str) -> Path:
+        return self.edge(name) / "state" / "logs" / "gate.log"
 
     def clients(self, name: str) -> Path:
         """Where the clients of an edge keep their work."""

@@ -30,7 +30,10 @@ def test_every_place_and_every_kind_of_fault_is_drawn() -> None:
     assert set(failpoints.NAMES) - set(faults.PLACES) == {"aggregator.journal-cut"}
     kinds = {"point", "kill", "stop", "link", "disk", "clock", "twice", "suspend", "raise"}
     assert {fault.kind for fault in drawn} == kinds
-    assert {fault.target for fault in drawn if fault.kind in ("kill", "stop", "clock")} == set(faults.ROLES)
+    assert {fault.target for fault in drawn if fault.kind in ("kill", "stop", "clock")} == {
+        *faults.ROLES,
+        "gate",
+    }
     assert {fault.target for fault in drawn if fault.how.startswith(("EIO", "ENOSPC"))} == set(
         faults.DISK_PLACES
     )
