@@ -17,6 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from federation.api import globs, images, meta, reasons
 from federation.api import policy as api
+from federation.api import release as release_api
 from federation.apps import signatures
 from federation.policy import rules
 from federation.wire import assignments
@@ -88,6 +89,7 @@ class Allowed:
     limits: Mapping[str, str] = dataclasses.field(default_factory=dict)
     policy: str = ""
     egress_bytes_per_day: int | None = None
+    release: release_api.Release | None = None
     other_rules: tuple[str, ...] = ()
     signed_by: tuple[signatures.Verified, ...] = ()
 
@@ -214,13 +216,29 @@ def decide_by_rules(
 
 def _by_strictest(request: Request, allowing: Sequence[rules.Rule]) -> Decision:
     """Choose among the rules that allow a training. A laxer rule lifts no limit on what leaves the edge."""
-    rule = min(allowing, key=lambda rule: (rule.egress_bytes_per_day is None, rule.egress_bytes_per_day or 0))
+    by_egress = sorted(
+        allowing, key=lambda rule: (rule.egress_bytes_per_day is None, rule.egress_bytes_per_day or 0)
+    )
+    filtering = [rule for rule in by_egress if rule.release is not None]
+    rule = (filtering or by_egress)[0]
+    if rival := next((other for other in filtering if other.release != rule.release), None):
+        message = (
+            f"policies {rule.name} and {rival.name} of {request.cluster} both allow it, with a different "
+            "release; ask its owner to narrow one of them"
+        )
+        return Refused(_Reason.POLICY_DENIED, rule.name, message)
+    # This is no part of _CHECKS, because a small data set would then be left to a rule without `release`.
+    if rule.release and (finding := _too_few(request, rule.release.minimum_examples or 1, "release")):
+        return Refused(
+            finding.reason, rule.name, f"policy {rule.name} of {request.cluster} {finding.message}"
+        )
     return Allowed(
         rule.name,
         _granted(request, rule),
         policy=rule.policy,
         signed_by=_signatures(request, rule),
-        egress_bytes_per_day=rule.egress_bytes_per_day,
+        egress_bytes_per_day=by_egress[0].egress_bytes_per_day,
+        release=rule.release,
         other_rules=tuple(other.name for other in allowing if other is not rule),
     )
 
@@ -445,21 +463,23 @@ def _limits(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | 
 
 
 def _examples(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
-    if rule.minimum_examples is None:
-        return None
-    demand = f"demands at least {rule.minimum_examples} examples"
+    return None if rule.minimum_examples is None else _too_few(request, rule.minimum_examples, "limits")
+
+
+def _too_few(request: Request, minimum: int, section: str) -> _Finding | None:
+    demand = f"demands at least {minimum} examples" if minimum > 1 else "demands a count of examples"
     if request.declared_examples is None:
         return _Finding(
             _Reason.TOO_FEW_EXAMPLES,
             f"{demand}, and data set {request.dataset} declares none; "
             "its owner can set spec.declare.examples",
         )
-    if request.declared_examples >= rule.minimum_examples:
+    if request.declared_examples >= minimum:
         return None
     return _Finding(
         _Reason.TOO_FEW_EXAMPLES,
         f"{demand}, and data set {request.dataset} has {request.declared_examples}; "
-        "ask its owner to lower limits.minimumExamples or to add data",
+        f"ask its owner to lower {section}.minimumExamples or to add data",
     )
 
 

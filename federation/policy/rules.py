@@ -14,6 +14,7 @@ from collections.abc import Iterable, Iterator, Mapping
 
 from federation.api import meta
 from federation.api import policy as api
+from federation.api import release as release_api
 
 DAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 _DAY_MINUTES = 24 * 60
@@ -152,6 +153,7 @@ class Rule:
     strategies: tuple[str, ...] | None = None
     maximum_epsilon: decimal.Decimal | None = None
     ceilings: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    release: release_api.Release | None = None
     egress_bytes_per_day: int | None = None
     maximum_rounds: int | None = None
     minimum_examples: int | None = None
@@ -199,6 +201,7 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
         images=rule.images,
         digests=rule.apps.digests if rule.apps else None,
         signers=rule.apps.signed_by if rule.apps else None,
+        release=rule.release,
         strategies=rule.strategies,
         manual_approval=rule.approval is api.Approval.MANUAL,
         approved=frozenset(

@@ -435,3 +435,21 @@ def test_trainings_do_not_need_serve() -> None:
     closed = {**SERVE, "schedule": {"windows": ["Sat 10:00-11:00"]}}
     assert isinstance(decide(closed, use=policy.Use.SERVICE), policy.Allowed)
     assert isinstance(decide(closed, use=policy.Use.EVALUATION), policy.Waiting)
+
+
+def test_a_rule_without_release_lifts_no_filter() -> None:
+    lax = {"name": "any", "limits": {"egressBytesPerDay": "1Ki"}}
+    strict = {"name": "filtered", "release": {"arrays": ["bias"], "minimumExamples": 11}}
+    decision = decide(lax, strict)
+    assert (decision.rule, decision.release.arrays, decision.egress_bytes_per_day) == (
+        "filtered",
+        ("bias",),
+        1024,
+    )
+    assert "lower release.minimumExamples" in decide(lax, strict, declared_examples=10).message
+    assert decide(lax, {"release": {}}, declared_examples=None).reason == Reason.TOO_FEW_EXAMPLES
+
+
+def test_two_different_releases_for_one_training_refuse_it() -> None:
+    decision = decide({"name": "all", "release": {"arrays": ["*"]}}, {"name": "none", "release": {}})
+    assert "policies all and none of budapest both allow it, with a different release" in decision.message
