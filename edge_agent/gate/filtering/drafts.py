@@ -49,7 +49,7 @@ def reply_header(message: pb.MessageHeader) -> pb.MessageHeader:
     )
 
 
-def stopped(message: pb.MessageHeader, error: replies.Stopped) -> Draft:
+def stopped(message: pb.MessageHeader, error: Exception) -> Draft:
     """Return the error reply that leaves in place of a stopped one."""
     cause = str(error) if isinstance(error, replies.Refused) else WITHHELD
     header = reply_header(message)

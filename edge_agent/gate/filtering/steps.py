@@ -13,7 +13,7 @@ from federation.wire import hanse_pb2 as pb
 
 Ask: TypeAlias = Callable[[int], Awaitable[replies.Reply | None]]
 """Gives the message to the copy with this number, from 0, and returns its filtered reply. None: it failed,
-was stopped or took longer than the release allows. Cancelling it withdraws the message.
+was stopped or took longer than the release allows. It may be cancelled.
 """
 
 

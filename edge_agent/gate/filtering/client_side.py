@@ -1,0 +1,172 @@
+"""Plays the aggregator for one copy of the app. Its replies go into the spool, and nothing goes further."""
+
+from __future__ import annotations
+
+import asyncio
+import pathlib
+from collections.abc import Callable
+
+from google.protobuf import message as protobuf_message
+
+from edge_agent.gate import sessions
+from edge_agent.gate.filtering import inbox, waiting
+from edge_agent.gate.filtering import spool as spools
+from edge_agent.gate.filters import replies
+from federation.runtime import tasks
+from federation.wire import codec, denials, frames, limits, outbox, protocol
+from federation.wire import hanse_pb2 as pb
+
+REPLY_FACTOR = 4
+SPARE_BYTES = 16 * 1024**2
+"""A reply may have REPLY_FACTOR times the bytes of its message, and this many more. So an app can answer
+float16 with float64, but cannot fill the disk.
+"""
+
+
+class ClientSide:
+    """One copy's transfers, which survive its connections."""
+
+    def __init__(self, copy: int, spool: spools.Spool, on_contact: Callable[[], None]) -> None:
+        self._copy, self._spool, self._on_contact = copy, spool, on_contact
+        self._inbox = inbox.Inbox(spool.directory / f"copy-{copy}.partial", self._keep, holds=False)
+        self._outbox = outbox.Outbox(receiver_holds=True)
+        self._queue = self._new_queue()
+        self._wake, self._drained, self._changed = asyncio.Event(), asyncio.Event(), asyncio.Event()
+        self._asked: dict[str, codec.OutgoingMessage] = {}
+        self._unanswered: set[str] = set()
+        self._rejections: dict[str, str] = {}
+        """Why the reply to a message was not stored, by the message's id."""
+        self._load_failure = ""
+        self._arriving: str | None = None
+        """The message whose reply is arriving; None while chunks are skipped."""
+        self._is_ending = False
+
+    def _new_queue(self) -> outbox.FrameQueue[pb.AggregatorFrame]:
+        return outbox.FrameQueue(self._outbox, lambda begin: pb.AggregatorFrame(begin=begin))
+
+    async def ask(self, entry: spools.Entry, message: codec.OutgoingMessage) -> pathlib.Path:
+        """Return the file with the copy's reply, once it exists. Raises: replies.Stopped."""
+        path, message_id = self._spool.copy_path(entry, self._copy), entry.message_id
+        self._asked[message_id] = message
+        self._unanswered.add(message_id)
+        try:
+            while not path.exists():
+                if cause := self._rejections.get(message_id, self._load_failure):
+                    raise replies.Stopped(cause)
+                self._outbox.put(message)
+                self._wake.set()
+                self._changed.clear()
+                await self._changed.wait()
+        finally:
+            self._asked.pop(message_id, None)
+            self._outbox.keep_only(self._asked.__contains__)
+        self._unanswered.discard(message_id)
+        return path
+
+    def withdraw(self, message_id: str) -> None:
+        """Tell the copy that it need not answer. It remembers that, so the message cannot be asked again."""
+        self._rejections.pop(message_id, None)
+        if message_id in self._unanswered:
+            self._unanswered.remove(message_id)
+            self._send(pb.AggregatorFrame(withdrawn=pb.MessageWithdrawn(message_id=message_id)))
+
+    def end(self, goodbye: pb.Goodbye) -> None:
+        """Pass a goodbye on to the connected client. A later client belongs to a resumed training."""
+        if not self._is_ending:
+            self._is_ending = True
+            self._send(pb.AggregatorFrame(goodbye=goodbye))
+
+    async def serve(self, call: sessions.ClientCall) -> None:
+        """Raises: denials.Denied, sessions.Interrupted."""
+        await call.admit()
+        try:
+            if await self._welcome(call):
+                await tasks.together(self._read(call), self._write(call))
+        except (codec.WireError, protobuf_message.DecodeError, OSError) as error:
+            raise sessions.Interrupted(f"the gate cannot take the reply: {error}") from error
+        finally:
+            self._outbox.link_lost()
+            self._changed.set()
+
+    async def _welcome(self, call: sessions.ClientCall) -> bool:
+        if (data := await call.read()) is None:
+            return False
+        first = frames.client_frames(data)[0]
+        if isinstance(first, frames.Chunk) or first.WhichOneof("body") not in ("hello", "failure"):
+            raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="a session begins with hello")
+        self._on_contact()
+        if first.HasField("failure"):
+            detail = first.failure.message[: limits.MAX_REASON_CHARACTERS]
+            self._load_failure = f"the client cannot work: {detail}"
+            return False
+        version = protocol.agree(first.hello.protocol)
+        if isinstance(version, denials.Denial):
+            raise denials.Denied(version)
+        self._load_failure, self._arriving, self._is_ending = "", None, False
+        self._queue = self._new_queue()
+        welcome = pb.ClientWelcome(protocol=version, receiving=await waiting.in_thread(self._inbox.link_up))
+        await call.write(frames.serialise(pb.AggregatorFrame(welcome=welcome)))
+        self._outbox.link_up(first.hello.receiving, first.hello.held)
+        self._changed.set()  # a restarted client needs its message again
+        return True
+
+    def _send(self, frame: pb.AggregatorFrame) -> None:
+        self._queue.send(frame)
+        self._wake.set()
+
+    async def _write(self, call: sessions.ClientCall) -> None:
+        while True:
+            self._wake.clear()
+            together = self._queue.next(messages=not self._is_ending)
+            self._drained.set()
+            if together:
+                await call.write(frames.serialise(together))
+            elif self._is_ending:
+                return
+            else:
+                await self._wake.wait()
+
+    async def _read(self, call: sessions.ClientCall) -> None:
+        while (data := await call.read()) is not None:
+            for frame in frames.client_frames(data):
+                if isinstance(frame, frames.Chunk):
+                    await self._receive(frame)
+                elif frame.HasField("begin"):
+                    await self._begin(frame.begin)
+                elif frame.HasField("received"):
+                    self._outbox.received(frame.received)
+            while self._queue:  # confirmations must not pile up for a client that does not read them
+                self._drained.clear()
+                await self._drained.wait()
+
+    async def _begin(self, begin: pb.TransferBegin) -> None:
+        message_id = self._arriving = outbox.answered_by(begin.transfer_id) or ""
+        entry = self._spool.entries.get(message_id)
+        if entry is None or not self._spool.awaits(message_id, self._copy):
+            self._confirm(begin.transfer_id[: limits.MAX_ID_CHARACTERS])
+            return
+        limit_bytes = REPLY_FACTOR * self._spool.message_path(entry).stat().st_size + SPARE_BYTES
+        if begin.total_bytes > limit_bytes:
+            self._reject(message_id, f"the reply has {begin.total_bytes} bytes, the gate takes {limit_bytes}")
+        await self._receive(begin)
+
+    async def _receive(self, frame: pb.TransferBegin | frames.Chunk) -> None:
+        if self._arriving is None:
+            return
+        try:
+            if (transfer_id := await waiting.in_thread(self._inbox.take, frame)) is not None:
+                self._confirm(transfer_id)
+        except (codec.TooLarge, codec.HeaderInvalid, OSError) as error:  # another attempt would not help
+            self._reject(self._arriving, f"the reply cannot be stored: {error}")
+
+    def _keep(self, header: pb.MessageHeader, file: pathlib.Path) -> None:
+        self._spool.keep_copy(outbox.answered_by(header.message_id) or "", self._copy, file)
+
+    def _reject(self, message_id: str, cause: str) -> None:
+        self._rejections[message_id] = cause
+        self._confirm(outbox.reply_id(message_id))
+
+    def _confirm(self, transfer_id: str) -> None:
+        self._arriving = None
+        self._send(pb.AggregatorFrame(received=pb.TransferReceived(transfer_id=transfer_id)))
+        self._changed.set()

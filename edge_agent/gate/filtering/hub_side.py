@@ -1,0 +1,127 @@
+"""The gate's own session with the aggregator. It knows no client, so no app can open, close or stall it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from typing import NoReturn
+
+import grpc.aio
+from google.protobuf import message as protobuf_message
+
+from edge_agent.gate import upstream
+from edge_agent.gate.filtering import inbox, message_files, waiting
+from edge_agent.gate.filtering import spool as spools
+from federation import backoff
+from federation.runtime import tasks
+from federation.telemetry import logs
+from federation.trust import calls
+from federation.wire import codec, frames, outbox, protocol
+from federation.wire import hanse_pb2 as pb
+
+_log = logs.get_logger(__name__)
+
+FIRST_RETRY_SECONDS = 0.1
+LONGEST_RETRY_SECONDS = 10.0
+
+_LINK_ERRORS = (grpc.aio.AioRpcError, asyncio.InvalidStateError, codec.WireError, protobuf_message.DecodeError)
+
+
+class HubSide:
+    """Puts the hub's messages into the spool, and sends replies until they are confirmed."""
+
+    def __init__(
+        self,
+        aggregator: upstream.Upstream,
+        spool: spools.Spool,
+        *,
+        greet: Callable[[pb.ClientHello], None],
+        on_message: Callable[[], Awaitable[None]],
+        on_settled: Callable[[str], Awaitable[None]],
+        on_goodbye: Callable[[pb.Goodbye], None],
+    ) -> None:
+        """on_settled: gets the id of each message that is withdrawn, or whose reply is confirmed."""
+        self._aggregator, self._spool, self._greet = aggregator, spool, greet
+        self._on_message, self._on_settled, self._on_goodbye = on_message, on_settled, on_goodbye
+        self._inbox = inbox.Inbox(spool.directory / "hub.partial", spool.admit, holds=True)
+        self._outbox = outbox.Outbox(receiver_holds=False, repeats_bytes=True)
+        self._queue = outbox.FrameQueue(self._outbox, lambda begin: pb.ClientFrame(begin=begin))
+        self._wake = asyncio.Event()
+        self._failures = 0
+
+    def send(self, reply: codec.OutgoingMessage) -> None:
+        self._outbox.put(reply)
+        self._wake.set()
+
+    async def run(self) -> NoReturn:
+        """Connect again after each end, because a training can resume. Raises: OSError of the disk."""
+        for entry in self._spool.entries.values():
+            self._inbox.held = message_files.read(self._spool.message_path(entry)).arrays or self._inbox.held
+        while True:
+            try:
+                async with self._aggregator.session() as call:
+                    await self._exchange(call)
+            except _LINK_ERRORS as error:
+                detail = error.details() if isinstance(error, grpc.aio.AioRpcError) else str(error)
+                _log.warning("link lost", name=self._spool.directory.parent.name, detail=detail)
+            self._outbox.link_lost()
+            await asyncio.sleep(backoff.seconds(self._failures, FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS))
+            self._failures += 1
+
+    async def _exchange(self, call: grpc.aio.StreamStreamCall) -> None:
+        hello = pb.ClientHello(
+            protocol=pb.ProtocolRange(oldest=protocol.OLDEST, newest=protocol.NEWEST),
+            held=list(self._inbox.held),
+            receiving=await waiting.in_thread(self._inbox.link_up),
+            warm=True,
+        )
+        self._greet(hello)
+        await call.write(frames.serialise(pb.ClientFrame(hello=hello)))
+        await tasks.together(self._read(call), self._write(call))
+
+    async def _write(self, call: grpc.aio.StreamStreamCall) -> NoReturn:
+        while True:
+            self._wake.clear()
+            if together := self._queue.next():
+                await calls.write(call, frames.serialise(together))
+            else:
+                await self._wake.wait()
+
+    async def _read(self, call: grpc.aio.StreamStreamCall) -> None:
+        while (data := await call.read()) is not grpc.aio.EOF:
+            for frame in frames.aggregator_frames(data):
+                if isinstance(frame, frames.Chunk):
+                    await self._receive(frame)
+                    continue
+                match frame.WhichOneof("body"):
+                    case "welcome":
+                        await self._welcomed(frame.welcome)
+                    case "begin":
+                        await self._receive(frame.begin)
+                    case "received":
+                        self._outbox.received(frame.received)
+                        await self._settle(outbox.answered_by(frame.received.transfer_id) or "")
+                    case "withdrawn":
+                        await self._settle(frame.withdrawn.message_id)
+                    case "goodbye":
+                        self._on_goodbye(frame.goodbye)
+                        return
+
+    async def _welcomed(self, welcome: pb.ClientWelcome) -> None:
+        unconfirmed = self._outbox.waiting
+        self._outbox.link_up(welcome.receiving, chunk_bytes=welcome.chunk_bytes)
+        self._wake.set()
+        for transfer_id in unconfirmed - self._outbox.waiting:  # its confirmation was lost with a connection
+            await self._settle(outbox.answered_by(transfer_id) or "")
+        await self._on_message()  # the last connection may have ended while one was stored
+
+    async def _receive(self, frame: pb.TransferBegin | frames.Chunk) -> None:
+        if (transfer_id := await waiting.in_thread(self._inbox.take, frame)) is not None:
+            self._failures = 0
+            self._queue.send(pb.ClientFrame(received=pb.TransferReceived(transfer_id=transfer_id)))
+            self._wake.set()
+            await self._on_message()
+
+    async def _settle(self, message_id: str) -> None:
+        await self._on_settled(message_id)
+        self._outbox.keep_only(lambda reply_id: outbox.answered_by(reply_id) in self._spool.entries)

@@ -1,0 +1,253 @@
+"""The handler of a route with a `release`: turns each message of the hub into at most one reply.
+
+    1. The message is stored and counted.
+    2. Copies of the app answer it, and each answer is filtered.
+    3. The answers are combined and encoded (`steps`), and the reply is stored. Its bytes are now final.
+    4. At the next tick of the time grid, the reply is counted, audited and sent.
+
+Hub and app may collude. So the hub must see no effect of steps 2 and 3 before the tick: no frame, no hold and
+no audit line. A restarted gate continues after the last stored step, and starts the message's clock again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import functools
+import hashlib
+import pathlib
+from collections.abc import Sequence
+
+from edge_agent.gate import holds, sessions
+from edge_agent.gate.filtering import client_side, drafts, hub_side, message_files, reading, waiting
+from edge_agent.gate.filtering import spool as spools
+from edge_agent.gate.filtering import steps as step_types
+from edge_agent.gate.filters import chain, replies
+from federation.api import reasons
+from federation.api import release as api
+from federation.audit import events, writer
+from federation.runtime import tasks
+from federation.telemetry import logs
+from federation.wire import codec, limits
+from federation.wire import hanse_pb2 as pb
+
+_log = logs.get_logger(__name__)
+
+DISK_RETRY_SECONDS = 5.0
+
+_NO_DISK = holds.Hold(
+    reasons.ClusterReason.NOT_ADMITTED,
+    "the edge's gate cannot store messages; ask its owner to check the gate's log and volume",
+)
+
+_UNRELATED_TO_CONTENT = {"aggregator_address", "aggregator_server_name", "rounds", "egress_bytes_per_day"}
+"""Fields of a route that may change while a stored reply stays valid."""
+
+
+class Filtering:
+    """A `sessions.RouteHandler`."""
+
+    def __init__(
+        self,
+        outlet: sessions.Outlet,
+        release: api.Release,
+        steps: step_types.Steps | None = None,
+        copies: int = 1,
+    ) -> None:
+        self._outlet, self._route, self._release = outlet, outlet.route, release
+        self._steps = steps or step_types.Steps()
+        terms = self._route.model_dump_json(exclude=_UNRELATED_TO_CONTENT, exclude_defaults=True)
+        self._terms = hashlib.sha256(terms.encode()).hexdigest()
+        self._spool = spools.Spool(outlet.directory / "spool")
+        self._is_open, self._has_client = asyncio.Event(), asyncio.Event()
+        self._copies = [
+            client_side.ClientSide(copy, self._spool, self._has_client.set) for copy in range(copies)
+        ]
+        self._hub = hub_side.HubSide(
+            outlet.upstream,
+            self._spool,
+            greet=self._steps.greet,
+            on_message=self._take_new_messages,
+            on_settled=self._close,
+            on_goodbye=self._end_clients,
+        )
+        self._tasks = asyncio.TaskGroup()
+        self._answering: dict[str, asyncio.Task[None]] = {}
+        self._turn = asyncio.Lock()
+
+    async def run(self) -> None:
+        try:
+            await waiting.in_thread(self._spool.open)
+            self._is_open.set()
+            async with self._tasks:
+                await self._take_new_messages()
+                await self._await_first_client()
+                await self._hub.run()
+        except* (OSError, writer.AuditError):
+            self._outlet.holds.show(_NO_DISK)
+            await asyncio.sleep(DISK_RETRY_SECONDS)
+            raise
+
+    async def serve(self, client: sessions.ClientCall) -> None:
+        if client.copy >= len(self._copies):
+            raise sessions.Interrupted("the gate has no route for this copy of the client")
+        await self._is_open.wait()
+        await self._copies[client.copy].serve(client)
+
+    async def _await_first_client(self) -> None:
+        """Keep the first round from starting while an image is pulled. This is timed like a reply."""
+        if self._steps.waits_for_client and not self._spool.has_begun:
+            began_at = asyncio.get_running_loop().time()
+            await tasks.at_most(self._release.reply_deadline_seconds, self._has_client.wait())
+            await waiting.until_tick(began_at, self._release.reply_interval_seconds)
+            await waiting.in_thread(self._spool.begin)
+
+    def _end_clients(self, goodbye: pb.Goodbye) -> None:
+        for copy in self._copies:
+            copy.end(goodbye)
+
+    async def _close(self, message_id: str) -> None:
+        if (answering := self._answering.pop(message_id, None)) is not None:
+            answering.cancel()
+        self._withdraw(message_id)
+        await waiting.in_thread(self._spool.close, message_id)
+
+    def _withdraw(self, message_id: str) -> None:
+        for copy in self._copies:
+            copy.withdraw(message_id)
+
+    # -- step 1 ----------------------------------------------------------------------------------------------
+
+    async def _take_new_messages(self) -> None:
+        for message_id, entry in self._spool.entries.items():
+            if message_id not in self._answering:
+                began_at = asyncio.get_running_loop().time()
+                message = await waiting.in_thread(self._take, entry)
+                answering = self._answer(self._spool.entries[message_id], message, began_at)
+                self._answering[message_id] = self._tasks.create_task(answering)
+
+    def _take(self, entry: spools.Entry) -> codec.OutgoingMessage:
+        """Read a message. Store its reply if that needs no copy, and otherwise count it."""
+        message = message_files.read(self._spool.message_path(entry))
+        try:
+            if self._spool.reply_path(entry).exists():
+                if entry.terms != self._terms:
+                    raise replies.Refused("the edge's owner changed the rule while the reply waited")
+            elif (draft := self._steps.answer(message)) is not None:
+                self._store(entry, draft)
+            else:
+                self._spool.count(message.header, self._route.rounds)
+        except Exception as error:
+            self._store_stopped(entry, message, error)
+        return message
+
+    # -- steps 2 and 3 ---------------------------------------------------------------------------------------
+
+    async def _answer(self, entry: spools.Entry, message: codec.OutgoingMessage, began_at: float) -> None:
+        try:
+            if not self._spool.reply_path(entry).exists():
+                async with self._turn:
+                    await self._build(entry, message, began_at + self._release.reply_deadline_seconds)
+            self._withdraw(entry.message_id)
+            await waiting.in_thread(self._spool.tidy, entry)
+            reply = await waiting.in_thread(message_files.read, self._spool.reply_path(entry))
+            if not entry.is_cleared:
+                await self._clear(entry, message, reply, began_at)
+            self._hub.send(reply)
+        finally:
+            self._spool.tidy(entry)  # the hub may have withdrawn the message while its reply was written
+
+    async def _build(self, entry: spools.Entry, message: codec.OutgoingMessage, deadline: float) -> None:
+        try:
+            request = await waiting.in_thread(self._request, entry, message)
+            reply = await self._steps.combine(request, functools.partial(self._ask, entry, request, deadline))
+            await waiting.in_thread(lambda: self._store(entry, self._steps.encode(request, reply)))
+        except Exception as error:
+            await waiting.in_thread(self._store_stopped, entry, message, error)
+
+    @functools.cached_property
+    def _filters(self) -> Sequence[chain.Link]:
+        return chain.load(self._release)
+
+    def _request(self, entry: spools.Entry, message: codec.OutgoingMessage) -> reading.Request:
+        """Raises: replies.Refused."""
+        release, examples = self._release, self._route.examples or 0
+        if entry.count > release.maximum_replies:
+            raise replies.Refused(
+                f"release.maximumReplies allows {release.maximum_replies:,} per training; ask the edge's owner"
+            )
+        if examples < (release.minimum_examples or 0):
+            raise replies.Refused("the data set has fewer than release.minimumExamples; ask the edge's owner")
+        names = tuple(link.name for link in self._filters)
+        return reading.request_of(
+            message, release, examples=examples, is_last_round=entry.is_last_round, filter_names=names
+        )
+
+    async def _ask(
+        self, entry: spools.Entry, request: reading.Request, deadline: float, copy: int
+    ) -> replies.Reply | None:
+        try:
+            async with asyncio.timeout_at(deadline):
+                path = await self._copies[copy].ask(entry, request.message)
+            return await waiting.in_thread(self._filtered, request, path)
+        except TimeoutError:
+            cause = f"no reply within release.replyDeadlineSeconds ({self._release.reply_deadline_seconds})"
+        except Exception as error:  # whatever one copy sends, the others count
+            cause = str(error)[: limits.MAX_REASON_CHARACTERS]
+        _log.warning("reply of the app stopped", name=self._route.name, message_id=entry.message_id, detail=cause)
+        return None
+
+    def _filtered(self, request: reading.Request, path: pathlib.Path) -> replies.Reply:
+        return chain.apply(self._filters, reading.reply_of(request, message_files.read(path)))
+
+    def _store(self, entry: spools.Entry, draft: drafts.Draft) -> None:
+        path = self._spool.reply_path(entry)
+        path.unlink(missing_ok=True)  # a reply under earlier terms must never appear to have these
+        self._spool.mark(entry.message_id, self._terms, is_cleared=False)
+        message_files.write(path, draft)
+
+    def _store_stopped(self, entry: spools.Entry, message: codec.OutgoingMessage, error: Exception) -> None:
+        detail = str(error) if isinstance(error, replies.Stopped) else repr(error)
+        if error.__cause__ is not None:
+            detail += f" ({error.__cause__!r})"
+        _log.warning("error sent to the hub", name=self._route.name, message_id=entry.message_id, detail=detail)
+        self._store(entry, drafts.stopped(message.header, error))
+
+    # -- step 4 ----------------------------------------------------------------------------------------------
+
+    async def _clear(
+        self, entry: spools.Entry, message: codec.OutgoingMessage, reply: codec.OutgoingMessage, began_at: float
+    ) -> None:
+        event = await waiting.in_thread(self._event, message, reply)
+        if entry.count:
+            await waiting.until_tick(began_at, self._release.reply_interval_seconds)
+
+        def audit_hold(hold: holds.Hold) -> None:
+            held = dataclasses.replace(event, kind=events.Kind.STOPPED, reason=hold.reason, message=hold.message)
+            self._outlet.audit.append(held)
+
+        await self._outlet.egress.spend(reply.total_bytes(), audit_hold)
+        await waiting.in_thread(self._outlet.audit.append, event)
+        await waiting.in_thread(self._spool.mark, entry.message_id, self._terms, is_cleared=True)
+        self._outlet.holds.clear(_NO_DISK.reason)
+
+    def _event(self, message: codec.OutgoingMessage, reply: codec.OutgoingMessage) -> events.Event:
+        digest = hashlib.sha256()
+        for chunk in reply.chunks():
+            digest.update(chunk)
+        route, is_stopped = self._route, reply.header.HasField("error")
+        return events.Event(
+            events.Kind.STOPPED if is_stopped else events.Kind.SENT,
+            training=f"{route.namespace}/{route.training}",
+            dataset=route.dataset,
+            app_digest=route.app_digest,
+            rule=route.rule,
+            round=reading.round_of(message.header) or None,
+            message_type=message.header.message_type,
+            size_bytes=reply.total_bytes(),
+            sha256=digest.hexdigest(),
+            examples=None if is_stopped else route.examples,
+            filters=tuple(reply.header.filters),
+            message=reply.header.error.reason,
+            details={"message_id": reply.header.message_id},
+        )

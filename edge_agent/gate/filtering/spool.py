@@ -1,0 +1,169 @@
+"""What a filtering session keeps on disk for one training.
+
+    tally.json     the open messages, and the counts that a `release` limits
+    N.message      the hub's Nth message, until the hub has confirmed its reply or withdrawn it
+    N.copy-K       the unfiltered reply of a copy, until N.reply exists
+    N.reply        the reply that leaves; it never changes
+    PEER.partial   a transfer that is arriving
+
+Messages are counted when they arrive, so no count depends on what the app does.
+"""
+
+from __future__ import annotations
+
+import errno
+import pathlib
+import threading
+
+import pydantic
+
+from edge_agent.gate.filtering import reading
+from federation import durable
+from federation.wire import digests
+from federation.wire import hanse_pb2 as pb
+
+MAXIMUM_OPEN_MESSAGES = 32
+REMEMBERED_MESSAGES = 1024
+"""A message that the hub repeats after this many others counts as a new one."""
+
+
+class Entry(pydantic.BaseModel, frozen=True):
+    """An open message.
+
+    count: its place among the messages for the app, from 1; 0 until it is known to be one.
+    terms: the digest of the rule under which its reply was built.
+    is_cleared: its reply is audited and counted, and may leave.
+    """
+
+    message_id: str
+    number: int
+    count: int = 0
+    is_last_round: bool = False
+    terms: str = ""
+    is_cleared: bool = False
+
+
+class _Tally(pydantic.BaseModel, frozen=True):
+    messages: int = 0
+    app_messages: int = 0
+    last_round_kinds: frozenset[str] = frozenset()
+    entries: dict[str, Entry] = {}
+    remembered: tuple[str, ...] = ()
+
+
+class Spool:
+    """Its methods are thread-safe. Those that change it block, and raise OSError."""
+
+    def __init__(self, directory: pathlib.Path) -> None:
+        self.directory = directory
+        self._lock = threading.RLock()
+        self._path = directory / "tally.json"
+        self._tally = _Tally()
+
+    def open(self) -> None:
+        """Read what an earlier process has left. A damaged tally is an error, and is never reset."""
+        durable.make_directory(self.directory, mode=0o700)
+        try:
+            self._tally = _Tally.model_validate_json(self._path.read_bytes())
+        except FileNotFoundError:
+            pass
+        except ValueError as error:
+            raise OSError(errno.EIO, "the file is damaged", str(self._path)) from error
+        numbers = {str(entry.number) for entry in self.entries.values()}
+        for path in self.directory.iterdir():
+            if path.suffix == ".new" or (path.stem.isdecimal() and path.stem not in numbers):
+                path.unlink()
+
+    @property
+    def entries(self) -> dict[str, Entry]:
+        """The open messages by id, in the order of their arrival."""
+        return self._tally.entries
+
+    @property
+    def has_begun(self) -> bool:
+        return self._path.exists()
+
+    def begin(self) -> None:
+        with self._lock:
+            self._save()
+
+    def message_path(self, entry: Entry) -> pathlib.Path:
+        return self.directory / f"{entry.number}.message"
+
+    def copy_path(self, entry: Entry, copy: int) -> pathlib.Path:
+        return self.directory / f"{entry.number}.copy-{copy}"
+
+    def reply_path(self, entry: Entry) -> pathlib.Path:
+        return self.directory / f"{entry.number}.reply"
+
+    def admit(self, header: pb.MessageHeader, file: pathlib.Path) -> None:
+        """Move a message of the hub here, unless it is a repeated one or too many are open."""
+        key = digests.digest(header.message_id.encode())[:8].hex()
+        with self._lock:
+            is_repeated = key in self._tally.remembered or header.message_id in self.entries
+            if is_repeated or len(self.entries) >= MAXIMUM_OPEN_MESSAGES:
+                return
+            entry = Entry(message_id=header.message_id, number=self._tally.messages + 1)
+            file.replace(self.message_path(entry))
+            self._save(
+                messages=entry.number,
+                entries=self.entries | {entry.message_id: entry},
+                remembered=(*self._tally.remembered, key)[-REMEMBERED_MESSAGES:],
+            )
+
+    def count(self, header: pb.MessageHeader, rounds: int) -> None:
+        """Count an open message as one for the app, once. rounds: those of the training; 0 if unknown.
+
+        The hub can call any round the last. So only one train message and one other message are believed.
+        """
+        with self._lock:
+            entry = self.entries[header.message_id]
+            if entry.count:
+                return
+            kind, kinds = "train" if reading.trains(header) else "other", self._tally.last_round_kinds
+            is_last_round = 0 < rounds <= reading.round_of(header) and kind not in kinds
+            count = self._tally.app_messages + 1
+            entry = entry.model_copy(update={"count": count, "is_last_round": is_last_round})
+            self._save(
+                app_messages=count,
+                last_round_kinds=kinds | {kind} if is_last_round else kinds,
+                entries=self.entries | {entry.message_id: entry},
+            )
+
+    def keep_copy(self, message_id: str, copy: int, file: pathlib.Path) -> None:
+        """Move a copy's reply here, if it is needed."""
+        with self._lock:
+            if self.awaits(message_id, copy):
+                file.replace(self.copy_path(self.entries[message_id], copy))
+                durable.sync(self.directory)
+
+    def awaits(self, message_id: str, copy: int) -> bool:
+        entry = self.entries.get(message_id)
+        return not (entry is None or self.reply_path(entry).exists() or self.copy_path(entry, copy).exists())
+
+    def mark(self, message_id: str, terms: str, *, is_cleared: bool) -> None:
+        with self._lock:
+            if (entry := self.entries.get(message_id)) is not None:
+                entry = entry.model_copy(update={"terms": terms, "is_cleared": is_cleared})
+                self._save(entries=self.entries | {message_id: entry})
+
+    def tidy(self, entry: Entry) -> None:
+        """Remove the files of a message that are no longer needed."""
+        is_open = entry.message_id in self.entries
+        if not is_open or self.reply_path(entry).exists():
+            for path in self.directory.glob(f"{entry.number}.{'copy-*' if is_open else '*'}"):
+                path.unlink(missing_ok=True)
+
+    def close(self, message_id: str) -> None:
+        """Remove a message and its replies."""
+        with self._lock:
+            entries = dict(self.entries)
+            if (entry := entries.pop(message_id, None)) is not None:
+                self._save(entries=entries)
+                self.tidy(entry)
+
+    def _save(self, **changes: object) -> None:
+        tally = self._tally.model_copy(update=changes)
+        with durable.replacing(self._path, synced=True) as partial:
+            partial.write_text(tally.model_dump_json(), encoding="utf-8")
+        self._tally = tally
