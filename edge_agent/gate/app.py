@@ -27,7 +27,11 @@ _UTC_NOW = functools.partial(dt.datetime.now, dt.UTC)
 
 
 def _handler_of(outlet: sessions.Outlet) -> sessions.RouteHandler:
-    return streaming.Streaming(outlet)
+    if outlet.route.release is None:
+        return streaming.Streaming(outlet)
+    from edge_agent.gate.filtering import session  # only filters need numpy's memory
+
+    return session.Filtering(outlet, outlet.route.release)
 
 
 class Gate:

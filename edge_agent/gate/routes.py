@@ -15,6 +15,7 @@ from typing import Annotated
 import pydantic
 
 from federation import durable
+from federation.api.release import Release
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -50,6 +51,10 @@ class Route(pydantic.BaseModel):
     credential_directory: pathlib.Path
     egress_bytes_per_day: Annotated[int, pydantic.Field(ge=0)] | None = None
     """Of all routes with this policy and rule together."""
+    release: Release | None = None
+    """None: all that the client sends leaves."""
+    examples: int | None = None
+    """The data set's declared count, for a route that filters."""
 
     @property
     def terms(self) -> str:
@@ -61,6 +66,11 @@ class Route(pydantic.BaseModel):
 def state_of(state_directory: pathlib.Path, name: str = "") -> pathlib.Path:
     """Return the directory of a route's durable files. The agent removes it with the assignment."""
     return state_directory / "routes" / name
+
+
+def failure_mark(state_directory: pathlib.Path, name: str) -> pathlib.Path:
+    """Return the file that exists while the agent has given up a client and does not tell the hub."""
+    return state_of(state_directory, name) / "client-failed"
 
 
 class RouteDirectory:

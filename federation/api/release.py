@@ -21,8 +21,8 @@ EXAMPLES_METRIC = "num-examples"
 """The metric by which Flower's strategies weight replies. The gate sets it to the owner's declared count."""
 
 
-STOPPED = "the gate stopped the reply: "
-"""The beginning of the reason in each error reply of a gate."""
+STOPPED_CODE = 403
+"""The code of each error reply of a gate. Flower's own codes are below 10."""
 
 
 class MetricRounds(StrEnum):

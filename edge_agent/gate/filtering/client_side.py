@@ -16,6 +16,8 @@ from federation.runtime import tasks
 from federation.wire import codec, denials, frames, limits, outbox, protocol
 from federation.wire import hanse_pb2 as pb
 
+POLL_SECONDS = 1.0
+
 REPLY_FACTOR = 4
 SPARE_BYTES = 16 * 1024**2
 """A reply may have REPLY_FACTOR times the bytes of its message, and this many more. So an app can answer
@@ -26,8 +28,11 @@ float16 with float64, but cannot fill the disk.
 class ClientSide:
     """One copy's transfers, which survive its connections."""
 
-    def __init__(self, copy: int, spool: spools.Spool, on_contact: Callable[[], None]) -> None:
+    def __init__(
+        self, copy: int, spool: spools.Spool, failure_mark: pathlib.Path, on_contact: Callable[[], None]
+    ) -> None:
         self._copy, self._spool, self._on_contact = copy, spool, on_contact
+        self._failure_mark = failure_mark
         self._inbox = inbox.Inbox(spool.directory / f"copy-{copy}.partial", self._keep, holds=False)
         self._outbox = outbox.Outbox(receiver_holds=True)
         self._queue = self._new_queue()
@@ -53,15 +58,21 @@ class ClientSide:
             while not path.exists():
                 if cause := self._rejections.get(message_id, self._load_failure):
                     raise replies.Stopped(cause)
+                if self._failure_mark.exists():
+                    raise replies.Stopped("the client has failed, and is not started again; see its log")
                 self._outbox.put(message)
                 self._wake.set()
                 self._changed.clear()
-                await self._changed.wait()
+                await tasks.at_most(POLL_SECONDS, self._changed.wait())
         finally:
             self._asked.pop(message_id, None)
             self._outbox.keep_only(self._asked.__contains__)
         self._unanswered.discard(message_id)
         return path
+
+    async def until_given_up(self) -> None:
+        while not self._failure_mark.exists():  # noqa: ASYNC110  (the agent writes it)
+            await asyncio.sleep(POLL_SECONDS)
 
     def withdraw(self, message_id: str) -> None:
         """Tell the copy that it need not answer. It remembers that, so the message cannot be asked again."""

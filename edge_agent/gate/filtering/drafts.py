@@ -16,9 +16,6 @@ from federation.api import release as api
 from federation.wire import codec, limits, outbox
 from federation.wire import hanse_pb2 as pb
 
-STOPPED_CODE = 2
-"""Flower's code for an exception of the ClientApp. Every stopped reply has it."""
-
 WITHHELD = "the app failed or broke the release rule; ask the edge's owner, who sees the cause"
 """All that the hub learns about a cause that the app or the data can influence."""
 
@@ -53,7 +50,8 @@ def stopped(message: pb.MessageHeader, error: Exception) -> Draft:
     """Return the error reply that leaves in place of a stopped one."""
     cause = str(error) if isinstance(error, replies.Refused) else WITHHELD
     header = reply_header(message)
-    header.error.CopyFrom(pb.MessageError(code=STOPPED_CODE, reason=api.STOPPED + cause, has_reason=True))
+    reason = f"the gate stopped the reply: {cause}"
+    header.error.CopyFrom(pb.MessageError(code=api.STOPPED_CODE, reason=reason, has_reason=True))
     return Draft(header)
 
 

@@ -24,7 +24,12 @@ _log = logs.get_logger(__name__)
 FIRST_RETRY_SECONDS = 0.1
 LONGEST_RETRY_SECONDS = 10.0
 
-_LINK_ERRORS = (grpc.aio.AioRpcError, asyncio.InvalidStateError, codec.WireError, protobuf_message.DecodeError)
+_LINK_ERRORS = (
+    grpc.aio.AioRpcError,
+    asyncio.InvalidStateError,
+    codec.WireError,
+    protobuf_message.DecodeError,
+)
 
 
 class HubSide:

@@ -18,7 +18,7 @@ import hashlib
 import pathlib
 from collections.abc import Sequence
 
-from edge_agent.gate import holds, sessions
+from edge_agent.gate import holds, routes, sessions
 from edge_agent.gate.filtering import client_side, drafts, hub_side, message_files, reading, waiting
 from edge_agent.gate.filtering import spool as spools
 from edge_agent.gate.filtering import steps as step_types
@@ -60,8 +60,9 @@ class Filtering:
         self._terms = hashlib.sha256(terms.encode()).hexdigest()
         self._spool = spools.Spool(outlet.directory / "spool")
         self._is_open, self._has_client = asyncio.Event(), asyncio.Event()
+        mark = routes.failure_mark(outlet.state_directory, self._route.name)
         self._copies = [
-            client_side.ClientSide(copy, self._spool, self._has_client.set) for copy in range(copies)
+            client_side.ClientSide(copy, self._spool, mark, self._has_client.set) for copy in range(copies)
         ]
         self._hub = hub_side.HubSide(
             outlet.upstream,
@@ -98,7 +99,8 @@ class Filtering:
         """Keep the first round from starting while an image is pulled. This is timed like a reply."""
         if self._steps.waits_for_client and not self._spool.has_begun:
             began_at = asyncio.get_running_loop().time()
-            await tasks.at_most(self._release.reply_deadline_seconds, self._has_client.wait())
+            settled = tasks.together(self._has_client.wait(), self._copies[0].until_given_up())
+            await tasks.at_most(self._release.reply_deadline_seconds, settled)
             await waiting.until_tick(began_at, self._release.reply_interval_seconds)
             await waiting.in_thread(self._spool.begin)
 
@@ -174,7 +176,7 @@ class Filtering:
         release, examples = self._release, self._route.examples or 0
         if entry.count > release.maximum_replies:
             raise replies.Refused(
-                f"release.maximumReplies allows {release.maximum_replies:,} per training; ask the edge's owner"
+                f"release.maximumReplies allows {release.maximum_replies:,} replies; ask the edge's owner"
             )
         if examples < (release.minimum_examples or 0):
             raise replies.Refused("the data set has fewer than release.minimumExamples; ask the edge's owner")
@@ -194,7 +196,9 @@ class Filtering:
             cause = f"no reply within release.replyDeadlineSeconds ({self._release.reply_deadline_seconds})"
         except Exception as error:  # whatever one copy sends, the others count
             cause = str(error)[: limits.MAX_REASON_CHARACTERS]
-        _log.warning("reply of the app stopped", name=self._route.name, message_id=entry.message_id, detail=cause)
+        _log.warning(
+            "reply of the app stopped", name=self._route.name, message_id=entry.message_id, detail=cause
+        )
         return None
 
     def _filtered(self, request: reading.Request, path: pathlib.Path) -> replies.Reply:
@@ -210,20 +214,28 @@ class Filtering:
         detail = str(error) if isinstance(error, replies.Stopped) else repr(error)
         if error.__cause__ is not None:
             detail += f" ({error.__cause__!r})"
-        _log.warning("error sent to the hub", name=self._route.name, message_id=entry.message_id, detail=detail)
+        _log.warning(
+            "error sent to the hub", name=self._route.name, message_id=entry.message_id, detail=detail
+        )
         self._store(entry, drafts.stopped(message.header, error))
 
     # -- step 4 ----------------------------------------------------------------------------------------------
 
     async def _clear(
-        self, entry: spools.Entry, message: codec.OutgoingMessage, reply: codec.OutgoingMessage, began_at: float
+        self,
+        entry: spools.Entry,
+        message: codec.OutgoingMessage,
+        reply: codec.OutgoingMessage,
+        began_at: float,
     ) -> None:
         event = await waiting.in_thread(self._event, message, reply)
         if entry.count:
             await waiting.until_tick(began_at, self._release.reply_interval_seconds)
 
         def audit_hold(hold: holds.Hold) -> None:
-            held = dataclasses.replace(event, kind=events.Kind.STOPPED, reason=hold.reason, message=hold.message)
+            held = dataclasses.replace(
+                event, kind=events.Kind.STOPPED, reason=hold.reason, message=hold.message
+            )
             self._outlet.audit.append(held)
 
         await self._outlet.egress.spend(reply.total_bytes(), audit_hold)

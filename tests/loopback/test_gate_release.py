@@ -1,0 +1,276 @@
+"""A gate with a `release` over gRPC: what the hub can tell about an app, and what survives a restart."""
+
+import asyncio
+import functools
+import hashlib
+import pathlib
+import tracemalloc
+from collections.abc import Callable
+
+import numpy as np
+import pytest
+from flwr.app import Array, ConfigRecord, MetricRecord, RecordDict
+
+from edge_agent.gate import routes
+from edge_agent.gate.filtering import drafts
+from federation.api import release
+from federation.wire import codec, limits
+from federation.wire import hanse_pb2 as pb
+from tests.fakes import filtered_edge, waiting
+from tests.fakes.filtered_edge import Edge, content_of, message, records, reply, running
+
+MODEL = {"weights": np.zeros((2, 3), np.float32), "bias": np.zeros(2), "personal": np.full(3, 7.0)}
+TRAINED = {
+    "weights": np.arange(6, dtype=np.float32).reshape(2, 3),
+    "bias": np.ones(2),
+    "personal": np.ones(3),
+}
+LARGE = {"weights": np.arange(400_000.0)}
+SECRETS = ("Ada, 61", "Bartholomew, 148")
+
+
+def padded(secret: str) -> RecordDict:
+    header = "{'descr': '<f8', 'fortran_order': False, 'shape': (2,), }" + " " * len(secret)
+    data = b"\x93NUMPY\x01\x00" + len(header).to_bytes(2, "little") + header.encode() + np.ones(2).tobytes()
+    content = records(TRAINED)
+    content["arrays"]["bias"] = Array(secret, (len(secret),), "numpy.ndarray", data)
+    return content
+
+
+def with_weights(weights: object) -> RecordDict:
+    return records(TRAINED | {"weights": weights})
+
+
+PASSING: dict[str, Callable[[str], RecordDict]] = {
+    "another array": lambda secret: records(TRAINED | {"rows": list(secret.encode())}),
+    "a withheld array": lambda secret: records(TRAINED | {"personal": np.full(3, len(secret))}),
+    "array name": lambda secret: records(TRAINED | {secret: [1.0]}),
+    "record names": lambda secret: RecordDict(
+        {secret: records(TRAINED)["arrays"], secret * 2: MetricRecord()}
+    ),
+    "order": lambda secret: records(dict(sorted(TRAINED.items(), reverse=bool(len(secret) % 2)))),
+    "dtype": lambda secret: with_weights(TRAINED["weights"].astype([">f8", "i2"][len(secret) % 2])),
+    "layout": lambda secret: with_weights(TRAINED["weights"].copy("CF"[len(secret) % 2])),
+    "npy header": padded,
+    "low digits": lambda secret: with_weights(TRAINED["weights"] + len(secret) / 1000),
+    "another metric": lambda secret: records(TRAINED, age=len(secret), **{secret: 1}),
+    "metric list": lambda secret: records(TRAINED, loss=list(secret.encode())),
+    "metric digits": lambda secret: records(TRAINED, loss=(len(secret) - 10) / 1e9),
+    "metric type": lambda secret: records(TRAINED, loss=[1, 1.0][len(secret) % 2]),
+    "example count": lambda secret: records(TRAINED, **{"num-examples": len(secret)}),
+    "config": lambda secret: RecordDict(
+        {**records(TRAINED), "config": ConfigRecord({"loss": secret, "blob": secret.encode() * 9000})}
+    ),
+}
+STOPPED: dict[str, Callable[[str], RecordDict]] = {
+    "shape": lambda secret: with_weights(np.zeros(len(secret))),
+    "text array": lambda secret: with_weights(np.full((2, 3), secret)),
+    "NaN payload": lambda secret: with_weights(np.full((2, 3), 0x7FC00000 + len(secret), "u4").view("f4")),
+    "missing array": lambda secret: records({secret: [1.0]}),
+    "few examples": lambda secret: records(TRAINED, **{"num-examples": len(secret) % 5}),
+    "size": lambda secret: records(TRAINED | {"rows": np.zeros(2_200_000 + len(secret))}),
+}
+
+
+async def in_content(build: Callable[[str], RecordDict], edge: Edge, secret: str) -> None:
+    await edge.client.send(reply("m1", build(secret)))
+
+
+async def in_metadata(edge: Edge, secret: str) -> None:
+    outgoing = reply("m1", records(TRAINED))
+    for field in pb.MessageHeader.DESCRIPTOR.fields:
+        default = getattr(pb.MessageHeader(), field.name)
+        if type(default) in (str, int, float) and field.name != "message_id":
+            setattr(outgoing.header, field.name, secret if default == "" else len(secret))
+    outgoing.header.filters.append(secret)
+    outgoing.header.MergeFromString(b"\xfa\x07" + bytes([len(secret)]) + secret.encode())  # an unknown field
+    await edge.client.send(outgoing)
+
+
+async def in_frames(edge: Edge, secret: str) -> None:
+    await edge.client.say(log=pb.LogLines(lines=[secret]))
+    await edge.client.say(received=pb.TransferReceived(transfer_id=secret))
+    await edge.client.send(reply(secret, records(TRAINED)))
+    await edge.client.send(reply("m1", records(TRAINED)))
+    await edge.client.send(reply("m1", records(TRAINED, loss=len(secret))))
+
+
+async def in_connections(edge: Edge, secret: str) -> None:
+    for _ in range(len(secret) % 5):
+        await edge.connect(held=[secret.encode()], receiving=pb.TransferPosition(transfer_id=secret))
+    await edge.client.send(reply("m1", records(TRAINED)))
+
+
+async def in_error(edge: Edge, secret: str) -> None:
+    error = pb.MessageError(code=len(secret), reason=secret, has_reason=True)
+    await edge.client.send(codec.OutgoingMessage(pb.MessageHeader(message_id="m1.reply", error=error), {}))
+
+
+async def in_load_failure(edge: Edge, secret: str) -> None:
+    await edge.dial()
+    await edge.client.say(failure=pb.ClientFailure(reason=secret, message=secret, log_tail=[secret]))
+
+
+CHANNELS = [
+    *(pytest.param(functools.partial(in_content, build), True, id=name) for name, build in PASSING.items()),
+    *(pytest.param(functools.partial(in_content, build), False, id=name) for name, build in STOPPED.items()),
+    *((app, True) for app in (in_metadata, in_frames, in_connections)),
+    *((app, False) for app in (in_error, in_load_failure)),
+]
+
+
+@pytest.mark.parametrize(("app", "passes"), CHANNELS)
+async def test_apps_with_different_secrets_give_the_hub_the_same_bytes(
+    tmp_path: pathlib.Path, app: Callable, passes: bool
+) -> None:
+    heard = []
+    for secret in SECRETS:
+        async with running(
+            tmp_path / secret, metrics="EachRound", round_to="0.25", minimum_examples=5
+        ) as edge:
+            await edge.hub.send(message("m1", MODEL))
+            await edge.client.receive()
+            await app(edge, secret)
+            released = await edge.hub.receive()
+            # The gate answers this one itself. Anything that it sent meanwhile is heard before.
+            await edge.hub.send(message("m2", {}, "get_parameters"))
+            await edge.hub.receive()
+            assert edge.hub_calls.empty()
+            heard.append(edge.hub.heard)
+    assert heard[0] == heard[1]
+    if passes:
+        arrays = {name: array.numpy() for name, array in content_of(released)["arrays"].items()}
+        np.testing.assert_equal(arrays, TRAINED | {"personal": MODEL["personal"]})
+        assert content_of(released)["metrics"]["num-examples"] == filtered_edge.EXAMPLES
+        assert released.header.filters == ["arrays", "minimumExamples", "roundTo", "metrics"]
+    else:
+        assert released.header.error.code == release.STOPPED_CODE
+        assert released.header.error.reason.endswith(drafts.WITHHELD)
+
+
+async def test_a_quick_reply_waits_for_the_time_grid(tmp_path: pathlib.Path) -> None:
+    async with running(tmp_path, reply_interval_seconds=1) as edge:
+        began_at = asyncio.get_running_loop().time()
+        await edge.exchange(message("m1", MODEL), records(TRAINED))
+        assert asyncio.get_running_loop().time() - began_at >= 1
+
+
+@pytest.mark.parametrize("is_given_up", [False, True])
+async def test_a_silent_app_counts_as_failed(tmp_path: pathlib.Path, is_given_up: bool) -> None:
+    async with running(tmp_path, reply_deadline_seconds=3600 if is_given_up else 1) as edge:
+        if is_given_up:
+            routes.failure_mark(edge.state, filtered_edge.NAME).touch()
+        await edge.hub.send(message("m1", MODEL))
+        assert (await edge.hub.receive()).header.error.reason.endswith(drafts.WITHHELD)
+
+
+async def test_a_hub_gets_one_last_round_and_no_more_replies_than_allowed(tmp_path: pathlib.Path) -> None:
+    async with running(tmp_path, maximum_replies=3) as edge:
+        losses = []
+        for index, round_ in enumerate((2, 3, 3)):
+            released = await edge.exchange(
+                message(f"m{index}", MODEL, "evaluate", round_), records(TRAINED, loss=2)
+            )
+            assert list(content_of(released)) == ["metrics"]
+            losses.append(content_of(released)["metrics"].get("loss"))
+            await edge.restart()
+        assert losses == [None, 2, None]
+        await edge.hub.send(message("m4", MODEL))
+        assert "maximumReplies allows 3" in (await edge.hub.receive()).header.error.reason
+
+
+@pytest.mark.parametrize(
+    ("rule", "cause"),
+    [
+        ({"maximum_array_bytes": "39"}, "the arrays have 40 bytes, and release.maximumArrayBytes allows 39"),
+        ({"minimum_examples": 41}, "fewer than release.minimumExamples"),
+        ({"filters": [{"name": "absent"}]}, "the filter absent cannot be loaded"),
+        ({"arrays": ["kernel"]}, "no array that release.arrays names"),
+    ],
+)
+async def test_the_hub_reads_a_cause_in_which_the_app_has_no_part(
+    tmp_path: pathlib.Path, rule: dict, cause: str
+) -> None:
+    async with running(tmp_path, **rule) as edge:
+        await edge.hub.send(message("m1", MODEL))
+        assert cause in (await edge.hub.receive()).header.error.reason
+
+
+async def test_each_transfer_resumes_at_its_offset_after_a_restart(tmp_path: pathlib.Path) -> None:
+    sent, answer = message("m1", LARGE), reply("m1", records({"weights": LARGE["weights"] + 1}))
+    async with running(tmp_path, maximum_array_bytes="4Mi") as edge:
+
+        def has_a_chunk() -> bool:
+            return any(path.stat().st_size == limits.CHUNK_BYTES for path in edge.spool.glob("*.partial"))
+
+        async def receive_with_a_restart(peer: filtered_edge.Peer) -> codec.OutgoingMessage:
+            peer.incoming.begin(await peer.until("begin"))
+            peer.incoming.chunk(await peer.frame())
+            await edge.restart()
+            begin = await peer.until("begin")
+            assert begin.offset == limits.CHUNK_BYTES
+            peer.incoming.begin(begin)
+            return await peer.receive()
+
+        await edge.hub.send(sent, chunks=1)
+        await waiting.until_async(has_a_chunk)
+        hello, _ = await edge.restart()
+        assert hello.receiving.offset == limits.CHUNK_BYTES
+        await edge.hub.send(sent, hello.receiving)
+        assert (await receive_with_a_restart(edge.client)).digests == sent.digests
+        await edge.client.send(answer, chunks=1)
+        await waiting.until_async(has_a_chunk)
+        _, welcome = await edge.restart()
+        assert welcome.receiving.offset == limits.CHUNK_BYTES
+        await edge.client.send(answer, welcome.receiving)
+        released = await receive_with_a_restart(edge.hub)
+        assert released.digests == answer.digests
+
+        await edge.hub.say(received=pb.TransferReceived(transfer_id="m1.reply"))
+        await waiting.until_async(lambda: [path.name for path in edge.spool.iterdir()] == ["tally.json"])
+    audit = "".join(path.read_text() for path in edge.state.rglob("*.jsonl"))
+    assert audit.count(hashlib.sha256(b"".join(released.chunks())).hexdigest()) == 1
+
+
+async def test_a_stored_reply_does_not_leave_under_another_rule(tmp_path: pathlib.Path) -> None:
+    async with running(tmp_path) as edge:
+        await edge.hub.send(message("m1", MODEL))
+        await edge.client.receive()
+        await edge.client.send(reply("m1", records(TRAINED)))
+        await edge.hub.until("begin")
+        await edge.stop()
+        edge.publish(arrays=["bias"])
+        await edge.start()
+        assert "changed the rule" in (await edge.hub.receive()).header.error.reason
+
+
+async def test_a_withdrawn_message_is_not_answered_and_its_arrays_are_held(tmp_path: pathlib.Path) -> None:
+    async with running(tmp_path) as edge:
+        await edge.hub.send(message("m1", MODEL))
+        first = await edge.client.receive()
+        await edge.hub.say(withdrawn=pb.MessageWithdrawn(message_id="m1"))
+        assert (await edge.client.until("withdrawn")).message_id == "m1"
+        await edge.client.send(reply("m1", records(TRAINED)))
+        await edge.hub.send(message("m2", MODEL | {"bias": np.full(2, 3.0)}), held=first.digests)
+        await edge.client.receive()
+        await edge.client.send(reply("m2", records(TRAINED)))
+        released = await edge.hub.receive()
+        assert released.header.reply_to_message_id == "m2"
+        assert content_of(released)["arrays"]["personal"].numpy().tolist() == [7, 7, 7]
+        await edge.hub.say(goodbye=pb.Goodbye(reason="TrainingEnded"))
+        assert (await edge.client.until("goodbye")).reason == "TrainingEnded"
+
+
+async def test_a_large_model_is_filtered_in_little_memory(tmp_path: pathlib.Path) -> None:
+    sent = message("m1", {"weights": np.zeros(16 * 1024**2, "f4")})
+    answer = reply("m1", records({"weights": np.ones(16 * 1024**2, "f4")}))
+    async with running(tmp_path, maximum_array_bytes="64Mi", clip_norm="1", round_to="1e-6") as edge:
+        tracemalloc.start()
+        try:
+            await edge.hub.send(sent)
+            await edge.client.until("begin")
+            await edge.client.send(answer)
+            assert (await edge.hub.until("begin")).total_bytes > 64 * 1024**2
+            assert tracemalloc.get_traced_memory()[1] < 24 * 1024**2
+        finally:
+            tracemalloc.stop()
