@@ -143,7 +143,9 @@ class Agent:
         if existing.assignment.evaluates is not None:
             self._evaluations[uid] = existing.assignment
         self._credentials.take_over(existing.assignment)
-        self._enqueue(facts.ClientFound(existing.assignment))
+        decided = self._decided(existing.assignment)
+        is_filtered = not isinstance(decided, decision.Allowed) or decided.release is not None
+        self._enqueue(facts.ClientFound(existing.assignment, is_filtered))
 
     async def _work(self) -> None:
         loop = asyncio.get_running_loop()
@@ -166,10 +168,13 @@ class Agent:
             self._declared = declared
             self.link.offer(declared.offers)
 
+    async def _send_log(self, uid: str, name: str) -> None:
+        if (lines := await self._backend.new_lines(name)) and not self._table.is_filtered(uid):
+            self.link.log_lines(uid, lines)
+
     async def _poll(self) -> None:
         for name, uid in tuple(self._uid_of.items()):
-            if lines := await self._backend.new_lines(name):
-                self.link.log_lines(uid, lines)
+            await self._send_log(uid, name)
         in_use: dict[str, list[str]] = {}
         for assignment in self._table.using_data():
             in_use.setdefault(assignment.dataset, []).append(assignment.training)
@@ -189,9 +194,10 @@ class Agent:
         instructions = self._table.handle(now, *happened)
         decisions = {assignment.uid: self._decided(assignment) for assignment in self._table.assignments()}
         allowed_routes = {
-            assignment.uid: self._backend.gate.route_of(self._hub, assignment, allowed)
+            assignment.uid: self._backend.gate.route_of(self._hub, assignment, allowed, offer)
             for assignment in self._table.assignments()
             if isinstance(allowed := decisions[assignment.uid], decision.Allowed)
+            and (offer := self._offer(assignment.dataset)) is not None
         }
         instructions += self._table.handle(
             now,
@@ -220,8 +226,11 @@ class Agent:
         states = self._table.states()
         try:
             self._backend.gate.publish(
-                [route for uid, route in allowed_routes.items() if states[uid] is lifecycle.State.RUNNING]
+                [route for uid, route in allowed_routes.items() if self._table.appears_running(uid)]
             )
+            for uid, route in allowed_routes.items():
+                if route.release is not None:
+                    self._backend.gate.mark_failure(route.name, states[uid] is lifecycle.State.FAILED)
         except OSError as error:  # the next poll tries again
             _log.warning("routes not published", error=str(error))
 
@@ -378,17 +387,19 @@ class Agent:
         except app_bundles.BundleNotFetched as error:
             if error.may_retry:
                 raise
-            self._enqueue(facts.ClientExited(order.uid, None, error.message, reason=error.reason))
+            self._not_started(order.uid, error.reason, error.message)
         except offers.DatasetUnavailable as error:
-            unavailable = reasons.ClusterReason.DATASET_UNAVAILABLE
-            self._enqueue(facts.ClientExited(order.uid, None, str(error), reason=unavailable))
+            self._not_started(order.uid, reasons.ClusterReason.DATASET_UNAVAILABLE, str(error))
         except (port.RuntimeFailure, pydantic.ValidationError, OSError) as error:
             self._cannot_start(order, error)
 
     def _cannot_start(self, order: facts.StartClient, error: Exception) -> None:
         detail = f"the client could not be started: {error}"
-        failed = reasons.ClusterReason.CLIENT_START_FAILED
-        self._enqueue(facts.ClientExited(order.uid, None, detail, reason=failed))
+        self._not_started(order.uid, reasons.ClusterReason.CLIENT_START_FAILED, detail)
+
+    def _not_started(self, uid: str, reason: reasons.ClusterReason, detail: str) -> None:
+        _log.warning("client not started", uid=uid, detail=detail)
+        self._enqueue(facts.ClientExited(uid, None, detail, reason=reason, has_run=False))
 
     async def _ensure_app(self, assignment: assignments.Assignment) -> None:
         """Fetch the app again if it was evicted while the client waited or ran."""
@@ -442,11 +453,12 @@ class Agent:
             exit_code=event.exit_code,
             signal=event.signal,
             reason=event.reason,
+            message=event.message,
         )
         failpoints.reach("agent.client-ended")
         if (servers := self._backend.servers) is not None and uid in self._evaluations:
             await servers.evaluated(self._evaluations[uid], event.termination_message)
-        self.link.log_lines(uid, await self._backend.new_lines(event.name))
+        await self._send_log(uid, event.name)
         detail = f"the client {how}" + (f": {event.message}" if event.message else "")
         self._enqueue(
             facts.ClientExited(

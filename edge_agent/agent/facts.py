@@ -68,9 +68,12 @@ class CertificateNotIssued:
 class ClientFound:
     """A client of an earlier agent is still running. It keeps running unless the hub's list no longer
     contains it.
+
+    is_filtered: the hub may learn nothing of it until a rule without `release` allows it.
     """
 
     assignment: assignments.Assignment
+    is_filtered: bool = False
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -92,6 +95,7 @@ class ClientExited:
     """The client has ended, or could not be started; then it has no exit code.
 
     disrupted: the cluster ended the client, or another client with the same identity replaced it.
+    has_run: False if the app can have had no part in this.
     """
 
     uid: str
@@ -100,6 +104,7 @@ class ClientExited:
     log_tail: tuple[str, ...] = ()
     reason: reasons.ClusterReason = reasons.ClusterReason.CLIENT_EXITED
     disrupted: bool = False
+    has_run: bool = True
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ import pathlib
 from collections.abc import Callable, Sequence
 
 from edge_agent.clients import workloads
+from edge_agent.datasets import offers
 from edge_agent.gate import holds, passes, routes
 from federation.policy import decision
 from federation.runtime import processes
@@ -41,7 +42,7 @@ class GateAccess:
         return self._authority.issue(passes.Pass(name, copy, purpose))
 
     def route_of(
-        self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed
+        self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
     ) -> routes.Route:
         name = workloads.name_of(assignment.uid, assignment.name)
         return routes.Route(
@@ -59,6 +60,8 @@ class GateAccess:
             aggregator_server_name=assignment.aggregator_server_name,
             credential_directory=self.routes_directory / name / workloads.CREDENTIALS.name,
             egress_bytes_per_day=allowed.egress_bytes_per_day,
+            release=allowed.release,
+            examples=None if allowed.release is None else offer.examples,
         )
 
     def publish(self, wanted: Sequence[routes.Route]) -> None:
@@ -78,6 +81,14 @@ class GateAccess:
                 changed.append(route)
         for route in changed:
             self._routes.publish(route)
+
+    def mark_failure(self, name: str, has_failed: bool) -> None:
+        """Tell the gate whether to wait for a client. A changed route would show the moment to the hub."""
+        mark = routes.failure_mark(self.state_directory, name)
+        if not has_failed:
+            mark.unlink(missing_ok=True)
+        elif mark.parent.exists() and not mark.exists():
+            mark.touch()
 
     def hold_of(self, route: routes.Route) -> holds.Hold | None:
         return holds.HoldFile(self.routes_directory, route).read()

@@ -16,6 +16,9 @@ A training is suspended and resumed:
     -> the aggregator has an address (StartClient) Running, with the saved state of the previous client
 A client of an earlier agent is still running:
     ClientFound Running -> as above; the app and the certificate are fetched if the client must be restarted
+
+Under a rule with `release`, a client is *concealed* once it has run: the app chooses its exit codes, last
+words and the moments of its ends. Reports then depend only on the hub, the policy and the gate.
 """
 
 from __future__ import annotations
@@ -163,6 +166,13 @@ class _Entry:
     running_generation: int = 0
     reported: facts.Report | None = None
     reported_hold: facts.Report | None = None
+    hold: facts.GateHolds | None = None
+    is_filtered: bool = False
+    has_run: bool = False
+
+    @property
+    def is_concealed(self) -> bool:
+        return self.is_filtered and self.has_run
 
     @property
     def prepared(self) -> bool:
@@ -186,13 +196,27 @@ class Table:
         for fact in happened:
             self._take(now, fact)
         for uid in sorted(self._entries):
-            self._settle(now, self._entries[uid])
+            self._settle(now, entry := self._entries[uid])
+            if entry.is_concealed and (report := _concealing_report(entry)) is not None:
+                self._send(entry, report)
         self._entries = {uid: entry for uid, entry in self._entries.items() if entry.state is not State.GONE}
         return self._instructions
 
     def states(self) -> dict[str, State]:
         """Return the state of each assignment, by uid."""
         return {uid: entry.state for uid, entry in self._entries.items()}
+
+    def is_filtered(self, uid: str) -> bool:
+        """Whether the client's log must stay at the edge."""
+        return uid not in self._entries or self._entries[uid].is_filtered
+
+    def appears_running(self, uid: str) -> bool:
+        """Whether the client's route is open. That of a concealed client does not close when it ends."""
+        entry = self._entries[uid]
+        if entry.is_concealed:
+            is_filtered = isinstance(entry.decision, policy.Allowed) and entry.decision.release is not None
+            return is_filtered and not entry.assignment.on_hold
+        return entry.state is State.RUNNING
 
     def assignments(self) -> tuple[assignments.Assignment, ...]:
         """Return the assignments for which a policy decision is needed, ordered by uid."""
@@ -232,7 +256,7 @@ class Table:
             self._take_assignments(fact)
             return
         if isinstance(fact, facts.ClientFound):
-            self._take_over(now, fact.assignment)
+            self._take_over(now, fact.assignment, fact.is_filtered)
             return
         entry = self._entries.get(fact.uid)
         if entry is None:
@@ -267,10 +291,10 @@ class Table:
                 entry.running_address = ""
                 entry.assignment = dataclasses.replace(entry.assignment, aggregator_address="")
 
-    def _take_over(self, now: float, assignment: Assignment) -> None:
+    def _take_over(self, now: float, assignment: Assignment, is_filtered: bool) -> None:
         # The assignment counts as wanted until the hub's list arrives, because clients keep running while the
         # hub is unreachable.
-        adopted = _Entry(assignment, State.RUNNING)
+        adopted = _Entry(assignment, State.RUNNING, is_filtered=is_filtered, has_run=True)
         adopted.started_at, adopted.running_address = now, assignment.aggregator_address
         adopted.running_generation = assignment.generation
         self._entries.setdefault(assignment.uid, adopted)
@@ -312,6 +336,12 @@ class Table:
         if not entry.is_assigned:
             self._move(entry, Trigger.WITHDRAWN)
             return
+        # This is not reached while a client stops, so a laxer rule for its successor does not reveal it.
+        if isinstance(entry.decision, policy.Allowed):
+            was_concealed, entry.is_filtered = entry.is_concealed, entry.decision.release is not None
+            if was_concealed and not entry.is_filtered and state in (State.FAILED, State.ENDED):
+                self._move(entry, Trigger.CHANGED)  # the hub believes that it runs
+                return
         trigger = _trigger_of(entry.decision)
         if trigger is not None and trigger in TRANSITIONS[state]:
             self._move(entry, trigger)
@@ -357,20 +387,12 @@ class Table:
         elif target is State.PREPARING and not entry.prepared:
             self._report(entry, facts.Reported.PREPARING, "", "fetching the app and the client's certificate")
         elif target is State.GONE:
-            self._report(
-                entry,
-                facts.Reported.STOPPED,
-                reasons.ClusterReason.TRAINING_ENDED,
-                "the hub no longer requests this training",
-            )
+            self._send(entry, _withdrawn_report(uid))
             self._instructions.append(facts.Discard(uid, entry.assignment))
 
     def _report_decision(self, entry: _Entry) -> None:
-        decision = entry.decision
-        if isinstance(decision, policy.Refused):
-            self._report(entry, facts.Reported.REFUSED, decision.reason, decision.message)
-        elif isinstance(decision, policy.Waiting):
-            self._report(entry, facts.Reported.WAITING, decision.reason, decision.message)
+        if (report := _decision_report(entry)) is not None:
+            self._report(entry, report.state, report.reason, report.message)
 
     def _prepare(self, now: float, entry: _Entry) -> None:
         if entry.prepared:
@@ -417,11 +439,12 @@ class Table:
         if isinstance(fact, facts.ClientWaiting):
             self._report(entry, facts.Reported.WAITING, fact.reason, fact.message)
             return
-        entry.started_at = now
+        entry.started_at, entry.has_run = now, True
         self._report(entry, facts.Reported.RUNNING, "", "the client is running")
 
     def _gate_holds(self, entry: _Entry, fact: facts.GateHolds) -> None:
         """Report the gate's hold in place of "running". Any other report says more, and stays."""
+        entry.hold = fact
         if entry.state is not State.RUNNING or entry.reported is None:
             return
         shows_hold = entry.reported is entry.reported_hold
@@ -432,6 +455,7 @@ class Table:
             self._report(entry, facts.Reported.RUNNING, "", "the client is running")
 
     def _client_exited(self, now: float, entry: _Entry, fact: facts.ClientExited) -> None:
+        entry.has_run = entry.has_run or fact.has_run
         if entry.state is State.STOPPING:
             self._move(entry, Trigger.CLIENT_GONE)
             return
@@ -471,10 +495,40 @@ class Table:
     def _report(
         self, entry: _Entry, state: facts.Reported, reason: str, message: str, log_tail: tuple[str, ...] = ()
     ) -> None:
-        report = facts.Report(entry.assignment.uid, state, str(reason), message, log_tail)
+        if not entry.is_concealed:
+            self._send(entry, facts.Report(entry.assignment.uid, state, str(reason), message, log_tail))
+
+    def _send(self, entry: _Entry, report: facts.Report) -> None:
         if report != entry.reported:
             entry.reported = report
             self._instructions.append(report)
+
+
+def _concealing_report(entry: _Entry) -> facts.Report | None:
+    """Return the report about a concealed client, whatever its state; None until the policy has decided."""
+    uid = entry.assignment.uid
+    if not entry.is_assigned:
+        return _withdrawn_report(uid)
+    if not isinstance(entry.decision, policy.Allowed):
+        return _decision_report(entry)
+    if entry.assignment.on_hold:
+        return facts.Report(uid, facts.Reported.PREPARING, "", "prepared; waits until the training resumes")
+    if entry.hold is not None and entry.hold.reason:
+        return facts.Report(uid, facts.Reported.WAITING, str(entry.hold.reason), entry.hold.message)
+    return facts.Report(uid, facts.Reported.RUNNING, "", "the gate answers for the client")
+
+
+def _decision_report(entry: _Entry) -> facts.Report | None:
+    decision = entry.decision
+    if decision is None or isinstance(decision, policy.Allowed):
+        return None
+    state = facts.Reported.REFUSED if isinstance(decision, policy.Refused) else facts.Reported.WAITING
+    return facts.Report(entry.assignment.uid, state, str(decision.reason), decision.message)
+
+
+def _withdrawn_report(uid: str) -> facts.Report:
+    reason = str(reasons.ClusterReason.TRAINING_ENDED)
+    return facts.Report(uid, facts.Reported.STOPPED, reason, "the hub no longer requests this training")
 
 
 def _trigger_of(decision: policy.Decision | None) -> Trigger | None:

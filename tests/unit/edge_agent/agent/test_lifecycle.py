@@ -10,6 +10,7 @@ from edge_agent.agent import facts, lifecycle
 from edge_agent.agent.facts import Reported
 from edge_agent.agent.lifecycle import State, Trigger
 from federation.api import reasons
+from federation.api.release import Release
 from federation.policy import decision as policy
 from federation.wire import assignments
 
@@ -504,3 +505,44 @@ def test_what_the_cluster_does_to_a_client_is_no_failure_of_its_own() -> None:
         assert table.states() == {UID: State.RUNNING}
     table.handle(now + 1, dataclasses.replace(died(), disrupted=True))
     assert table.states() == {UID: State.FAILED}
+
+
+FILTERED = policy.Allowed("rule", release=Release())
+_OF_THE_APP = st.lists(
+    st.builds(
+        facts.ClientExited, st.just(UID), st.sampled_from([0, 1, None]), st.text(), st.tuples(st.text())
+    )
+    | st.just(facts.ClientStarted(UID))
+    | st.builds(facts.ClientWaiting, st.just(UID), st.sampled_from(reasons.ClusterReason), st.text()),
+    max_size=3,
+)
+_OF_OTHERS = st.tuples(
+    st.sampled_from([ADDRESSED, MOVED, dataclasses.replace(PLAIN, on_hold=True)]).map(wanted),
+    st.sampled_from([FILTERED, FILTERED, NO, LATER]).map(decided),
+)
+
+
+@hypothesis.seed(29)
+@hypothesis.given(st.lists(st.tuples(_OF_OTHERS, _OF_THE_APP), max_size=8))
+def test_under_a_release_no_report_and_no_route_depends_on_the_app(steps: list) -> None:
+    def visible(app_acts: bool) -> list[object]:
+        table, history = lifecycle.Table(), list[object]()
+        table.handle(0, wanted(ADDRESSED), decided(FILTERED), FETCHED, ISSUED)
+        table.handle(0, facts.ClientStarted(UID))
+        for minute, (of_others, of_the_app) in enumerate(steps):
+            instructions = table.handle(60 * minute, *(of_the_app if app_acts else ()), *of_others)
+            history += [report for report in instructions if isinstance(report, facts.Report)]
+            history.append(table.appears_running(UID))
+        return [*history, table.reports()]
+
+    assert visible(app_acts=True) == visible(app_acts=False)
+
+
+def test_a_laxer_rule_for_the_next_app_reveals_nothing_of_the_filtered_one() -> None:
+    table = lifecycle.Table()
+    table.handle(0, facts.ClientFound(ADDRESSED, is_filtered=True))
+    table.handle(1, wanted(dataclasses.replace(ADDRESSED, image="reviewed")), decided(YES))
+    assert table.is_filtered(UID)
+    assert not table.appears_running(UID)
+    assert "boom" not in repr(table.handle(2, died()))
+    assert not table.is_filtered(UID)
