@@ -320,7 +320,7 @@ def test_a_hold_of_the_gate_is_reported_while_it_lasts() -> None:
     table = running()
     table.handle(1, facts.ClientStarted(UID))
     hold = facts.GateHolds(UID, reasons.ClusterReason.NETWORK_NOT_READY, "no name server")
-    assert kinds(table.handle(2, hold, hold)) == ["WAITING"]
+    assert kinds(table.handle(2, hold, hold)) == ["WAITING NetworkNotReady"]
     assert kinds(table.handle(3, facts.GateHolds(UID), facts.GateHolds(UID))) == ["RUNNING"]
 
 
