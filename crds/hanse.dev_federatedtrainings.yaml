@@ -823,6 +823,16 @@ spec:
                         - fieldPath: .delta
                           message: delta needs epsilon
                           rule: '!has(self.delta) || has(self.epsilon)'
+                    secureAggregation:
+                      description: secureAggregation makes the gates mask their updates, so that the hub learns
+                        only the average. The members are the 3 to 100 clusters that are connected at the start.
+                        All get the same model and config. Updates are weighted by each data set's spec.declare.examples.
+                        That count and metrics are not masked. A value takes 8 bytes; in float32 arrays of 16,384
+                        values or more it takes 4, and may change by 64 in a round. No default. One of Required.
+                        Cannot change after creation.
+                      enum:
+                        - Required
+                      type: string
                   type: object
                   default: {}
                 communication:
@@ -876,6 +886,17 @@ spec:
               x-kubernetes-validations:
                 - message: an app in an image needs either app.source.image.serverApp or strategy, not both
                   rule: '!has(self.app.source.image) || has(self.app.source.image.serverApp) != has(self.strategy)'
+                - fieldPath: .clusters.minimum
+                  message: secure aggregation needs a clusters.minimum from 3 to 100
+                  rule: '!has(self.privacy.secureAggregation) || (self.clusters.minimum >= 3 && self.clusters.minimum
+                    <= 100) || (has(self.strategy) && self.strategy.name == ''Evaluation'')'
+                - fieldPath: .updateChecks.maximumNorm
+                  message: the hub cannot check the norms of masked updates; leave it out, and ask the owners for
+                    release.clipNorm
+                  rule: '!has(self.privacy.secureAggregation) || !has(self.updateChecks.maximumNorm)'
+                - fieldPath: .round.lateReplies
+                  message: a masked update counts only in its own round; leave it out
+                  rule: '!has(self.privacy.secureAggregation) || self.round.lateReplies == ''Discard'''
             status:
               description: status is written by the hub. Set by the hub.
               properties:

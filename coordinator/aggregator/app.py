@@ -26,6 +26,7 @@ from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator import driver as driver_module
 from coordinator.aggregator import final_report, progress_collector, service
 from coordinator.aggregator.journal import database, errors, lock
+from coordinator.aggregator.masked import grid as masked_grid
 from coordinator.aggregator.recording import tracing
 from coordinator.aggregator.serverapp import (
     call_history,
@@ -409,7 +410,7 @@ class Aggregator:
         return noise_sources.installed_files((installed and installed.server_app) or "")
 
     def _grid(self, app: ServerApp) -> grid.HanseGrid:
-        return grid.HanseGrid(
+        app_grid = (masked_grid.MaskedGrid if self._spec.masks_updates else grid.HanseGrid)(
             self._service.driver,
             self._progress,
             self._history,
@@ -423,6 +424,9 @@ class Aggregator:
             spool_directory=self._spool,
             release_memory=allocator.return_free_pages,
         )
+        if isinstance(app_grid, masked_grid.MaskedGrid):
+            app_grid.fix_members()
+        return app_grid
 
     def _bind_round(self, number: int) -> None:
         """Add the round to further lines of the log, and its trace if one will be written."""

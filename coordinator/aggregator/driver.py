@@ -297,7 +297,10 @@ class Driver:
             for node, reply in arrived:
                 self._arrived[reply.message_id, node] = reply
             clusters = {push.message_id: self._machine.cluster(push.node) for push in pushes}
-            self._progress.recorder.sent(round_number or 0, kind.value, clusters)
+            if sender is not events.Sender.MASKS:
+                self._progress.recorder.sent(round_number or 0, kind.value, clusters)
+            elif round_number:
+                self._progress.recorder.sent(round_number, events.Kind.TRAIN.value, {})
             self.handle(
                 events.BatchPushed(
                     batch_id,
@@ -331,10 +334,12 @@ class Driver:
         self.raise_if_over()
 
     def report_fault(self, node: int, round_number: int, reason: reasons.ClusterReason, why: str) -> None:
-        """Report that a strategy cannot use an accepted reply, or a part of it."""
+        """Report that a strategy cannot use an accepted reply, a part of it, or a cluster."""
 
         def on_loop() -> None:
             cluster, state = self._machine.cluster(node), reasons.ClusterState.REPORTED
+            if reason is reasons.ClusterReason.NOT_A_MEMBER:
+                state = reasons.ClusterState.FAILED
             self._execute(instructions.ReportCluster(node, cluster, state, reason, why, round_number))
             if reason is reasons.ClusterReason.UPDATE_REFUSED:
                 self._after_refusal(node, why)

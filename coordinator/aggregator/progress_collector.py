@@ -33,6 +33,7 @@ _LASTING = frozenset(
         reasons.ClusterReason.DEADLINE_EXCEEDED,
         reasons.ClusterReason.ENOUGH_REPORTED,
         reasons.ClusterReason.METRIC_MISSING,
+        reasons.ClusterReason.NOT_A_MEMBER,
     }
 )
 """Faults in a cluster's reply that stay in the status until a reply in the same phase is accepted. A refused

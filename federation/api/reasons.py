@@ -74,6 +74,7 @@ class TrainingCondition(Documented):
         "After a restart, the ServerApp did something else than before, and continued from there. "
         "Only present if this happened.",
     )
+    MASKED = "Masked", "The hub learns only sums of updates. Absent without spec.privacy.secureAggregation."
     TRACKED = (
         "Tracked",
         "The tracker in spec.tracking has the finished rounds. Absent until Hanse has tried to send them.",
@@ -178,6 +179,14 @@ class TrainingReason(Documented):
         "UpdatesRefused",
         "An update failed a check, and updateChecks.onViolation is FailTraining.",
     )
+    SINGLE_UPDATES_NEEDED = (
+        "SingleUpdatesNeeded",
+        "The ServerApp cannot work with secure aggregation. Use FedAvg or a relative of it.",
+    )
+    TOO_FEW_MEMBERS = (
+        "TooFewMembers",
+        "Too few gates took part to unmask the sum of a round; the message names the others.",
+    )
     AGGREGATE_NOT_FINITE = (
         "AggregateNotFinite",
         "The aggregated model contains NaN or infinity, although no update did. Lower the learning rate, or "
@@ -224,6 +233,8 @@ class TrainingReason(Documented):
     # Stopped
     STOP_REQUESTED = "StopRequested", "spec.stop is true."
     NOT_STOPPED = "NotStopped", "spec.stop is false, or the training had ended before."
+    # Masked
+    NORMS_NOT_CHECKED = "NormsNotChecked", "The hub cannot check the norms or values of masked updates."
     # Tracked
     LOGGED = "Logged", "The tracker has all rounds of the training, and its model."
     LOGGING = "Logging", "The tracker has the finished rounds. The others follow, at most once a minute."
@@ -281,6 +292,8 @@ class ClusterReason(Documented):
         "Its agent is not connected to the hub. Its operator finds the cause with `kubectl -n hanse logs "
         "deployment/hanse-agent`.",
     )
+    GATE_MISSING = "GateMissing", "Its agent is too old for secure aggregation. Ask its operator to upgrade."
+    NOT_A_MEMBER = "NotAMember", "It came after the members of secure aggregation were fixed."
     ABOVE_MAXIMUM = "AboveMaximum", "spec.clusters.maximum clusters take part already."
     TOO_MANY_TRAININGS = (
         "TooManyTrainings",

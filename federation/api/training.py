@@ -18,6 +18,8 @@ from federation.api.meta import Change, Doc, Model, Rule
 from federation.api.reasons import ClusterState, TrainingPhase
 
 MAXIMUM_CLUSTERS = 1000  # limits status.clusters, so that an object stays far below etcd's 1.5 MiB
+MINIMUM_MEMBERS = 3  # of secure aggregation; of two, each could compute the other's update from the model
+MAXIMUM_MEMBERS = 100
 KEPT_METRICS = 10  # the most entries of status.metrics; the model card has all of them
 LONGEST_ROUND_SECONDS = 86_400
 DEFAULT_MAXIMUM_RESTARTS = 3  # applies to a client, and to the aggregator within one round
@@ -613,11 +615,28 @@ class DifferentialPrivacy(Model):
     ] = None
 
 
+class SecureAggregation(StrEnum):
+    """There is no value that falls back to plain updates."""
+
+    REQUIRED = "Required"
+
+
 class Privacy(Model):
     """What the training promises to the data's owners."""
 
     differential_privacy: Annotated[
         DifferentialPrivacy | None, Doc("is the promise of differential privacy.", Change.NEVER)
+    ] = None
+    secure_aggregation: Annotated[
+        SecureAggregation | None,
+        Doc(
+            "makes the gates mask their updates, so that the hub learns only the average. The members are "
+            f"the {MINIMUM_MEMBERS} to {MAXIMUM_MEMBERS} clusters that are connected at the start. All get "
+            "the same model and config. Updates are weighted by each data set's spec.declare.examples. That "
+            "count and metrics are not masked. A value takes 8 bytes; in float32 arrays of 16,384 values or "
+            "more it takes 4, and may change by 64 in a round.",
+            Change.NEVER,
+        ),
     ] = None
 
 
@@ -673,7 +692,30 @@ class FederatedTrainingSpec(Model):
             "training; create another FederatedTraining instead",
             ".strategy.rounds",
         ),
+        Rule(
+            f"!has(self.privacy.secureAggregation) || (self.clusters.minimum >= {MINIMUM_MEMBERS} && "
+            f"self.clusters.minimum <= {MAXIMUM_MEMBERS}) || "
+            f"(has(self.strategy) && self.strategy.name == '{EVALUATION}')",
+            f"secure aggregation needs a clusters.minimum from {MINIMUM_MEMBERS} to {MAXIMUM_MEMBERS}",
+            ".clusters.minimum",
+        ),
+        Rule(
+            "!has(self.privacy.secureAggregation) || !has(self.updateChecks.maximumNorm)",
+            "the hub cannot check the norms of masked updates; leave it out, and ask the owners for "
+            "release.clipNorm",
+            ".updateChecks.maximumNorm",
+        ),
+        Rule(
+            "!has(self.privacy.secureAggregation) || self.round.lateReplies == 'Discard'",
+            "a masked update counts only in its own round; leave it out",
+            ".round.lateReplies",
+        ),
     )
+
+    @property
+    def masks_updates(self) -> bool:
+        only_evaluates = self.strategy is not None and self.strategy.name == EVALUATION
+        return self.privacy.secure_aggregation is not None and not only_evaluates
 
     app: Annotated[App, Doc("is the Flower app.", Change.UNTIL_STARTED)]
     signatures: Annotated[

@@ -73,6 +73,7 @@ class Batches(records.Ledger):
             self._round,
             length,
             tolerant=pushed.sender is not events.Sender.STRATEGY,
+            is_for_gates=pushed.sender is events.Sender.MASKS,
             unreplayed=set(pushed.answered),
         )
         begins_round = checked
@@ -145,7 +146,8 @@ class Batches(records.Ledger):
         elif node.state is transitions.Node.CONNECTED:
             self._step_message(message, MessageFact.LINK_BACK)
             self._emit(instructions.SendMessage(message.message_id, node.node))
-            self._report_cluster(node, reasons.ClusterState.TRAINING)
+            if not message.batch.is_for_gates:
+                self._report_cluster(node, reasons.ClusterState.TRAINING)
 
     def _check_batch(self, batch: records.BatchRecord) -> None:
         """Close the batch if it meets the rules and waits for no more replies.
@@ -328,6 +330,10 @@ class Batches(records.Ledger):
         node = self._node(message.node)
         fact = _fact(reply.verdict)
         match reply.verdict:
+            case events.Accepted() if message.batch.is_for_gates:
+                self._settle(message, fact, instructions.Reply(message.message_id, None), "")
+            case events.Errored(code, text) if message.batch.is_for_gates:
+                self._settle(message, fact, instructions.Error(code, text), text)
             case events.Accepted(examples):
                 message.examples = examples
                 self._settle(message, fact, instructions.Reply(message.message_id, examples), "")

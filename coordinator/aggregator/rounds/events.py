@@ -33,6 +33,7 @@ class Sender(enum.Enum):
     STRATEGY = enum.auto()  # needs a reply, or it continues with a model that no client has trained
     OWN_LOOP = enum.auto()  # may accept errors from all clients
     OLDER_API = enum.auto()  # sends each message of a round as a batch; RepliesCollected follows
+    MASKS = enum.auto()  # a step of secure aggregation; its replies change no cluster's state
 
 
 # -- The result of checking a reply --------------------------------------------------------------

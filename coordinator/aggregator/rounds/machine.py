@@ -493,9 +493,7 @@ class RoundMachine(batches.Batches):
                 return instructions.ReportRound(self._round, instructions.Phase.AGGREGATE, message)
             last = self._finished[-1]
             message = (
-                sentences.round_progress(
-                    last.round, last.kind.lower(), len(last.reported), last.recipients, ()
-                )
+                sentences.round_progress(last.round, last.title, len(last.reported), last.recipients, ())
                 + ", the app is at work"
             )
             return instructions.ReportRound(
@@ -510,7 +508,7 @@ class RoundMachine(batches.Batches):
         waiting = [self._node(node).name for node in newest.pending]
         message = sentences.round_progress(
             newest.round,
-            newest.kind.lower(),
+            newest.title,
             len(newest.reported),
             newest.recipients,
             waiting,
@@ -518,7 +516,7 @@ class RoundMachine(batches.Batches):
         )
         return instructions.ReportRound(
             newest.round,
-            _PHASES[newest.kind],
+            instructions.Phase.TRAIN if newest.is_for_gates else _PHASES[newest.kind],
             message,
             newest.batch_id,
             newest.recipients,

@@ -97,6 +97,7 @@ class BatchRecord:
     round: int
     deadline_seconds: float | None
     tolerant: bool = False
+    is_for_gates: bool = False
     is_overdue: bool = False
     # set once the batch has enough replies, if the others get a grace period
     grace_until: float | None = None
@@ -121,6 +122,10 @@ class BatchRecord:
             self.failed.setdefault(message.node, failure)
         elif self._left[message.node] == 0 and message.node not in self.failed:
             self.reported.add(message.node)
+
+    @property
+    def title(self) -> str:
+        return "masks" if self.is_for_gates else self.kind.lower()
 
     @property
     def recipients(self) -> int:

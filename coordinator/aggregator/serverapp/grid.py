@@ -45,7 +45,7 @@ _KINDS = list(events.Kind)
 
 
 @dataclasses.dataclass
-class _Phase:
+class Phase:
     """The messages of one call of the app."""
 
     sent: list[tuple[Message, codec.OutgoingMessage]] = dataclasses.field(default_factory=list)
@@ -54,6 +54,8 @@ class _Phase:
     number: int = 0
     arrays: ArrayRecord | None = None
     carried: dict[int, ArrayRecord] = dataclasses.field(default_factory=dict)
+    is_for_gates: bool = False
+    """A step of secure aggregation, which status and history show as a part of the Train phase."""
 
     @property
     def kind(self) -> events.Kind:
@@ -176,6 +178,15 @@ class HanseGrid(Grid):
         phase = self._phase(messages)
         if phase is None:
             return []
+        received = self._exchange(phase, timeout)
+        self._on_replies(received)
+        if len(received) > FEW_REPLIES:
+            self._release_memory()
+        self._report_evaluations(received)
+        self._measure(phase.kind, phase.number, received, entered)
+        return received
+
+    def _exchange(self, phase: Phase, timeout: float | None) -> list[Message]:
         batch = self._begin(phase, waits=True)
         if batch.outcomes is not None:  # answered before a restart
             received = [
@@ -184,22 +195,18 @@ class HanseGrid(Grid):
             self._history.replayed(phase.messages)
             self._spool(phase.carried.values())
             self._progress.replayed(phase.number, phase.kind, self._history.examples(batch))
-            clusters = self._history.clusters()
-            self._progress.recorder.replayed(phase.number, phase.kind.value, received, clusters)
+            if not phase.is_for_gates:
+                clusters = self._history.clusters()
+                self._progress.recorder.replayed(phase.number, phase.kind.value, received, clusters)
         else:
             closed = self._push(phase, batch, timeout=timeout)
             self._spool(phase.carried.values())  # the clients are training meanwhile
             received = closed.result()
-        self._on_replies(received)
-        if len(received) > FEW_REPLIES:
-            self._release_memory()
-        self._report_evaluations(received)
-        self._measure(phase.kind, phase.number, received, entered)
         return received
 
-    def _phase(self, messages: Iterable[Message]) -> _Phase | None:
+    def _phase(self, messages: Iterable[Message]) -> Phase | None:
         """Convert the app's messages. Read them only once, because they may come from a generator."""
-        phase, named = _Phase(), None
+        phase, named = Phase(), None
         for message in messages:
             kind = events.kind_of(message.metadata.message_type)
             phase.kinds.add(kind)
@@ -223,7 +230,7 @@ class HanseGrid(Grid):
             self._on_round(phase.number)
         return phase
 
-    def _begin(self, phase: _Phase, *, waits: bool) -> replay.Batch:
+    def _begin(self, phase: Phase, *, waits: bool) -> replay.Batch:
         """Assign ids to the messages."""
         calls = [
             replay.Call(message.metadata.dst_node_id, history_module.fingerprint(outgoing.header))
@@ -236,6 +243,8 @@ class HanseGrid(Grid):
             message_id = numbered.message_id
             flower_messages.set_message_id(message, message_id)
             outgoing.header.message_id = message_id
+            if phase.is_for_gates:  # the label of a round: common to all gates, and never used again
+                outgoing.header.group_id = batch.pushed.batch_id
             phase.messages[message_id] = driver_module.Push(
                 message_id,
                 message.metadata.dst_node_id,
@@ -246,7 +255,7 @@ class HanseGrid(Grid):
         return batch
 
     def _push(
-        self, phase: _Phase, batch: replay.Batch, *, timeout: float | None
+        self, phase: Phase, batch: replay.Batch, *, timeout: float | None
     ) -> concurrent.futures.Future[list[Message]]:
         closed: concurrent.futures.Future[list[Message]] = concurrent.futures.Future()
 
@@ -258,7 +267,7 @@ class HanseGrid(Grid):
                 closed=closed,
                 timeout_seconds=timeout,
                 waits=batch.pushed.waits,
-                sender=self._sender,
+                sender=events.Sender.MASKS if phase.is_for_gates else self._sender,
                 round_number=phase.number,
                 again=not batch.new,
                 arrived=[

@@ -61,6 +61,8 @@ class Watcher:
         """The round of these arrays."""
         self.strategy_runs = False
         """Whether a strategy's `start` has been called."""
+        self.check_strategy: Callable[[object], None] = lambda strategy: None
+        """Raises TrainingOver for a strategy that this training cannot use."""
         self._aggregates = False
 
     @property
@@ -78,7 +80,7 @@ class Watcher:
         """A strategy starts. Its rounds are numbered after those of an earlier one, because an app may train
         and then tune.
         """
-        del strategy
+        self.check_strategy(strategy)
         self.numbering.starts()
         self.strategy_runs = True
         self._progress.total(self.numbering.through(num_rounds))

@@ -18,6 +18,7 @@ import numpy.typing as npt
 
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.updates import incoming, verification
+from federation.masks import messages as mask_messages
 from federation.wire import codec, npy
 from federation.wire import hanse_pb2 as pb
 
@@ -42,7 +43,7 @@ def read_sketch(sent: codec.OutgoingMessage, header: pb.MessageHeader, reply: in
     Raises: OSError, ValueError or EOFError if the arrays cannot be read any more.
     """
     is_update = events.kind_of(sent.header.message_type) is events.Kind.TRAIN
-    if not is_update or verification.is_free(sent.header):
+    if not is_update or verification.is_free(sent.header) or mask_messages.text_in(sent.header):
         return None
     returned = {entry.name: entry for _, entry in verification.array_entries(header)}
     largest = sorted(

@@ -109,6 +109,17 @@ def not_connected(training: snapshot.Training, cluster: snapshot.Cluster) -> Fin
     return Finding(State.EXCLUDED, Reason.NOT_CONNECTED, _not_connected_message(cluster.name))
 
 
+def gate_missing(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
+    if not (cluster.cannot_mask and training.spec.masks_updates):
+        return None
+    return Finding(
+        State.EXCLUDED,
+        Reason.GATE_MISSING,
+        "Its agent cannot mask updates, which spec.privacy.secureAggregation requires; ask its operator to "
+        "upgrade Hanse.",
+    )
+
+
 def dataset_not_offered(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
     if training.spec.dataset in cluster.offered:
         return None
@@ -139,13 +150,14 @@ CHECKS: tuple[Check, ...] = (
     not_accepted,
     not_connected,
     dataset_not_offered,
+    gate_missing,
     too_many_trainings,
 )
 """The order of the checks: first what the training's author decided, then the operators' decisions, then the
 current state.
 """
 
-CHECKS_WITH_ASSIGNMENT: tuple[Check, ...] = (labels_do_not_match, expelled, left, not_accepted)
+CHECKS_WITH_ASSIGNMENT: tuple[Check, ...] = (labels_do_not_match, expelled, left, not_accepted, gate_missing)
 """The checks that a cluster with an assignment can still fail. The training waits for a lost connection."""
 
 CHECKS_WITH_SLOT: tuple[Check, ...] = (*CHECKS_WITH_ASSIGNMENT, too_many_trainings)

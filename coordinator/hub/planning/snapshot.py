@@ -142,6 +142,7 @@ class Cluster:
     disconnected_at: Unix seconds.
     left: it has left the federation.
     keeps_results: the names of the data sets whose owner keeps the results of ClientApps.
+    cannot_mask: its last agent had no secure aggregation.
     """
 
     name: str
@@ -154,6 +155,7 @@ class Cluster:
     disconnected_at: float | None = None
     left: bool = False
     keeps_results: frozenset[str] = frozenset()
+    cannot_mask: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -321,7 +323,12 @@ def left_message(name: str) -> str:
 
 
 def cluster_of(
-    resource: Mapping[str, Any], connected: bool, other_trainings: int, disconnected_at: float | None
+    resource: Mapping[str, Any],
+    connected: bool,
+    other_trainings: int,
+    disconnected_at: float | None,
+    *,
+    cannot_mask: bool = False,
 ) -> Cluster:
     metadata, spec, status = resource["metadata"], resource.get("spec", {}), resource.get("status") or {}
     maximum = spec.get("maximumTrainings")
@@ -338,6 +345,7 @@ def cluster_of(
         other_trainings=other_trainings,
         disconnected_at=disconnected_at,
         left=has_left(status),
+        cannot_mask=cannot_mask,
     )
 
 

@@ -278,9 +278,20 @@ def _conditions(snap: snapshot.Snapshot, plan: desired.Plan) -> list[dict[str, A
             Reason.STOP_REQUESTED if plan.stopped else Reason.NOT_STOPPED,
             _STOPPED if plan.stopped else "The training has not been stopped.",
         ),
+        *_masked(snap),
         *_diverged(snap),
         *_tracked(snap),
     ]
+
+
+def _masked(snap: snapshot.Snapshot) -> list[dict[str, Any]]:
+    if not snap.training.spec.masks_updates:
+        return []
+    message = (
+        "The hub learns only the sum of the updates, and cannot check their norms. "
+        "A gate limits them if its owner has set release.clipNorm."
+    )
+    return [conditions.condition(Condition.MASKED, True, Reason.NORMS_NOT_CHECKED, message)]
 
 
 def _tracked(snap: snapshot.Snapshot) -> list[dict[str, Any]]:

@@ -121,7 +121,9 @@ class Control(pb_grpc.ControlServicer):
         version = protocol.agree(first.hello.protocol)
         if isinstance(version, denials.Denial):
             raise denials.Denied(version)
-        link = self._registry.open(name, serves_models=first.hello.serves_models)
+        link = self._registry.open(
+            name, serves_models=first.hello.serves_models, masks_updates=first.hello.masks_updates
+        )
         reason, message = (
             Reason.SESSION_CLOSED,
             "Its agent's session ended; the agent connects again by itself.",

@@ -50,6 +50,7 @@ class _Agent:
     assigned: tuple[assignments.Assignment, ...] = ()
     reports: dict[str, snapshot.Report] = dataclasses.field(default_factory=dict)
     serves_models: bool = False
+    cannot_mask: bool = False
     served: tuple[served_models.ServedModel, ...] | None = None
     """The models that it should serve; None before they are known."""
     servings: dict[tuple[str, str], served_models.Status] = dataclasses.field(default_factory=dict)
@@ -81,7 +82,7 @@ class AgentLinks:
         self.on_serving: Callable[[str], None] = lambda cluster: None
         """Called with a cluster's name when its session or what it serves has changed."""
 
-    def open(self, cluster: str, *, serves_models: bool = False) -> Link:
+    def open(self, cluster: str, *, serves_models: bool = False, masks_updates: bool = False) -> Link:
         """Start a session, and end an older one of the same cluster.
 
         serves_models: its agent can run model servers.
@@ -93,6 +94,7 @@ class AgentLinks:
         link = Link(cluster)
         agent.link, agent.has_offered = link, False
         agent.serves_models, agent.servings = serves_models, {}
+        agent.cannot_mask = not masks_updates
         link.has_updates.set()
         self._on_change(cluster)
         self.on_serving(cluster)
@@ -220,6 +222,10 @@ class AgentLinks:
         """Return what a connected cluster has reported about a model service; None if it has not yet."""
         agent = self._agents.get(cluster)
         return None if agent is None or agent.link is None else agent.servings.get(key)
+
+    def cannot_mask(self, cluster: str) -> bool:
+        """False while it is unknown, so that members keep their assignments when the hub restarts."""
+        return cluster in self._agents and self._agents[cluster].cannot_mask
 
     def can_serve(self, cluster: str) -> bool:
         """Whether the agent of a connected cluster can run model servers."""

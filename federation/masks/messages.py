@@ -1,0 +1,173 @@
+"""The messages of secure aggregation. Each travels as JSON in one config record of an ordinary message.
+
+A member is a position in the list of identities, which is fixed when the training starts.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal, TypeVar
+
+import pydantic
+from pydantic import Field
+
+from federation.api import training
+from federation.masks import keys, shamir
+from federation.wire import hanse_pb2 as pb
+
+MESSAGE_TYPE = "query.hanse_masks"
+"""Of the steps that a gate answers without its client. The View comes with the app's own Train message."""
+
+RECORD = "hanse.masks"
+FIELD = "json"
+MAXIMUM_CHARACTERS = 2**20
+MAXIMUM_WEIGHT = 2**32
+_MOST = training.MAXIMUM_MEMBERS
+
+Key = Annotated[bytes, Field(min_length=32, max_length=32)]
+Signed = Annotated[bytes, Field(min_length=64, max_length=64)]
+Index = Annotated[int, Field(ge=0, lt=_MOST)]
+Sealed = dict[Index, Annotated[bytes, Field(max_length=2 * shamir.SHARE_BYTES + 16)]]
+
+
+class Refused(Exception):
+    """A step cannot be taken. The text says why, and holds nothing of an update."""
+
+
+class Message(pydantic.BaseModel):
+    model_config = pydantic.ConfigDict(
+        frozen=True, extra="forbid", ser_json_bytes="base64", val_json_bytes="base64", allow_inf_nan=False
+    )
+
+    def digest(self) -> bytes:
+        """Return what is signed: all fields but the signature."""
+        return keys.derive(type(self).__name__, self.model_dump_json(exclude={"signature"}))
+
+
+class Introduce(Message):
+    step: Literal["Introduce"] = "Introduce"
+
+
+class Identity(Message):
+    """A gate in one training. terms: the digest of what it was asked to run."""
+
+    gate_key: Key
+    sealing_key: Key
+    terms: Key
+    signature: Signed = bytes(64)
+
+
+class Invitation(Message):
+    """Begins a round. question: the digest of the Train message that all invited members will get."""
+
+    step: Literal["Invitation"] = "Invitation"
+    members: Annotated[tuple[Identity, ...], Field(max_length=_MOST)]
+    invited: Annotated[tuple[Index, ...], Field(max_length=_MOST)]
+    question: Key
+
+
+class Noise(Message):
+    """The noise that a member needs in the sum: sigma steps of this size."""
+
+    step: Annotated[float, Field(gt=1e-30, lt=1e30)]
+    sigma: Annotated[float, Field(gt=0, lt=1e30)]
+
+
+class Offer(Message):
+    """A member's public values for one round.
+
+    context: the digest of the invitation and its label.
+    holders: the invited members that it knows, itself included. Only they get shares.
+    known_members: how many of them must be in a sum with its update.
+    weight: the examples that its owner declares.
+    """
+
+    member: Index
+    context: Key
+    mask_key: Key
+    seed_digest: Key
+    holders: Annotated[tuple[Index, ...], Field(max_length=_MOST)]
+    known_members: Annotated[int, Field(ge=training.MINIMUM_MEMBERS, le=_MOST)]
+    weight: Annotated[int, Field(ge=1, le=MAXIMUM_WEIGHT)]
+    noise: Noise | None
+    signature: Signed = bytes(64)
+
+
+class Offered(Message):
+    """sealed: by holder, its shares of seed and mask key, which only it can decrypt."""
+
+    offer: Offer
+    sealed: Sealed
+
+
+class View(Message):
+    """The offers of a round, ordered by member."""
+
+    offers: Annotated[tuple[Offer, ...], Field(min_length=1, max_length=_MOST)]
+
+
+class Receipt(Message):
+    """Comes with a masked update. signature: of the View. masked: the positions of its masked arrays."""
+
+    signature: Signed
+    masked: tuple[int, ...]
+
+
+class Arrivals(Message):
+    """receipts: the signature in the Receipt of each member whose update is in the sum."""
+
+    step: Literal["Arrivals"] = "Arrivals"
+    view: View
+    receipts: dict[Index, Signed]
+
+
+class Signature(Message):
+    signature: Signed
+
+
+class Unmask(Message):
+    """signatures: of the Arrivals, by member. sealed: for this gate, by the member that made them."""
+
+    step: Literal["Unmask"] = "Unmask"
+    arrivals: Arrivals
+    signatures: dict[Index, Signed]
+    sealed: Sealed
+
+
+class Shares(Message):
+    shares: dict[Index, Annotated[bytes, Field(max_length=shamir.SHARE_BYTES)]]
+
+
+class Step(pydantic.RootModel[Introduce | Invitation | Arrivals | Unmask]):
+    """The content of a message of MESSAGE_TYPE."""
+
+    root: Annotated[Introduce | Invitation | Arrivals | Unmask, Field(discriminator="step")]
+
+
+_Parsed = TypeVar("_Parsed", bound=pydantic.BaseModel)
+
+
+def parse(kind: type[_Parsed], text: object) -> _Parsed:
+    """Raises: Refused."""
+    if not isinstance(text, str) or len(text) > MAXIMUM_CHARACTERS:
+        raise Refused(f"the {kind.__name__} of secure aggregation is missing or too long")
+    try:
+        return kind.model_validate_json(text)
+    except pydantic.ValidationError as error:
+        raise Refused(f"the {kind.__name__} of secure aggregation cannot be read") from error
+
+
+def text_in(header: pb.MessageHeader) -> str | None:
+    entries = (entry for record in header.records if record.name == RECORD for entry in record.config.entries)
+    return next((entry.value.text for entry in entries), None)
+
+
+def attach(header: pb.MessageHeader, message: Message) -> None:
+    header.has_content = True
+    header.records.add(name=RECORD).config.entries.add(name=FIELD).value.text = message.model_dump_json()
+
+
+def question_of(header: pb.MessageHeader) -> bytes:
+    """Return the digest of a message's type, model and settings."""
+    records = (record for record in header.records if record.name != RECORD)
+    serialised = (record.SerializeToString(deterministic=True) for record in records)
+    return keys.derive("question", header.message_type, *serialised)

@@ -1,0 +1,304 @@
+"""The protocol between gates. The test is the hub, honest or not, and each gate restarts before each step."""
+
+from __future__ import annotations
+
+import dataclasses
+import io
+import itertools
+import random
+from collections.abc import Collection, Iterable, Mapping
+
+import numpy as np
+import pytest
+
+from federation.masks import keys, member, messages, ring, rules, shamir, unmasking
+from federation.masks.messages import Refused
+
+QUESTION = keys.derive("the model")
+SHAPE = (ring.BLOCK + 7,)
+FLOAT32 = np.dtype("float32")
+
+
+class Hub:
+    def __init__(self, count: int, *, demanded: int = 3, known: Mapping[int, Iterable[int]] = {}) -> None:
+        """known: whom each owner knows; the others believe the hub."""
+        self.random = random.Random(count)
+        signing_keys = [self.random.randbytes(32) for _ in range(count)]
+        fingerprints = [keys.fingerprint(keys.verifying_key(key)) for key in signing_keys]
+        self.gates = [
+            member.Member(
+                signing_key=key,
+                terms=bytes(32),
+                weight=self.random.randint(20, 5000),
+                known_members=demanded,
+                known_keys={fingerprints[other] for other in known[index]} if index in known else None,
+                memory=member.Memory(sealing_key=self.random.randbytes(32)),
+            )
+            for index, key in enumerate(signing_keys)
+        ]
+        identities = tuple(gate.introduce() for gate in self.gates)
+        self.invitation = messages.Invitation(
+            members=identities, invited=tuple(range(count)), question=QUESTION
+        )
+        self.changes = np.random.default_rng(count).normal(size=(count, *SHAPE)).astype(FLOAT32)
+        self.steps: dict[int, ring.Values] = {}
+        self.masked: dict[int, ring.Values] = {}
+        self.receipts: dict[int, bytes] = {}
+
+    def gate(self, index: int) -> member.Member:
+        gate = self.gates[index]
+        gate.memory = member.Memory.model_validate_json(gate.memory.model_dump_json())
+        return gate
+
+    def invite(
+        self, indices: Iterable[int], label: str = "a-1", noise: Mapping[int, messages.Noise] = {}
+    ) -> None:
+        self.offered = {
+            index: self.gate(index).offer(self.invitation, label, self.random.randbytes(32), noise.get(index))
+            for index in sorted(indices)
+        }
+        self.round = rules.Round(self.view(self.offered))
+        self.scale = self.round.grid.scale(FLOAT32, SHAPE)
+
+    def view(self, indices: Iterable[int]) -> messages.View:
+        return messages.View(offers=tuple(self.offered[index].offer for index in indices))
+
+    def train(self, indices: Iterable[int], view: messages.View | None = None) -> None:
+        for index in indices:
+            gate = self.gate(index)
+            accepted = gate.accept(view or self.round.view, QUESTION)
+            steps = ring.to_steps(self.changes[index], np.zeros(SHAPE), gate.weight, self.scale)
+            masker = ring.Masker(gate.masks(accepted), "arrays", "w", SHAPE, self.scale)
+            masked = np.concatenate([masker.apply(block) for block in np.split(steps.copy(), [ring.BLOCK])])
+            gate.use_masks(accepted, masked.tobytes())
+            self.steps[index], self.masked[index], self.receipts[index] = (
+                steps,
+                masked,
+                gate.receipt(accepted),
+            )
+
+    def arrivals(self, arrived: Iterable[int]) -> messages.Arrivals:
+        return messages.Arrivals(
+            view=self.round.view, receipts={index: self.receipts[index] for index in arrived}
+        )
+
+    def confirm(self, arrived: Collection[int], signers: Iterable[int]) -> dict[int, messages.Signature]:
+        return {index: self.gate(index).confirm(self.arrivals(arrived)) for index in signers}
+
+    def reveal(
+        self, arrived: Iterable[int], signatures: Mapping[int, messages.Signature], holder: int
+    ) -> messages.Shares:
+        request = unmasking.request(holder, self.arrivals(arrived), signatures, self.offered)
+        parsed = messages.parse(messages.Step, request.model_dump_json()).root
+        assert isinstance(parsed, messages.Unmask)
+        return self.gate(holder).reveal(parsed)
+
+    def total(self, arrived: Collection[int], shares: Mapping[int, messages.Shares]) -> ring.Values:
+        masks = unmasking.opposite_masks(self.round, arrived, shares)
+        masker = ring.Masker(masks, "arrays", "w", SHAPE, self.scale)
+        return np.concatenate(list(unmasking.sums([saved(self.masked[index]) for index in arrived], masker)))
+
+
+def saved(values: ring.Values) -> bytes:
+    np.save(file := io.BytesIO(), values)
+    return file.getvalue()
+
+
+def trained(count: int, known: Mapping[int, Iterable[int]] = {}) -> Hub:
+    hub = Hub(count, known=known)
+    hub.invite(range(count))
+    hub.train(range(count))
+    return hub
+
+
+@pytest.mark.parametrize(
+    "count",
+    [
+        pytest.param(count, marks=() if count in (3, 4, 7, 11, 16, 40) else pytest.mark.full)
+        for count in range(3, 41)
+    ],
+)
+def test_the_sum_is_exact_with_as_many_drop_outs_as_the_threshold_allows(count: int) -> None:
+    hub = Hub(count)
+    dropped = hub.random.sample(range(count), count - (count + 3) // 2)
+    last_step = {index: (count + place) % 4 for place, index in enumerate(dropped)}
+    offered, arrived, signers, holders = (
+        [index for index in range(count) if last_step.get(index, 4) > step] for step in range(4)
+    )
+    hub.invite(offered)
+    hub.train(arrived)
+    signatures = hub.confirm(arrived, signers)
+    shares = {holder: hub.reveal(arrived, signatures, holder) for holder in holders}
+
+    total = hub.total(arrived, shares)
+
+    assert np.array_equal(total.view("i4"), sum(hub.steps[index].view("i4").astype(int) for index in arrived))
+    weights = [hub.gates[index].weight for index in arrived]
+    average = ring.to_average(total, np.zeros(SHAPE), sum(weights), hub.scale)
+    assert np.abs(average - np.average(hub.changes[arrived], 0, weights)).max() < 1e-6
+    assert all(abs(np.corrcoef(hub.masked[index], hub.steps[index])[0, 1]) < 0.03 for index in arrived)
+    shares.popitem()
+    with pytest.raises(Refused, match="too few valid shares"):
+        hub.total(arrived, shares)
+
+
+def test_an_update_that_the_hub_calls_missing_stays_masked() -> None:
+    hub, arrived = trained(4), [1, 2, 3]
+    signatures = hub.confirm(arrived, range(4))
+    private_key = shamir.combine(
+        {holder: hub.reveal(arrived, signatures, holder).shares[0] for holder in range(4)}
+    )
+    assert keys.public_key(private_key) == hub.round.offers[0].mask_key
+    masks = [
+        dataclasses.replace(hub.round.pair_mask(0, private_key, other), is_added=False) for other in arrived
+    ]
+    rest = ring.Masker(masks, "arrays", "w", SHAPE, hub.scale).apply(hub.masked[0][: ring.BLOCK])
+    assert abs(np.corrcoef(rest, hub.steps[0][: ring.BLOCK])[0, 1]) < 0.03
+    with pytest.raises(Refused, match="signed another list"):
+        hub.confirm(range(4), [1])
+    with pytest.raises(Refused, match="has not signed that list"):
+        hub.reveal(range(4), signatures, 1)
+
+
+def test_invented_members_give_no_quorum_to_two_lists() -> None:
+    hub = trained(9, dict.fromkeys(range(4), range(4)))
+    assert set(hub.offered[0].sealed) == {0, 1, 2, 3}
+    for arrived, signers in ((range(9), [0, 1]), (range(1, 9), [2, 3])):
+        signatures = hub.confirm(arrived, signers)
+        for invented in range(4, 9):
+            signature = keys.sign(hub.gates[invented].signing_key, hub.arrivals(arrived).digest())
+            signatures[invented] = messages.Signature(signature=signature)
+        with pytest.raises(Refused, match="too few members have signed"):
+            hub.reveal(arrived, signatures, signers[0])
+        with pytest.raises(Refused, match="signed something else"):
+            hub.reveal(arrived, dict.fromkeys(range(9), signatures[4]), signers[0])
+
+
+def test_invented_members_hide_nobody() -> None:
+    hub = trained(9, dict.fromkeys(range(4), range(4)))
+    with pytest.raises(Refused, match="fewer known members"):
+        hub.confirm([0, 1, *range(4, 9)], [3])
+    with pytest.raises(Refused, match="demands 3 known members and knows 2 of the 9"):
+        Hub(9, known={0: [1]}).invite([0])
+
+
+def test_a_known_member_that_believes_the_hub_hides_nobody_among_strangers() -> None:
+    with pytest.raises(Refused, match="know each other"):
+        trained(9, {0: [1, 2]})
+
+
+def test_gates_that_got_different_models_send_nothing() -> None:
+    hub = Hub(3)
+    hub.invite(range(3))
+    with pytest.raises(Refused, match="another model"):
+        hub.gate(0).accept(hub.round.view, bytes(32))
+    hub.invite([1, 2], "a-2")
+    hub.offered[0] = hub.gate(0).offer(
+        hub.invitation.model_copy(update={"question": bytes(32)}), "a-2", bytes(32)
+    )
+    with pytest.raises(Refused, match="not signed for this round"):
+        hub.gate(0).accept(hub.view(range(3)), bytes(32))
+
+
+def test_an_update_for_another_view_is_not_unmasked() -> None:
+    hub = Hub(4)
+    hub.invite(range(4))
+    hub.train([0], hub.view(range(3)))
+    hub.train([1, 2, 3])
+    with pytest.raises(Refused, match="signed something else"):
+        hub.confirm(range(4), [1])
+
+
+def test_a_repeated_request_has_the_same_answer_and_masks_serve_one_update() -> None:
+    hub = trained(4)
+    offered, masked = hub.offered, hub.masked[0]
+    hub.invite(range(4))
+    hub.train([0])
+    assert hub.offered == offered
+    assert np.array_equal(hub.masked[0], masked)
+    with pytest.raises(Refused, match="used for another update"):
+        hub.train([0], hub.view(range(3)))
+    hub.changes[0, 0] += 1
+    with pytest.raises(Refused, match="used for another update"):
+        hub.train([0])
+
+
+def test_an_earlier_round_cannot_be_entered_again() -> None:
+    hub = trained(3)
+    earlier = hub.arrivals(range(3))
+    hub.invite(range(3), "a.b-1")
+    with pytest.raises(Refused, match="has been in that round"):
+        hub.invite([0], "a-1")
+    with pytest.raises(Refused, match="current round"):
+        hub.gate(0).confirm(earlier)
+
+
+def test_members_are_fixed_and_a_gate_without_its_memory_is_none() -> None:
+    hub = trained(4)
+    hub.gates[1].memory = member.Memory(sealing_key=bytes(32))
+    with pytest.raises(Refused, match="lost its state"):
+        hub.invite([1])
+    hub.invitation = hub.invitation.model_copy(update={"members": hub.invitation.members[:3]})
+    with pytest.raises(Refused, match="not those of the start"):
+        hub.invite([0], "a-2")
+
+
+def test_false_lists_of_members_are_refused() -> None:
+    hub = Hub(3)
+    first, second, third = hub.invitation.members
+    for last, cause in (
+        (second, "listed twice"),
+        (third.model_copy(update={"sealing_key": first.sealing_key}), "not signed"),
+        (dataclasses.replace(hub.gates[2], terms=QUESTION).introduce(), "same app and settings"),
+    ):
+        hub.invitation = hub.invitation.model_copy(update={"members": (first, second, last)})
+        with pytest.raises(Refused, match=cause):
+            hub.invite([0])
+
+
+@pytest.mark.parametrize("dtype", ["float32", "float64"])
+def test_the_largest_changes_do_not_wrap_and_larger_ones_are_refused(dtype: str) -> None:
+    hub = Hub(7)
+    hub.invite(range(7))
+    scale, weights = hub.round.grid.scale(np.dtype(dtype), SHAPE), hub.round.grid.weights.values()
+    largest, model = np.array([0.9999, -0.9999]) * float(scale.limit * scale.step), np.zeros(2)
+    assert largest[0] > ring.NARROW_CHANGE
+    total = np.sum([ring.to_steps(largest, model, weight, scale) for weight in weights], 0, scale.dtype)
+    assert ring.to_average(total, model, sum(weights), scale) == pytest.approx(largest)
+    for factor in (1.001, np.inf, np.nan):
+        with pytest.raises(OverflowError):
+            ring.to_steps(largest * factor, model, max(weights), scale)
+
+
+@pytest.mark.parametrize("sigmas", [(9, 9, 9, 9, 9), (100, 1, 2, 50, 300)])
+def test_each_sum_that_may_be_unmasked_has_all_noise_from_known_members(sigmas: tuple[int, ...]) -> None:
+    hub = Hub(7, known=dict.fromkeys(range(5), range(5)))
+    claimed = enumerate((*sigmas, 10**6, 10**6))
+    hub.invite(range(7), noise={index: messages.Noise(step=0.5, sigma=sigma) for index, sigma in claimed})
+    for arrived in itertools.combinations(range(5), 3):
+        variance = sum(hub.round.sigma(index) ** 2 for index in arrived)
+        assert variance * (1 + 1e-12) >= max(sigmas[index] for index in arrived) ** 2
+        assert len(set(sigmas)) > 1 or variance == pytest.approx(81)
+
+
+def test_noise_on_different_grids_is_not_shared() -> None:
+    hub = Hub(3)
+    hub.invite(range(3), noise={index: messages.Noise(step=0.5 + index, sigma=9) for index in range(3)})
+    assert not hub.round.grid.is_shared
+
+
+def test_a_changed_request_is_refused_or_reveals_nothing_else() -> None:
+    hub = trained(4)
+    signatures = hub.confirm(range(3), range(4))
+    text = unmasking.request(0, hub.arrivals(range(3)), signatures, hub.offered).model_dump_json()
+    allowed = hub.reveal(range(3), signatures, 0).shares
+    for _ in range(400):
+        at = hub.random.randrange(len(text))
+        changed = (
+            text[:at] + hub.random.choice(["", "9", "2", "-", '"', "[" * 999, "\ud800"]) + text[at + 1 :]
+        )
+        try:
+            revealed = hub.gate(0).reveal(messages.parse(messages.Unmask, changed))
+        except Refused:
+            continue
+        assert revealed.shares.items() <= allowed.items()
