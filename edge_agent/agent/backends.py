@@ -44,6 +44,8 @@ class Backend(abc.ABC):
     """The image of clients whose training names none. Empty where clients need no image."""
     servers: model_servers.ModelServers | None = None
     """Runs model servers; None where there can be none."""
+    gate_storage_problem = ""
+    """Why the gate's state does not outlive the agent, as a sentence; empty if it does."""
 
     @functools.cached_property
     def gate(self) -> gate_access.GateAccess:
@@ -60,9 +62,6 @@ class Backend(abc.ABC):
         are stopped.
         """
         return ()
-
-    async def hand_over_credentials(self, assignment: assignments.Assignment) -> None:
-        """Give a running client its renewed files. Raises: OSError, port.RuntimeFailure."""
 
     @abc.abstractmethod
     async def workload(

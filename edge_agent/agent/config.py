@@ -71,12 +71,16 @@ class KubernetesConfig(pydantic.BaseModel):
     NetworkPolicies cannot block services on the pod's own node, such as NodeLocal DNSCache, through which an
     app can look up names."""
     scratch_size: str = "10Gi"
-    """The size of each of a client's two writable directories. Kubernetes evicts a pod that uses more."""
+    """The size of each of a client's two writable directories. Kubernetes evicts a pod that uses more.
+    It is also the size of the gate's claim when the agent creates it."""
     client_state: Literal["claim", "pod"] = "claim"
     """Where clients save their app's state and finished work: `claim`, a PersistentVolumeClaim for each
-    training, or `pod`, where it is lost with the pod."""
+    training, or `pod`, where it is lost with the pod. With `pod`, the agent creates no claim for the audit
+    log either."""
     client_state_class: str = ""
-    """The StorageClass of these claims; empty: the cluster's default."""
+    """The StorageClass of these claims and of the gate's; empty: the cluster's default."""
+    gate_directory: str = ""
+    """The volume that the agent shares with the gate's container; empty: HANSE_GATE_DIRECTORY."""
     kubeconfig: pathlib.Path | None = None
     """How to reach the API server; empty: with the pod's service account."""
 
@@ -148,6 +152,7 @@ def in_pod(config: KubernetesConfig, environment: Mapping[str, str]) -> Kubernet
         update={
             "namespace": config.namespace or environment.get("POD_NAMESPACE") or DEFAULT_NAMESPACE,
             "pod": config.pod or environment.get("POD_NAME", ""),
+            "gate_directory": config.gate_directory or environment.get("HANSE_GATE_DIRECTORY", ""),
             "agent_image": config.agent_image or environment.get("HANSE_AGENT_IMAGE", ""),
             "client_image": config.client_image or environment.get("HANSE_CLIENT_IMAGE", ""),
         }

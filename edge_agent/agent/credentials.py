@@ -20,7 +20,7 @@ from edge_agent.agent import backends, facts
 from edge_agent.agent import config as configs
 from federation import backoff, release
 from federation.api import reasons, typing_slips
-from federation.runtime import failpoints, port, processes, tasks
+from federation.runtime import failpoints, processes, tasks
 from federation.telemetry import logs
 from federation.trust import bundle, certificates, credentials, directory, keys, pinning, rotation
 from federation.trust import identity as identities
@@ -428,8 +428,6 @@ class ClientCredentials:
                     await tasks.sleep_until(await _renewal_time(path, self._rng), self._now)
                 await self._obtain(assignment)
                 failpoints.reach("agent.certificate-renewed")
-                async with asyncio.timeout(BACKUP_SECONDS):  # a timeout is an OSError
-                    await self._backend.hand_over_credentials(assignment)
             except (identities.InvalidIdentity, NotEnrolled) as error:
                 _log.warning("client certificate not renewed", uid=assignment.uid, error=str(error))
                 return
@@ -437,7 +435,6 @@ class ClientCredentials:
                 grpc.aio.AioRpcError,
                 OSError,
                 directory.CredentialsUnusable,
-                port.RuntimeFailure,
             ) as error:
                 is_due, failures = True, failures + 1
                 _log.warning("renewal failed", uid=assignment.uid, error=describe(error), attempt=failures)

@@ -20,6 +20,8 @@ from federation.trust import directory
 _log = logs.get_logger(__name__)
 
 SECRET_NAME = "hanse-agent-identity"  # noqa: S105  # a name
+AUTHORITY_NAME = "hanse-gate-authority"
+"""The Secret with the key that signs passes. With it, running clients accept the gate of a new pod."""
 
 RETRY_SECONDS = 5.0
 """Delay between attempts while the API server refuses."""
@@ -28,7 +30,10 @@ RETRY_SECONDS = 5.0
 class IdentitySecret:
     """Copies an identity between its directory and its Secret."""
 
-    def __init__(self, api: client.Client, namespace: str, identity_directory: pathlib.Path) -> None:
+    def __init__(
+        self, api: client.Client, namespace: str, identity_directory: pathlib.Path, name: str = SECRET_NAME
+    ) -> None:
+        self._name = name
         self._api = api
         self._namespace = namespace
         self._directory = identity_directory
@@ -45,7 +50,7 @@ class IdentitySecret:
             return
         while True:
             try:
-                secret = await self._api.get("Secret", SECRET_NAME, self._namespace)
+                secret = await self._api.get("Secret", self._name, self._namespace)
                 break
             except errors.NotFound:
                 return
@@ -67,7 +72,7 @@ class IdentitySecret:
                     "apiVersion": "v1",
                     "kind": "Secret",
                     "metadata": {
-                        "name": SECRET_NAME,
+                        "name": self._name,
                         "namespace": self._namespace,
                         "labels": kube_objects.labels("agent"),
                     },

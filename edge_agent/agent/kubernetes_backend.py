@@ -14,19 +14,18 @@ from edge_agent import kube_objects
 from edge_agent.agent import backends, owner_files, owner_watch
 from edge_agent.clients import app_bundles, name_resolution, state_claims, workloads
 from edge_agent.datasets import offers
+from edge_agent.gate import config as gate_config
 from edge_agent.serving import model_servers
 from federation.kube import client, errors
 from federation.policy import decision
 from federation.runtime import pods as runtime_pods
-from federation.runtime import port, processes
+from federation.runtime import port
 from federation.telemetry import logs
-from federation.trust import credentials, directory
 from federation.wire import addresses, assignments
 
 _log = logs.get_logger(__name__)
 
-ANSWER_SECONDS = 5.0
-"""Time limit to connect to an aggregator. It is enough for a slow link."""
+GATE_SERVICE = "hanse-gate"
 
 
 class KubernetesBackend(backends.Backend):
@@ -59,14 +58,16 @@ class KubernetesBackend(backends.Backend):
             paths.bundles
         )  # a pod receives the archive
         self._resolving = asyncio.Lock()
-        self._destinations: dict[str, tuple[port.Destination, ...]] = {}
-        """The addresses to which each client can connect, by the name of its workload."""
 
     async def declared(self) -> owner_files.Resources:
         return await self._owner.declared()
 
     async def existing_clients(self) -> tuple[backends.ExistingClient, ...]:
-        """Return the clients whose Jobs exist, from the annotation on each Job."""
+        """Return the clients whose Jobs exist, from the annotation on each Job.
+
+        A client that cannot use this gate is stopped, and starts again with its saved state. That includes
+        clients of releases without a gate, which hold a certificate for the hub and can reach it.
+        """
         # List the running workloads first: the runtime also reports the end of each workload that it lists.
         running = {workload.name for workload in await self.runtime.list()}
         labels = kube_objects.selector(workloads.LABELS)
@@ -83,15 +84,17 @@ class KubernetesBackend(backends.Backend):
                 name = workloads.name_of(assignment.uid, assignment.name)
                 if name != metadata["name"]:
                     raise assignments.InvalidAssignment(f"the note is one of {name}")
+                mark = workloads.gate_mark(await self._gate_address(), self.gate.issue_pass(assignment).files)
+                if annotations.get(workloads.GATE_ANNOTATION) != mark:
+                    raise assignments.InvalidAssignment("it does not connect through this gate")
                 if not assignment.run_config:
                     assignment = workloads.completed(assignment, await self._client_config(name))
-            except assignments.InvalidAssignment as error:
+            except (assignments.InvalidAssignment, port.RuntimeUnavailable) as error:
                 _log.warning(
                     "client ended that cannot be taken over", name=metadata["name"], error=str(error)
                 )
                 await self.runtime.stop(metadata["name"], self._stop_grace_seconds)
                 continue
-            self._destinations[name] = workloads.addresses_of(annotations)
             clients.append(backends.ExistingClient(name, hub, assignment))
         return tuple(clients)
 
@@ -103,11 +106,6 @@ class KubernetesBackend(backends.Backend):
             raise assignments.InvalidAssignment("its configuration is not there any more") from error
         return base64.b64decode(secret["data"][workloads.CONFIG_NAME])
 
-    async def hand_over_credentials(self, assignment: assignments.Assignment) -> None:
-        name = workloads.name_of(assignment.uid, assignment.name)
-        material = await self._material(assignment)
-        await self.runtime.refresh(name, workloads.CREDENTIALS, material.files)
-
     async def workload(
         self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
     ) -> port.Workload:
@@ -115,12 +113,9 @@ class KubernetesBackend(backends.Backend):
             raise port.RuntimeFailure(
                 "the training names no client image, and the edge has no default image; set spec.client.image"
             )
-        if refusal := workloads.why_not_allowed(assignment.aggregator_address, self._settings):
-            raise port.RuntimeFailure(refusal)
-        destinations = await self._resolve(assignment)
-        if refusal := workloads.why_closed(destinations, self._settings):
-            raise port.RuntimeFailure(refusal)
-        material = await self._material(assignment)
+        exit_addresses = await self._exit_addresses()
+        gate = await self._gate_address()
+        pass_files = self.gate.issue_pass(assignment).files
         archive = (
             await asyncio.to_thread(self.bundle_store.read, assignment.app_digest)
             if assignment.from_bundle
@@ -128,58 +123,32 @@ class KubernetesBackend(backends.Backend):
         )
         state, state_key = await self._state(assignment)
         models = None if self.servers is None else await self.servers.kept_model(assignment)
-        prepared = workloads.Prepared(material.files, archive, destinations, state_key, state, models)
-        self._destinations[workloads.name_of(assignment.uid, assignment.name)] = destinations
+        prepared = workloads.Prepared(pass_files, archive, gate, state_key, state, models, exit_addresses)
         return workloads.pod(hub, assignment, allowed, offer, prepared, self._settings)
 
-    async def has_moved(self, assignment: assignments.Assignment) -> bool:
-        """Whether the client has lost its aggregator and would reach it after a restart.
-
-        DNS answers also change for other reasons, for example when a name has several addresses. So the
-        client is restarted only if the aggregator no longer answers at the old address and does at the new
-        one.
-        """
-        name = workloads.name_of(assignment.uid, assignment.name)
-        dialled = self._destinations.get(name)
-        if not dialled or not assignment.aggregator_address:
-            return False
+    async def _gate_address(self) -> port.Destination:
+        """Clients have no name server, so they get the Service's IP address. Raises: RuntimeUnavailable."""
         try:
-            destinations = await self._resolve(assignment)
-        except port.RuntimeFailure:
-            return False  # without a DNS answer no other address is known
-        if (
-            not destinations
-            or set(destinations) & set(dialled)
-            or workloads.why_closed(destinations, self._settings)
-        ):
-            return False
-        if not await self._is_reachable_at(destinations, assignment) or await self._is_reachable_at(
-            dialled, assignment
-        ):
-            return False
-        return self._destinations.get(name) is dialled  # the client was not restarted meanwhile
+            service = await self._api.get("Service", GATE_SERVICE, self._settings.namespace)
+        except errors.KubernetesError as error:
+            raise port.RuntimeUnavailable(
+                f"the edge has no gate ({error}); its owner installs it with `hanse join --apply`, or with "
+                "the manifests of the agent's release"
+            ) from error
+        return port.Destination(service["spec"]["clusterIP"], gate_config.PORT)
 
-    async def _resolve(self, assignment: assignments.Assignment) -> tuple[port.Destination, ...]:
-        # While no name server answers, each lookup blocks one of the process's few threads.
-        async with self._resolving:
-            return await _addresses(self._settings.relay or assignment.aggregator_address)
-
-    async def _is_reachable_at(
-        self, destinations: Sequence[port.Destination], assignment: assignments.Assignment
-    ) -> bool:
-        """Whether the aggregator answers at one of these addresses. Its certificate proves that it is the
-        aggregator.
-        """
+    async def _exit_addresses(self) -> tuple[str, ...]:
+        """Return the IP:PORT of the hub or its proxy. Raises: name_resolution.NameNotResolved."""
+        address = self._settings.exit_address
+        host, number = addresses.split(address)
         try:
-            own = credentials.CredentialDirectory(self.paths.identity)
-            async with (
-                own.channel(workloads.target(destinations), assignment.aggregator_server_name) as channel,
-                asyncio.timeout(ANSWER_SECONDS),
-            ):
-                await channel.channel_ready()
-        except (TimeoutError, directory.CredentialsUnusable):
-            return False
-        return True
+            # While no name server answers, each lookup blocks one of the process's few threads.
+            async with self._resolving:
+                return tuple(addresses.join(ip, number) for ip in await name_resolution.ips(host, number))
+        except OSError as error:
+            raise name_resolution.NameNotResolved(
+                f"the address {address} cannot be found: {error}; check the edge's name server"
+            ) from error
 
     async def show_use(
         self, in_use: Mapping[str, Sequence[str]], waiting: Mapping[str, Sequence[str]]
@@ -188,19 +157,14 @@ class KubernetesBackend(backends.Backend):
         self._owner.use(in_use, waiting)
 
     async def discard(self, assignment: assignments.Assignment) -> None:
-        """Remove the client's keys from this disk and its saved state. Its other objects were removed when it
-        ended.
-        """
+        """Remove the client's saved state. Its other objects were removed when it ended."""
         name = workloads.name_of(assignment.uid, assignment.name)
-        self._destinations.pop(name, None)
-        await asyncio.to_thread(processes.remove_tree, self.paths.client(assignment))
         if self._claims is not None:
             await self._claims.remove(name)
 
     async def prune(self, is_wanted: Callable[[str], bool]) -> None:
-        """Remove the state claims of clients that are no longer wanted. An earlier agent may have
-        left them.
-        """
+        """Remove the state claims of clients that are no longer wanted, and what the gate keeps for them."""
+        self.gate.prune(is_wanted)
         if self._claims is not None:
             await self._claims.prune(is_wanted)
 
@@ -210,26 +174,3 @@ class KubernetesBackend(backends.Backend):
             return None, secrets.token_bytes(workloads.STATE_KEY_BYTES)
         name = workloads.name_of(assignment.uid, assignment.name)
         return await self._claims.provide(name, workloads.labels_of(assignment))
-
-    async def _material(self, assignment: assignments.Assignment) -> directory.Material:
-        try:
-            return await asyncio.to_thread(directory.read, self.paths.client_credentials(assignment))
-        except directory.CredentialsUnusable as error:
-            raise port.RuntimeFailure(f"the client's certificate cannot be read: {error}") from error
-
-
-async def _addresses(address: str) -> tuple[port.Destination, ...]:
-    """Return the IP addresses that a client must reach, because it has no name server.
-
-    Raises: name_resolution.NameNotResolved; port.RuntimeFailure if `address` is invalid.
-    """
-    try:
-        host, number = addresses.split(address)
-        ips = await name_resolution.ips(host, number)
-    except OSError as error:
-        raise name_resolution.NameNotResolved(
-            f"the aggregator's address {address} cannot be found: {error}; check the edge's name server"
-        ) from error
-    except ValueError as error:
-        raise port.RuntimeFailure(f"{address} is not an address of an aggregator: {error}") from error
-    return tuple(port.Destination(ip, number) for ip in ips)

@@ -17,15 +17,16 @@ from edge_agent.agent import config as configs
 from edge_agent.agent import (
     credentials,
     departure,
+    gate_claim,
     identity_secret,
     kubernetes_backend,
     membership,
     owner_watch,
-    relay,
 )
 from edge_agent.agent import hub_link as links
 from edge_agent.clients import kept_logs, state_claims, workloads
 from edge_agent.datasets import bucket_claims
+from edge_agent.gate import config as gate_config
 from edge_agent.serving import model_servers
 from federation.kube import client, connection, errors
 from federation.runtime import jobs, port, processes, tasks
@@ -38,9 +39,6 @@ _log = logs.get_logger(__name__)
 
 OWNER = "edge-agent"
 """The owner label of the agent's Jobs. It separates them from Hanse's other Jobs in the namespace."""
-
-RELAY_SERVICE = "hanse-agent"
-"""The Service in front of this agent. `hanse join --proxy` creates it."""
 
 RESOLV_CONF = pathlib.Path("/etc/resolv.conf")
 
@@ -61,7 +59,8 @@ async def run(
     """Run until `stop`. Clients keep running, unless the cluster's membership has ended or its
     owner leaves.
     """
-    paths = workloads.AgentPaths(config.state_directory.absolute())
+    gate_volume = pathlib.Path(kubernetes.gate_directory) if kubernetes.gate_directory else None
+    paths = workloads.AgentPaths(config.state_directory.absolute(), gate_volume)
     await asyncio.to_thread(processes.make_private_directory, paths.state_directory)
     leaving = asyncio.Event()
     try:
@@ -177,9 +176,7 @@ async def _run(
         open_addresses=kubernetes.open_addresses,
         node_addresses=await _api_server_node(api, inside),
         scratch_size=kubernetes.scratch_size,
-        hub_host=hub.rpartition(":")[0],
-        relay=f"{RELAY_SERVICE}.{kubernetes.namespace}.svc:{relay.PORT}" if proxy else "",
-        relayed=hub,
+        exit_address=addresses.join(*proxies.place(proxy)) if proxy else hub,
     )
     claims = _claim_settings(kubernetes)
     servers = (
@@ -199,6 +196,20 @@ async def _run(
     )
     identity = identity_secret.IdentitySecret(patient, kubernetes.namespace, paths.identity)
     await identity.fetch()
+    backend.gate_storage_problem = await gate_claim.attach(
+        patient, kubernetes.namespace, kubernetes.pod, claims
+    )
+    storage = backend.gate_storage_problem or "the audit log is on a volume that outlives the agent's pod"
+    gate = gate_config.GateConfig(
+        cluster=config.cluster,
+        routes_directory=paths.routes,
+        state_directory=paths.gate_state,
+        hub_address=hub,
+        closed_addresses=settings.closed_addresses,
+        proxy=proxy or "",
+        log_level=config.log_level,
+    )
+    await _start_gate(patient, kubernetes.namespace, backend, gate)
 
     async def remove_clients() -> None:
         """Stop all clients and remove their objects, because aggregators reject them."""
@@ -214,7 +225,7 @@ async def _run(
         await tasks.together(
             owner.run(),
             kept_logs.run(api, kubernetes.namespace),
-            *([relay.Relay(hub, proxy).run()] if proxy else []),
+            owner.follow_audit_log(paths.gate_state, storage),
             membership.take_part(
                 config,
                 backend,
@@ -235,9 +246,32 @@ async def _run(
         raise
     finally:
         if leaving.is_set():
+            backend.gate.prune(lambda _: False)  # the claim stays, and must not keep models or replies
+            await owner.read_audit_head(paths.gate_state, storage)
             await tasks.at_most(departure.API_TIMEOUT_SECONDS, owner.report_leaving())
         await runtime.close(0)
         await fetching.close(0)
+
+
+async def _start_gate(
+    api: client.Client,
+    namespace: str,
+    backend: kubernetes_backend.KubernetesBackend,
+    gate: gate_config.GateConfig,
+) -> None:
+    """Write the files for which the gate's container waits. Raises: port.RuntimeFailure."""
+    paths = backend.paths
+    authority = identity_secret.IdentitySecret(
+        api, namespace, paths.pass_authority, identity_secret.AUTHORITY_NAME
+    )
+    try:
+        await authority.fetch()
+        processes.make_private_directory(paths.gate_state)
+        backend.gate.certify_gate()
+        await authority.backup()
+        processes.write_private_file(paths.routes.with_name("config.json"), gate.model_dump_json().encode())
+    except OSError as error:
+        raise port.RuntimeFailure(f"the gate cannot be started: {error}") from error
 
 
 async def _api_server_node(api: client.Client, inside: Sequence[str]) -> dict[str, str]:

@@ -2,7 +2,7 @@
 
 A NetworkPolicy is enforced by the cluster's network plugin, sometimes a moment after the pod starts. So the
 client tries to connect to addresses that must be blocked, and waits while one of them can be reached. If that
-does not end, the client refuses to start. It begins once the aggregator can be reached, if that is soon:
+does not end, the client refuses to start. It begins once the gate can be reached, if that is soon:
 before the network is up, every address seems blocked.
 """
 
@@ -28,7 +28,7 @@ time.
 """
 
 AGGREGATOR_SECONDS = 10.0
-"""If the aggregator is unreachable, the client starts to check after this time."""
+"""If the gate is unreachable, the client starts to check after this time."""
 
 RETRY_SECONDS = 0.5
 
@@ -59,7 +59,7 @@ def wait_until_restricted(
     """Block until no address in `closed` can be reached.
 
     closed: HOST:PORT each. If it is empty, nothing is checked.
-    destination: the aggregator's address, as a gRPC target.
+    destination: the gate's address. An older agent gives the aggregator's, as a gRPC target.
 
     Raises: NotRestricted after `patience_seconds`.
     """
@@ -74,7 +74,7 @@ def wait_until_restricted(
         if waited >= patience_seconds:
             raise NotRestricted(
                 f"the client's pod can still reach {address} after {waited:.0f} s, and may reach only the "
-                "hub; install a network plugin that enforces NetworkPolicies, or correct those of the "
+                "gate; install a network plugin that enforces NetworkPolicies, or correct those of the "
                 "namespace. NetworkPolicies cannot block services on the pod's own node, such as NodeLocal "
                 "DNSCache: to accept that, the owner adds the address to kubernetes.open_addresses"
             )

@@ -1,7 +1,7 @@
 """Builds the workload of a client, as a local process or as a pod. Pure.
 
-A pod mounts its data read-only. It has its own certificate, its app as an archive, and a temporary directory
-to write to. It can connect only to its aggregator.
+A pod mounts its data read-only. It has a pass for the gate, its app as an archive, and a temporary directory
+to write to. It can connect only to the gate.
 """
 
 from __future__ import annotations
@@ -11,16 +11,18 @@ import hashlib
 import json
 import pathlib
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Any
 
 from edge_agent import kube_objects
 from edge_agent.client import config
 from edge_agent.datasets import offers
+from edge_agent.gate import passes
 from federation.policy import decision, rules
 from federation.runtime import pods as runtime_pods
 from federation.runtime import port
-from federation.wire import addresses, assignments, cloud_metadata
+from federation.trust import directory as credential_files
+from federation.wire import addresses, assignments
 
 CONFIG_NAME = "config.json"
 STATE_KEY_NAME = "state.key"
@@ -45,10 +47,8 @@ the client.
 MAXIMUM_NOTE_BYTES = 200 * 1024
 """Kubernetes allows 256 KiB of annotations."""
 
-ADDRESSES_ANNOTATION = "hanse.dev/aggregator-addresses"
-"""The annotation with all addresses to which the client can connect. The agent uses it to check whether the
-aggregator is still there.
-"""
+GATE_ANNOTATION = "hanse.dev/gate"
+"""The annotation that identifies a client's gate, see `gate_mark`."""
 
 LABELS = kube_objects.labels("client")
 """Labels of all clients and of no other pods."""
@@ -59,9 +59,11 @@ AGENT_PODS: Mapping[str, str] = {"app.kubernetes.io/name": "hanse", "app.kuberne
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class AgentPaths:
-    """Where the agent stores its files. All are below its private state directory."""
+    """Where the agent stores its files. All are below its private state directory, or on `gate_volume`."""
 
     state_directory: pathlib.Path
+    gate_volume: pathlib.Path | None = None
+    """All that a gate in another container sees."""
 
     @property
     def identity(self) -> pathlib.Path:
@@ -109,12 +111,12 @@ class AgentPaths:
     @property
     def routes(self) -> pathlib.Path:
         """What the agent tells its gate, see `edge_agent.gate.routes`."""
-        return self.state_directory / "routes"
+        return (self.gate_volume or self.state_directory) / "routes"
 
     @property
     def gate_state(self) -> pathlib.Path:
-        """The gate's durable files, unless they have a volume of their own."""
-        return self.state_directory / "gate"
+        """The gate's durable files. The root of a claim belongs to another user."""
+        return self.gate_volume / "claim" / "state" if self.gate_volume else self.state_directory / "gate"
 
     @property
     def pass_authority(self) -> pathlib.Path:
@@ -148,36 +150,30 @@ class Settings:
     node_addresses: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The node's IP address for each closed address that is on a node."""
     scratch_size: str = "10Gi"
-    hub_host: str = ""
-    """The hub's host from the owner's configuration, the only one to which clients may connect; empty for
-    any.
-    """
-    relay: str = ""
-    """HOST:PORT of the agent's relay, which clients use if an HTTP proxy is the only way out; otherwise
-    empty.
-    """
-    relayed: str = ""
-    """HOST:PORT to which the relay connects."""
+    exit_address: str = ""
+    """HOST:PORT to which the gate connects: the hub, or the HTTP proxy to it."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Prepared:
     """What the agent has prepared for one client.
 
-    credentials: the files of the client's identity.
+    credentials: the files of the client's pass.
     bundle: the app's archive; None if the app is in the image.
-    destinations: the IP addresses of its aggregator.
+    gate: the address of the gate's Service.
     state_key: the key that encrypts the client's saved state.
     state: the volume for that state; None for the pod's own volume.
     models: the claim on which it stores the model that it evaluates, if it does that for a model service.
+    exit_addresses: what `Settings.exit_address` resolves to. The client checks that it cannot reach them.
     """
 
     credentials: Mapping[str, bytes]
     bundle: bytes | None
-    destinations: tuple[port.Destination, ...]
+    gate: port.Destination
     state_key: bytes = dataclasses.field(repr=False)
     state: Mapping[str, Any] | None = None
     models: tuple[str, config.KeptModel] | None = None
+    exit_addresses: tuple[str, ...] = ()
 
 
 def process(
@@ -251,8 +247,8 @@ def pod(
     client_config = _configuration(
         assignment,
         cluster=settings.cluster,
-        aggregator_address=target(prepared.destinations),
-        aggregator_server_name=assignment.aggregator_server_name,
+        aggregator_address=addresses.join(prepared.gate.ip, prepared.gate.port),
+        aggregator_server_name=passes.SERVER_NAME,
         credential_directory=pathlib.Path(CREDENTIALS),
         app_bundle=pathlib.Path(APP) if prepared.bundle is not None else None,
         app_digest=assignment.app_digest if prepared.bundle is not None else "",
@@ -261,7 +257,9 @@ def pod(
         results_directory=None if offer.results_mount is None else pathlib.Path(offer.results_mount.path),
         state_key_file=pathlib.Path(CONFIG_DIRECTORY / STATE_KEY_NAME),
         closed_addresses=tuple(
-            address for address in settings.closed_addresses if address not in settings.open_addresses
+            address
+            for address in (*settings.closed_addresses, *prepared.exit_addresses)
+            if address not in settings.open_addresses
         ),
         node_addresses=dict(settings.node_addresses),
         termination_log=pathlib.Path(port.TERMINATION_LOG),
@@ -296,9 +294,7 @@ def pod(
             labels={**LABELS, **labels_of(assignment)},
             annotations={
                 ASSIGNMENT_ANNOTATION: _note(hub, assignment),
-                ADDRESSES_ANNOTATION: ",".join(
-                    addresses.join(destination.ip, destination.port) for destination in prepared.destinations
-                ),
+                GATE_ANNOTATION: gate_mark(prepared.gate, prepared.credentials),
                 **runtime_pods.KEEP_LOG,  # kept_logs deletes it
             },
             mounts=(
@@ -310,7 +306,8 @@ def pod(
             ),
             secret_directories={CREDENTIALS: dict(prepared.credentials)},
             blobs={APP: prepared.bundle} if prepared.bundle is not None else {},
-            egress=(*prepared.destinations, *_behind_services(settings)),
+            # Some network plugins see the Service's address, and others the pod behind it.
+            egress=(prepared.gate, port.PodDestination(settings.namespace, AGENT_PODS, prepared.gate.port)),
             node_selector=dict(settings.node_selector),
             tolerations=settings.tolerations,
             restarts_in_place=assignment.maximum_restarts,
@@ -353,12 +350,10 @@ def completed(assignment: assignments.Assignment, client_config: bytes) -> assig
     return dataclasses.replace(assignment, run_config=run_config)
 
 
-def _behind_services(settings: Settings) -> tuple[port.PodDestination, ...]:
-    """Return the pods that clients reach through a Service of this cluster: the agent's relay, or the hub."""
-    if settings.relay:
-        return (port.PodDestination(settings.namespace, AGENT_PODS, addresses.split(settings.relay)[1]),)
-    namespace = addresses.service_namespace(settings.hub_host)
-    return (port.PodDestination(namespace, addresses.HUB_PODS, addresses.HUB_POD_PORT),) if namespace else ()
+def gate_mark(gate: port.Destination, pass_files: Mapping[str, bytes]) -> str:
+    """Return the gate's address and a digest of its authority. A client can use no other gate."""
+    authority = hashlib.sha256(pass_files[credential_files.BUNDLE_NAME]).hexdigest()[:16]
+    return f"{addresses.join(gate.ip, gate.port)} {authority}"
 
 
 def labels_of(assignment: assignments.Assignment) -> dict[str, str]:
@@ -392,28 +387,6 @@ def granted(
     return port.Resources(requests=dict(requests), limits=grants)
 
 
-def target(destinations: Sequence[port.Destination]) -> str:
-    """Return the gRPC target for these addresses, which needs no name server.
-
-    Raises: ValueError if there is no address.
-    """
-    if not destinations:
-        raise ValueError("an aggregator has no address")
-    places = [addresses.join(destination.ip, destination.port) for destination in destinations]
-    if len(places) == 1:
-        return places[0]
-    return f"ipv{'6' if ':' in destinations[0].ip else '4'}:" + ",".join(places)
-
-
-def addresses_of(annotations: Mapping[str, str]) -> tuple[port.Destination, ...]:
-    """Return the addresses to which a client can connect. Empty if an older version started the client."""
-    listed = annotations.get(ADDRESSES_ANNOTATION, "").split(",")
-    try:
-        return tuple(port.Destination(*addresses.split(address)) for address in listed if address)
-    except ValueError:
-        return ()
-
-
 def closed_addresses(environment: Mapping[str, str], resolv_conf: str) -> tuple[str, ...]:
     """Return the IP addresses that must be blocked for clients: those of the API server and of the name
     servers.
@@ -427,44 +400,3 @@ def closed_addresses(environment: Mapping[str, str], resolv_conf: str) -> tuple[
             if len(words) > 1 and words[0] == "nameserver":
                 closed.append(addresses.join(words[1], 53))
     return tuple(closed)
-
-
-def why_not_allowed(address: str, settings: Settings) -> str:
-    """Return why a client must not connect to this aggregator's address; empty if it may.
-
-    The hub sends the address, and the client's NetworkPolicy allows it. A malicious hub could name any
-    address in the edge's network. So only the host of the owner's own configuration is accepted.
-    """
-    host = address.rpartition(":")[0].strip("[]").lower()
-    if settings.hub_host and host != settings.hub_host.strip("[]").lower():
-        return (
-            f"the hub sends clients to {address}, and clients of {settings.cluster} may connect only to "
-            f"{settings.hub_host}, with which it joined; ask the hub's operator to make aggregators "
-            "reachable there"
-        )
-    if settings.relay and address != settings.relayed:
-        return (
-            f"the hub sends clients to {address}, and through the proxy they reach only {settings.relayed}; "
-            "ask the hub's operator to make aggregators reachable there"
-        )
-    return ""
-
-
-def why_closed(destinations: Sequence[port.Destination], settings: Settings) -> str:
-    """Return why none of these addresses may be allowed for a client; empty if they may.
-
-    The name was resolved here, but the owner of the name decides to which addresses it resolves.
-    """
-    for destination in destinations:
-        ip = addresses.ip(destination.ip)
-        if cloud_metadata.is_no_peer(ip):
-            return (
-                f"the aggregator's address is {destination.ip}, which cannot belong to a hub; "
-                "ask the hub's operator"
-            )
-        if addresses.join(str(ip), destination.port) in settings.closed_addresses:
-            return (
-                f"the aggregator's address is {addresses.join(destination.ip, destination.port)}, which "
-                "clients must not reach; ask the hub's operator to which address its name resolves"
-            )
-    return ""

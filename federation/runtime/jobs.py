@@ -11,8 +11,7 @@ import collections
 import contextlib
 import dataclasses
 import itertools
-import pathlib
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any
 
 import structlog
@@ -146,20 +145,6 @@ class Jobs:
                 raise port.RuntimeFailure(f"workloads are not seen any more: {self._watch_error!r}")
             self._event_queued.clear()
             await self._event_queued.wait()
-
-    async def refresh(self, name: str, directory: pathlib.PurePath, files: Mapping[str, bytes]) -> None:
-        """Update the Secret of this directory. kubelet copies it to the pod within about a minute."""
-        await self._synced()
-        entry = self._entries.get(name)
-        if entry is None:
-            return
-        patch = [{"op": "add", "path": "/data", "value": pods.secret_data(files)}]
-        try:
-            await self._api.patch("Secret", pods.secret_name(name, directory), entry.namespace, patch)
-        except errors.NotFound:
-            return
-        except errors.KubernetesError as error:
-            raise port.RuntimeFailure(f"workload {name}: {directory} not renewed: {error}") from error
 
     async def close(self, grace_seconds: float) -> None:
         """Stop watching. The Jobs keep running."""

@@ -141,8 +141,7 @@ class Pod:
     namespace: the namespace of its objects.
     labels, annotations: added to all of its objects.
     mounts: volumes in addition to `files`, `secret_directories` and `blobs`.
-    secret_directories: directories of small files, each mounted read-only from a Secret. `refresh` changes
-        them.
+    secret_directories: directories of small files, each mounted read-only from a Secret.
     blobs: content of up to MAXIMUM_BLOB_BYTES, mounted as a directory of parts at that path. Joined in the
         order of their names, the parts are the content.
     egress: the only allowed destinations; None for no restriction.
@@ -314,14 +313,6 @@ class Runtime(Protocol):
         """Yield events in order from the first start. Only one reader at a time is allowed.
 
         Unread events are kept for the reader, at most two for each start.
-        """
-        ...
-
-    async def refresh(self, name: str, directory: pathlib.PurePath, files: Mapping[str, bytes]) -> None:
-        """Replace the files in one of a running workload's `secret_directories`. The workload sees them
-        within minutes.
-
-        A name that is not running is not an error.
         """
         ...
 

@@ -216,9 +216,6 @@ class Processes:
                 return
             yield event
 
-    async def refresh(self, name: str, directory: pathlib.PurePath, files: Mapping[str, bytes]) -> None:
-        """Do nothing: processes read the files that the agent writes."""
-
     async def close(self, grace_seconds: float) -> None:
         """End all processes and wait for them."""
         if self._closed:

@@ -40,7 +40,7 @@ def cluster(machine: choose.Machine, kubectl: Path) -> Iterator[Clusters]:
 
 
 def test_one_cluster_is_a_hub_and_an_edge(cluster: Clusters) -> None:
-    """Agent and clients reach the hub behind its Service. Uninstalling keeps trainings and data sets."""
+    """Agent and gate reach the hub behind its Service. Uninstalling keeps trainings and data sets."""
     kubeconfig = cluster.lab.kubeconfig(HUB)
     hub, edge = ("hanse", "-n", "hanse-system"), ("hanse", "-n", "hanse")
     helm.run(
@@ -74,4 +74,6 @@ def test_one_cluster_is_a_hub_and_an_edge(cluster: Clusters) -> None:
         helm.run("uninstall", *release, "--wait", kubeconfig=kubeconfig)
     assert cluster.status("trial")["phase"] == "Completed"
     assert cluster.get(HUB, "edgedatasets", "hanse")
+    (claim,) = cluster.get(HUB, "pvc", "hanse", "--field-selector=metadata.name=hanse-gate")
+    assert "deletionTimestamp" not in claim["metadata"], "the audit log stays"
     assert not cluster.get(HUB, "deployments", "hanse") + cluster.get(HUB, "deployments", "hanse-system")

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-import pathlib
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator
 
 from federation.runtime import port
 
@@ -42,9 +41,6 @@ class FakeRuntime:
     async def events(self) -> AsyncIterator[port.WorkloadEvent]:
         while (event := await self.happened.get()) is not None:
             yield event
-
-    async def refresh(self, name: str, directory: pathlib.PurePath, files: Mapping[str, bytes]) -> None:
-        pass
 
     async def close(self, grace_seconds: float) -> None:
         for name in list(self.running):

@@ -11,6 +11,7 @@ import datetime as dt
 import json
 import os
 import pathlib
+import shutil
 import signal
 import sys
 import uuid
@@ -21,8 +22,12 @@ import pytest
 import yaml
 
 from edge_agent.agent import config as configs
-from edge_agent.agent import credentials, departure, hub_link, identity_secret, on_kubernetes
+from edge_agent.agent import credentials, departure, hub_link, identity_secret, on_kubernetes, owner_watch
+from edge_agent.clients import workloads
+from edge_agent.gate import passes, routes
 from federation.api import leaving
+from federation.audit import events, writer
+from federation.audit import files as audit_files
 from federation.kube import client, errors
 from federation.runtime import tasks
 from federation.trust import certificates, tls
@@ -152,6 +157,7 @@ async def cluster(control_plane: controlplane.ControlPlane) -> AsyncIterator[Clu
             subjects=[{"apiGroup": group, "kind": "User", "name": "nobody"}],
         )
         await edge.apply("ConfigMap", "heart-rows", data={"rows.csv": "1,2,3"})
+        await edge.apply("Service", "hanse-gate", spec={"ports": [{"port": 8444}]})
         await edge.dataset()
         await edge.policy("Allow")
         yield edge
@@ -194,7 +200,7 @@ class Agent:
             token_file=self.tmp_path / "token",
             ca_pin_file=self.tmp_path / "ca-pin",
             trust_domain=loopback.fakes.TRUST_DOMAIN,
-            state_directory=self.tmp_path / f"state-{self.restarts}",
+            state_directory=self.paths.state_directory,
             kubernetes=self.kubernetes,
             stop_grace_seconds=1,
         )
@@ -206,6 +212,10 @@ class Agent:
             stop.set()
             await asyncio.wait({task})
             task.exception()
+
+    @property
+    def paths(self) -> workloads.AgentPaths:
+        return workloads.AgentPaths(self.tmp_path / f"state-{self.restarts}")
 
     def _now(self) -> dt.datetime:
         return dt.datetime.now(dt.UTC) + self.ahead
@@ -252,9 +262,13 @@ async def test_from_joining_to_a_running_pod_and_back(cluster: Cluster, agent: A
         assert "cardiology/hospitals" in (await cluster.condition("EdgeDataset", "InUse", "True"))["message"]
         policies = await cluster.api.list("NetworkPolicy", cluster.namespace, labels=CLIENTS)
         (policy,) = policies.items
-        assert policy["spec"]["egress"] == [
-            {"to": [{"ipBlock": {"cidr": "127.0.0.1/32"}}], "ports": [{"port": 9, "protocol": "TCP"}]}
-        ]
+        gate_ip = (await cluster.api.get("Service", "hanse-gate", cluster.namespace))["spec"]["clusterIP"]
+        to_service, to_pod = policy["spec"]["egress"]
+        assert to_service["to"] == [{"ipBlock": {"cidr": f"{gate_ip}/32"}}]
+        assert [peer["podSelector"] for peer in to_pod["to"]] == [{"matchLabels": workloads.AGENT_PODS}]
+        assert to_service["ports"] == to_pod["ports"] == [{"port": 8444, "protocol": "TCP"}]
+        assert agent.address in json.loads(await client_file(cluster, "config.json"))["closed_addresses"]
+        assert passes.read(await client_file(cluster, "tls.crt")), "a pass, and no certificate of the hub"
         await cluster.policy("Deny")
         assert (await agent.hub.hear_state("REFUSED")).reason == "PolicyDenied"
         await cluster.condition("EdgeDataset", "InUse", "False")
@@ -371,7 +385,6 @@ async def test_clients_outlive_their_agent_and_are_taken_over(cluster: Cluster, 
     async with agent.working():
         pod = await client_runs(cluster, agent)
     assert (await cluster.pod())["metadata"]["uid"] == pod["metadata"]["uid"]
-    certificate = await client_certificate(cluster)
     agent.hub.to_say.put_nowait(None)  # ends the session that the first agent had
     async with agent.working():
         await agent.hub.hear("datasets")
@@ -379,21 +392,67 @@ async def test_clients_outlive_their_agent_and_are_taken_over(cluster: Cluster, 
         await agent.hub.hear_state("RUNNING")
         assert agent.hub.joins == 1
         assert (await cluster.pod())["metadata"]["uid"] == pod["metadata"]["uid"]
-        fresh = await cluster.until(
-            "Secret",
-            lambda secret: "tls.crt" in secret.get("data", {}) and secret["data"]["tls.crt"] != certificate,
-            CLIENTS,
-        )
-        chain = base64.b64decode(fresh["data"]["tls.crt"])
+        published = agent.paths.routes
+        assert (published / routes.SERVER / "ca.crt").read_bytes() == await client_file(cluster, "ca.crt")
+        (route,) = routes.RouteDirectory(published).read().values()
+        while not (route.credential_directory / "tls.crt").exists():  # noqa: ASYNC110
+            await asyncio.sleep(0.05)
+        chain = (route.credential_directory / "tls.crt").read_bytes()
         assert "training/cardiology/hospitals" in certificates.summarise(chain).identity.uri
         agent.hub.want()
         await agent.hub.hear_state("STOPPED")
     await cluster.emptied()
 
 
-async def client_certificate(cluster: Cluster) -> str:
-    secret = await cluster.until("Secret", lambda secret: "tls.crt" in secret.get("data", {}), CLIENTS)
-    return str(secret["data"]["tls.crt"])
+async def client_file(cluster: Cluster, name: str) -> bytes:
+    secret = await cluster.until("Secret", lambda secret: name in secret.get("data", {}), CLIENTS)
+    return base64.b64decode(secret["data"][name])
+
+
+@pytest.mark.parametrize("cause", ["release without a gate", "lost authority"])
+async def test_a_client_that_cannot_use_the_gate_starts_again_with_its_state(
+    cluster: Cluster, agent: Agent, cause: str
+) -> None:
+    async with agent.working():
+        earlier = (await client_runs(cluster, agent))["metadata"]
+    state = await kept(cluster)
+    if cause == "lost authority":
+        await cluster.api.delete("Secret", identity_secret.AUTHORITY_NAME, cluster.namespace)
+    else:
+        unmarked = {"metadata": {"annotations": {workloads.GATE_ANNOTATION: None}}}
+        await cluster.api.patch("Job", earlier["labels"]["job-name"], cluster.namespace, unmarked)
+    agent.hub.to_say.put_nowait(None)
+    async with agent.working():
+        await agent.hub.want_until("PREPARING", "is being started", agent.hub.assignment())
+        await cluster.until("Pod", lambda pod: pod["metadata"]["uid"] != earlier["uid"], CLIENTS)
+        assert await kept(cluster) == state
+
+
+async def test_a_status_keeps_the_end_of_an_audit_log_that_was_cut(
+    cluster: Cluster, agent: Agent, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(owner_watch, "AUDIT_SECONDS", 0.05)
+    agent.kubernetes = agent.kubernetes.model_copy(update={"gate_directory": str(agent.tmp_path)})
+    state = workloads.AgentPaths(agent.tmp_path, agent.tmp_path).gate_state
+    state.mkdir(parents=True)
+    log, event = writer.AuditLog(state, "budapest"), events.Event(events.Kind.SENT, training="a/b")
+    log.append(event)
+    shutil.copytree(state, agent.tmp_path / "shorter")
+
+    def audit_of(policy: dict[str, Any]) -> dict[str, Any]:
+        return dict(policy.get("status", {}).get("audit", {}))
+
+    async with agent.working():
+        await cluster.until("EdgePolicy", audit_of)
+        log.append(event)
+        head = audit_files.head(state)
+        assert head is not None
+        await cluster.until("EdgePolicy", lambda policy: audit_of(policy).get("head") == head.digest)
+    shutil.copytree(agent.tmp_path / "shorter", state, dirs_exist_ok=True)
+    await agent_pod(cluster, agent)  # it has no claim, which changes the status
+    async with agent.working():
+        policy = await cluster.until("EdgePolicy", lambda policy: "are lost" in audit_of(policy)["storage"])
+    assert audit_of(policy)["head"] == head.digest
 
 
 async def test_a_permission_withdrawn_while_no_agent_looked(cluster: Cluster, agent: Agent) -> None:

@@ -481,7 +481,7 @@ def test_an_edge_joins_and_leaves(cluster: Cluster, tmp_path: pathlib.Path) -> N
     """Everything of the agent is applied; after leaving, the owner's objects are there and nothing else."""
     joined = cluster.hanse(*JOIN, "--apply", "--timeout", "1")
     assert joined.exit_code == 1, joined.output  # there is no kubelet here, so no agent
-    assert "15 objects applied; the agent starts in namespace learning" in joined.stderr
+    assert "17 objects applied; the agent starts in namespace learning" in joined.stderr
     cluster.put(claim("patients", "learning"))
     assert "the agent is not connected after 1 s; it keeps trying" in joined.stderr
     assert cluster.get("Deployment", "hanse-agent", "learning")
@@ -533,7 +533,7 @@ def test_an_edge_joins_and_leaves(cluster: Cluster, tmp_path: pathlib.Path) -> N
         ("Deployment", "hanse-agent"), ("Secret", "hanse-join"), ("Secret", "hanse-agent-identity"),
         ("Secret", "client-x"), ("ConfigMap", "hanse-agent"), ("Role", "hanse-agent"),
         ("RoleBinding", "hanse-agent"), ("ServiceAccount", "hanse-agent"), ("NetworkPolicy", "hanse-agent"),
-        ("NetworkPolicy", "hanse-agent-door"),
+        ("NetworkPolicy", "hanse-agent-door"), ("NetworkPolicy", "hanse-gate"), ("Service", "hanse-gate"),
     ):  # fmt: skip
         assert cluster.get(kind, name, "learning") is None, name
     assert cluster.is_going("PersistentVolumeClaim", "client-x-state", "learning")

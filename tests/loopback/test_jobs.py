@@ -363,18 +363,6 @@ async def test_a_job_that_somebody_deletes_is_told_as_removed(place: Place) -> N
     assert await place.left() == []
 
 
-async def test_a_secret_directory_is_renewed(place: Place) -> None:
-    """The pod stays; the Secret has the new files. A name that does not run is no error."""
-    directory = pathlib.PurePosixPath("/identity")
-    await place.runtime.start(
-        place.workload("client", secret_directories={directory: {"a": b"1", "b": b"2"}})
-    )
-    await place.runtime.refresh("client", directory, {"a": b"3"})
-    secret = await place.api.get("Secret", pods.secret_name("client", directory), place.namespace)
-    assert secret["data"] == {"a": base64.b64encode(b"3").decode()}
-    await place.runtime.refresh("nobody", directory, {"a": b"3"})
-
-
 async def test_nothing_is_asked_while_nothing_happens(place: Place) -> None:
     """A running workload costs three lists and three watches, once, and then no request."""
     await place.runtime.start(place.workload("client"))

@@ -14,10 +14,11 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
-from edge_agent.agent import credentials, relay
+from edge_agent.agent import credentials
 from federation.trust import certificates, keys, pinning
 from federation.wire import hanse_pb2, hanse_pb2_grpc
 from tests.fakes import certificates as fakes
+from tests.fakes import tcp
 from tests.loopback import test_trust_pinning as hubs
 
 NAME = "hub.example.test:443"
@@ -28,7 +29,7 @@ NAME = "hub.example.test:443"
 async def serving(handle: Callable[..., Coroutine[None, None, None]]) -> AsyncIterator[int]:
     """Serve on loopback; gives the port."""
     listening = asyncio.get_running_loop().create_future()
-    running = asyncio.create_task(relay.serve(handle, "127.0.0.1", 0, listening))
+    running = asyncio.create_task(tcp.serve(handle, "127.0.0.1", 0, listening))
     yield await listening
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
@@ -59,11 +60,11 @@ class Proxy:
         onward_reader, onward_writer = await asyncio.open_connection(*self.target.split(":"))
         writer.write(b"HTTP/1.1 200 Connection established\r\n\r\n")
         try:
-            await asyncio.gather(relay.pass_on(reader, onward_writer), relay.pass_on(onward_reader, writer))
+            await asyncio.gather(tcp.pass_on(reader, onward_writer), tcp.pass_on(onward_reader, writer))
         except OSError:
             pass
         finally:
-            await relay.close(onward_writer)
+            await tcp.close(onward_writer)
 
 
 @pytest.fixture
@@ -99,7 +100,7 @@ def web_server(name: str, directory: Path) -> ssl.SSLContext:
 
 
 async def hang_up(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    await relay.close(writer)
+    await tcp.close(writer)
 
 
 async def joined(address: str, pin: str) -> str:
@@ -149,10 +150,3 @@ async def test_a_proxy_that_inspects_tls_is_recognised(proxy: Proxy, hub: hubs.H
             pinning.HubNotTrusted, match=r"Example Hospital Inspection.*pass without inspection"
         ):
             await pinning.dial(NAME, hub.authority.pin)
-
-
-async def test_clients_reach_the_hub_and_nothing_else_through_the_agent(hub: hubs.Hub, proxy: Proxy) -> None:
-    """A client that knew the proxy could ask it for any address."""
-    async with serving(relay.Relay(NAME, proxy.url()).pass_through) as port:
-        assert await joined(f"127.0.0.1:{port}", hub.authority.pin) == hubs.HUB.server_name
-    assert set(proxy.asked) == {NAME}

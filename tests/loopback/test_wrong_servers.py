@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import json
 import pathlib
@@ -13,7 +12,6 @@ import aiohttp
 import pytest
 
 from coordinator.ui import pod_metrics
-from edge_agent.agent import relay
 from edge_agent.fetch import storage
 from federation import http_requests, model_store
 from federation.kube import client
@@ -115,19 +113,6 @@ async def test_a_large_list_is_read_in_smaller_pages_and_metrics_have_a_limit(
             with pytest.raises(pod_metrics.Unreadable, match="more than 4 MiB"):
                 await pod_metrics.read(api, {"metadata": {"namespace": "demo", "name": "risk"}, "spec": {}})
     assert "limit=50 " in requests[1]
-
-
-async def test_the_relay_gives_up_on_a_silent_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The client connects again later."""
-    monkeypatch.setattr(relay, "CONNECT_SECONDS", 0.05)
-    relays_end, clients_end = socket.socketpair()
-    with socket.create_server(("127.0.0.1", 0)) as silent, clients_end:
-        reader, writer = await asyncio.open_connection(sock=relays_end)
-        proxy = f"http://127.0.0.1:{silent.getsockname()[1]}"
-        await relay.Relay("hub.invalid:443", proxy).pass_through(reader, writer)
-        writer.close()
-        await writer.wait_closed()
-        assert clients_end.recv(1) == b""
 
 
 def test_a_proxy_that_drips_its_answer_is_given_up() -> None:

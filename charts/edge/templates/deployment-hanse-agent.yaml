@@ -26,6 +26,7 @@ spec:
         sidecar.istio.io/inject: 'false'
       annotations:
         linkerd.io/inject: disabled
+        kubectl.kubernetes.io/default-container: agent
     spec:
       serviceAccountName: hanse-agent
       automountServiceAccountToken: true
@@ -33,6 +34,7 @@ spec:
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -54,6 +56,8 @@ spec:
           value: "{{ .Values.registry }}/edge-agent:{{ .Values.tag }}"
         - name: HANSE_CLIENT_IMAGE
           value: "{{ .Values.registry }}/client:{{ .Values.tag }}"
+        - name: HANSE_GATE_DIRECTORY
+          value: /var/lib/hanse-gate
         readinessProbe:
           exec:
             command:
@@ -88,6 +92,43 @@ spec:
           mountPath: /var/lib/hanse
         - name: tmp
           mountPath: /tmp
+        - name: gate
+          mountPath: /var/lib/hanse-gate
+      - name: gate
+        image: "{{ .Values.registry }}/edge-agent:{{ .Values.tag }}"
+        command:
+        - python3
+        - -P
+        - -m
+        - edge_agent.gate
+        args:
+        - --config
+        - /var/lib/hanse-gate/config.json
+        - --wait
+        ports:
+        - name: gate
+          containerPort: 8444
+          protocol: TCP
+        securityContext:
+          allowPrivilegeEscalation: false
+          readOnlyRootFilesystem: true
+          capabilities:
+            drop:
+            - ALL
+        resources:
+          requests:
+            cpu: 50m
+            memory: 128Mi
+          limits:
+            memory: 512Mi
+        volumeMounts:
+        - name: gate
+          mountPath: /var/lib/hanse-gate
+        - name: gate-tmp
+          mountPath: /tmp
+        - name: no-token
+          mountPath: /var/run/secrets/kubernetes.io/serviceaccount
+          readOnly: true
       volumes:
       - name: config
         configMap:
@@ -108,4 +149,13 @@ spec:
       - name: tmp
         emptyDir:
           sizeLimit: 256Mi
+      - name: gate
+        emptyDir:
+          sizeLimit: 10Gi
+      - name: gate-tmp
+        emptyDir:
+          sizeLimit: 256Mi
+      - name: no-token
+        emptyDir:
+          sizeLimit: 1Mi
 {{- with .Values.pod }}{{ toYaml . | nindent 6 }}{{- end }}

@@ -64,6 +64,7 @@ rules:
   resources:
   - services
   verbs:
+  - get
   - create
   - patch
   - delete

@@ -82,6 +82,14 @@ async def remove_proxy_login(api: client.Client, namespace: str) -> None:
         await kube_api.existed(api.delete("Secret", proxies.LOGIN_SECRET, namespace))
 
 
+async def remove_obsolete(api: client.Client, namespace: str) -> None:
+    """Delete what an earlier release installed, unless the owner made an object of that name."""
+    for kind, name in edge_manifests.OBSOLETE:
+        live = await kube_api.absent_is_none(api.get(kind, name, namespace))
+        if live and (live["metadata"].get("labels") or {}).get("app.kubernetes.io/part-of") == "hanse":
+            await kube_api.existed(api.delete(kind, name, namespace))
+
+
 async def apply(api: client.Client, manifest: edge_manifests.Manifest) -> None:
     """Apply one object. After a resource definition, wait until objects of its kind can be created."""
     if manifest["kind"] == "Namespace":

@@ -33,9 +33,10 @@ AGENT: Final = "hanse-agent"
 DOOR_POLICY: Final = "hanse-agent-door"
 """The NetworkPolicy that allows the agent to connect to its hub."""
 DENY_POLICY: Final = "hanse-default-deny"
-RELAY_POLICY: Final = "hanse-agent-relay"
-"""The NetworkPolicy that allows clients to connect to the agent, if an HTTP proxy is the only way out."""
-RELAY_PORT: Final = 8444
+GATE: Final = "hanse-gate"
+"""The gate's Service and NetworkPolicy, and the claim with its audit log."""
+OBSOLETE: Final = (("NetworkPolicy", "hanse-agent-relay"), ("Service", AGENT))
+"""Kinds and names of objects that releases without a gate installed behind an HTTP proxy."""
 INVITATION_SECRET: Final = "hanse-join"  # noqa: S105  # a name
 """The Secret with the join token, which is valid for one join."""
 CONFIGURATION: Final = "hanse-agent"
@@ -201,7 +202,6 @@ def invitation_manifests(invitation: Invitation, *, namespace: str = NAMESPACE) 
                 "egress": _egress(invitation),
             },
         },
-        *(_relay(namespace) if invitation.proxy else []),
         {
             "apiVersion": "v1",
             "kind": "ConfigMap",
@@ -224,32 +224,6 @@ def _secret(name: str, namespace: str, texts: Mapping[str, str], labels: Mapping
         "type": "Opaque",
         "stringData": dict(texts),
     }
-
-
-def _relay(namespace: str) -> list[Manifest]:
-    """Return the objects through which clients reach the agent. Only the agent may use the proxy."""
-    ports = [{"protocol": "TCP", "port": RELAY_PORT}]
-    metadata = {"name": AGENT, "namespace": namespace, "labels": dict(_LABELS)}
-    clients = {"app.kubernetes.io/name": "hanse", "app.kubernetes.io/component": "client"}
-    return [
-        {
-            "apiVersion": "networking.k8s.io/v1",
-            "kind": "NetworkPolicy",
-            "metadata": {**metadata, "name": RELAY_POLICY},
-            "spec": {
-                "podSelector": {"matchLabels": dict(_AGENT_PODS)},
-                "policyTypes": ["Ingress"],
-                "ingress": [{"from": [{"podSelector": {"matchLabels": clients}}], "ports": ports}],
-            },
-        },
-        {
-            "apiVersion": "v1",
-            "kind": "Service",
-            "metadata": metadata,
-            # Running clients continue while the agent has no session with the hub.
-            "spec": {"selector": dict(_AGENT_PODS), "ports": ports, "publishNotReadyAddresses": True},
-        },
-    ]
 
 
 def mark(invitation: Invitation) -> str:
@@ -374,7 +348,7 @@ def _egress(invitation: Invitation) -> list[Manifest]:
     except ValueError:
         return [door, *pods.name_server_rules(), *_egress_to_hub_pods(host)]
     door = {"to": [{"ipBlock": {"cidr": f"{ip}/{ip.max_prefixlen}"}}], **door}
-    # Behind a proxy, the agent resolves the Service through which clients reach it.
+    # Behind a proxy, an agent of a release without a gate resolves its own Service.
     return [door, *pods.name_server_rules()] if invitation.proxy else [door]
 
 

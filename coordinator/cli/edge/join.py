@@ -53,11 +53,16 @@ def join(
         edge_manifests.ClientState | None,
         typer.Option(
             help="Where clients save their app's state and finished work: claim, a PersistentVolumeClaim for "
-            "each training, or pod, where it is lost with the pod (default: claim)."
+            "each training, or pod, where it is lost with the pod. With pod, the audit log is lost with the "
+            "agent's pod (default: claim)."
         ),
     ] = None,
     storage_class: Annotated[
-        str, typer.Option(metavar="CLASS", help="The StorageClass of these claims (default: the cluster's).")
+        str,
+        typer.Option(
+            metavar="CLASS",
+            help="The StorageClass of these claims and the audit log's (default: the cluster's).",
+        ),
     ] = "",
     proxy: Annotated[
         str,
@@ -213,6 +218,8 @@ def join(
             await applying.remove_proxy_login(api, namespace)
         for manifest in objects:
             await applying.apply(api, manifest)
+        if not only_invitation:
+            await applying.remove_obsolete(api, namespace)
         marked = "" if only_invitation else edge_manifests.mark(invitation)
         await join_progress.restart_denied_agents(api, namespace, marked)
         report(f"{len(applied)} objects applied; the agent starts in namespace {namespace}")

@@ -126,6 +126,10 @@ def read_log_line(line: str, cluster: str) -> tuple[str, bool]:
             return f"it cannot join yet: {error}; the agent tries again", False
         case "hub is away":
             return f"no session with the hub yet: {error}; the agent tries again", False
+        case "agent restarts with the gate's claim":
+            return f"the audit log is on claim {edge_manifests.GATE}; the agent restarts to mount it", False
+        case "gate has no claim":
+            return error, False
         case "session open":
             return "", True
     return "", False
@@ -137,7 +141,7 @@ def denial_message(pod: client.Object) -> str:
     """
     for container in (pod.get("status") or {}).get("containerStatuses") or ():
         current = container.get("state") or {}
-        if "running" in current:
+        if "running" in current or container.get("name") == "gate":
             continue
         for state in (current, container.get("lastState") or {}):
             ended: dict[str, Any] = state.get("terminated") or {}

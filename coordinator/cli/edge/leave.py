@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import json
 from collections.abc import Iterator, Sequence
 from typing import Annotated
 
@@ -39,8 +40,9 @@ _INSTALLED = (
     ("ServiceAccount", edge_manifests.AGENT),
     ("NetworkPolicy", edge_manifests.AGENT),
     ("NetworkPolicy", edge_manifests.DOOR_POLICY),
-    ("NetworkPolicy", edge_manifests.RELAY_POLICY),
-    ("Service", edge_manifests.AGENT),
+    ("NetworkPolicy", edge_manifests.GATE),
+    ("Service", edge_manifests.GATE),
+    *edge_manifests.OBSOLETE,
     ("ConfigMap", edge_manifests.CONFIGURATION),
     ("ConfigMap", marks.RECEIPT),
     ("Secret", edge_manifests.INVITATION_SECRET),
@@ -55,6 +57,8 @@ _CLIENTS = f"{_MANAGED},{_COMPONENT}=client"
 _CLIENT_STATES = f"{_MANAGED},{_COMPONENT} in (client-state,served-models)"
 _FETCHED = f"{_MANAGED},{_COMPONENT}=dataset"
 _OWNERS_CLAIMS = "app.kubernetes.io/managed-by!=hanse"
+_GATE_CLAIM = ("PersistentVolumeClaim", edge_manifests.GATE)
+_GATE_MOUNT = "/var/lib/hanse-gate/claim"
 
 Item = tuple[str, str]
 """Kind and name of an object."""
@@ -78,8 +82,8 @@ def leave(
 ) -> None:
     """Leave the federation: tell the hub, end the agent and its clients, and delete their credentials.
 
-    Data sets and policies stay. --purge deletes them too, after it has listed them and asked. The namespace
-    and your own claims always stay.
+    Data sets and policies stay. --purge deletes them too, after it has listed them and asked. The namespace,
+    your own claims and the claim with the audit log always stay.
 
     Example: `hanse leave`
     """
@@ -90,7 +94,8 @@ def leave(
             return None
         await notice.prepare(api, namespace)
         purged = await _purgeable(api, namespace) if purge else ()
-        return _Plan(await _agents(api, namespace), purged, await _owners(api, namespace, purge=purge))
+        remaining = await _owners(api, namespace, purge=purge)
+        return _Plan(await _agents(api, namespace), purged, remaining, await _has_log_in_pod(api, namespace))
 
     async def work(api: client.Client) -> Sequence[str]:
         try:
@@ -137,6 +142,7 @@ class _Plan:
     agents: Sequence[Item] = ()
     purged: Sequence[Item] = ()
     remaining: Sequence[str] = ()
+    loses_audit_log: bool = False
 
     def lines(self, namespace: str) -> Iterator[str]:
         if not self.agents and not self.purged:
@@ -146,6 +152,8 @@ class _Plan:
             yield f"  {_named(item)}"
         if self.agents:
             yield "  and the agent's and its clients' credentials, permissions, configuration and logs"
+        if self.loses_audit_log:
+            yield "  the audit log, which is in the agent's pod because this edge has no claim for it"
         for item in self.purged:
             everywhere = " (of the whole cluster)" if _is_cluster_scoped(item) else ""
             yield f"  {_named(item)}{everywhere}"
@@ -188,6 +196,8 @@ def _lines(
             "EdgeDatasets, EdgePolicies, their CRDs and ClusterRoles, claims with data sets that were "
             "fetched, and the default-deny NetworkPolicy stay; `hanse leave --purge` deletes them, too"
         )
+    if _named(_GATE_CLAIM) in remaining:
+        yield f"the audit log stays on claim {edge_manifests.GATE}; `hanse audit show` reads it"
     if purged:
         yield f"the namespace stays; `kubectl delete namespace {namespace}` deletes it with all that is in it"
     if notice.is_member:
@@ -207,6 +217,16 @@ async def _agents(api: client.Client, namespace: str) -> list[Item]:
     for kind, labels in (("Job", _MADE), ("PersistentVolumeClaim", _CLIENT_STATES)):
         items += [(kind, name) for name in await _names(api, kind, namespace, labels)]
     return items
+
+
+async def _has_log_in_pod(api: client.Client, namespace: str) -> bool:
+    return any(
+        container["name"] == "gate"
+        and all(mount["mountPath"] != _GATE_MOUNT for mount in container["volumeMounts"])
+        for pod in (await api.list("Pod", namespace, labels=join_progress.AGENT_PODS)).items
+        if pods.is_running(pod)
+        for container in pod["spec"]["containers"]
+    )
 
 
 async def _purgeable(api: client.Client, namespace: str) -> list[Item]:
@@ -248,6 +268,10 @@ async def _owners(api: client.Client, namespace: str, *, purge: bool) -> list[st
         # the kind does not exist, or may not be listed
         with contextlib.suppress(errors.NotFound, errors.Forbidden):
             names += [_named((kind, name)) for name in await _names(api, kind, namespace, labels)]
+    with contextlib.suppress(errors.NotFound, errors.Forbidden):
+        claim = await api.get(*_GATE_CLAIM, namespace)
+        if claim["spec"].get("volumeName") and _named(_GATE_CLAIM) not in names:
+            names.append(_named(_GATE_CLAIM))
     return names
 
 
@@ -260,10 +284,12 @@ async def _names(api: client.Client, kind: str, namespace: str, labels: str) -> 
 async def _leave(api: client.Client, namespace: str, notice: leave_notice.Notice) -> list[str]:
     """Delete controllers first and then the objects that they create, so that nothing is created again."""
     deleted = []
+    agent = await kube_api.absent_is_none(api.get("Deployment", edge_manifests.AGENT, namespace))
     if await kube_api.existed(api.delete("Deployment", edge_manifests.AGENT, namespace)):
         deleted.append("the agent")
     await pods.wait_until_gone(api, namespace, join_progress.AGENT_PODS)
     await notice.read_receipt(api, namespace)
+    await _annotate_gate_claim(api, namespace, agent)
     clients = len((await api.list("Job", namespace, labels=_CLIENTS)).items)
     for kind in _MADE_KINDS:
         await api.delete_all(kind, namespace, labels=_MADE)
@@ -275,6 +301,25 @@ async def _leave(api: client.Client, namespace: str, notice: leave_notice.Notice
     if any(results):
         deleted.append("its credentials, permissions and configuration")
     return deleted
+
+
+async def _annotate_gate_claim(api: client.Client, namespace: str, agent: client.Object | None) -> None:
+    """Keep what `hanse audit` needs without agent and policies: an image, and the end of the log."""
+    annotations = {}
+    if agent is not None:
+        annotations[f"{meta.GROUP}/reader-image"] = agent["spec"]["template"]["spec"]["containers"][0][
+            "image"
+        ]
+    with contextlib.suppress(errors.NotFound):
+        statuses = [policy.get("status") or {} for policy in (await api.list("EdgePolicy", namespace)).items]
+        if heads := [status["audit"] for status in statuses if status.get("audit", {}).get("head")]:
+            annotations[f"{meta.GROUP}/audit-head"] = json.dumps(
+                max(heads, key=lambda head: head["sequence"])
+            )
+    if annotations:
+        await kube_api.absent_is_none(
+            api.patch(*_GATE_CLAIM, namespace, {"metadata": {"annotations": annotations}})
+        )
 
 
 async def _purge(api: client.Client, namespace: str, items: Sequence[Item]) -> None:

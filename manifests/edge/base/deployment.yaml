@@ -27,6 +27,7 @@ spec:
         sidecar.istio.io/inject: "false"
       annotations:
         linkerd.io/inject: disabled
+        kubectl.kubernetes.io/default-container: agent
     spec:
       serviceAccountName: hanse-agent
       automountServiceAccountToken: true
@@ -35,6 +36,7 @@ spec:
       # The image names its user by number, or the cluster assigns one (OpenShift).
       securityContext:
         runAsNonRoot: true
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -55,6 +57,8 @@ spec:
               value: hanse/edge-agent
             - name: HANSE_CLIENT_IMAGE
               value: hanse/client
+            - name: HANSE_GATE_DIRECTORY
+              value: /var/lib/hanse-gate
           # Nothing asks whether it lives: an agent in which something broke ends by itself, and one whose hub is away is well.
           # Ready means that a session with the hub is open. The image has no shell and no `test`.
           readinessProbe:
@@ -79,6 +83,27 @@ spec:
             - {name: proxy, mountPath: /etc/hanse/proxy, readOnly: true}
             - {name: state, mountPath: /var/lib/hanse}
             - {name: tmp, mountPath: /tmp}
+            - {name: gate, mountPath: /var/lib/hanse-gate}
+        # The only way out for clients. It reads what apps send, so it has neither the agent's key nor its token.
+        - name: gate
+          image: hanse/edge-agent
+          command: [python3, -P, -m, edge_agent.gate]
+          args: [--config, /var/lib/hanse-gate/config.json, --wait]
+          ports:
+            - {name: gate, containerPort: 8444, protocol: TCP}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          resources:
+            requests: {cpu: 50m, memory: 128Mi}
+            limits: {memory: 512Mi}
+          volumeMounts:
+            - {name: gate, mountPath: /var/lib/hanse-gate}
+            - {name: gate-tmp, mountPath: /tmp}
+            # Kubernetes gives no token to a container that mounts something here.
+            - {name: no-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
       volumes:
         - name: config
           configMap:
@@ -99,3 +124,11 @@ spec:
           emptyDir: {sizeLimit: 1Gi}
         - name: tmp
           emptyDir: {sizeLimit: 256Mi}
+        # The gate's settings and routes, which the agent writes. Where the cluster has storage, the agent adds the claim
+        # hanse-gate to both containers at /var/lib/hanse-gate/claim, unless you mount a volume there yourself.
+        - name: gate
+          emptyDir: {sizeLimit: 10Gi}
+        - name: gate-tmp
+          emptyDir: {sizeLimit: 256Mi}
+        - name: no-token
+          emptyDir: {sizeLimit: 1Mi}

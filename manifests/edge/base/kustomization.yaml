@@ -7,6 +7,7 @@ resources:
   - ../keep
   - rbac.yaml
   - networkpolicies.yaml
+  - service.yaml
   - deployment.yaml
 components:
   - ../../release

@@ -33,3 +33,28 @@ spec:
         - {protocol: TCP, port: 443}
         - {protocol: TCP, port: 6443}
         - {protocol: TCP, port: 16443}
+---
+# Only clients reach the gate. Model servers, which also run apps, do not.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: hanse-gate
+  namespace: hanse
+  labels:
+    app.kubernetes.io/name: hanse
+    app.kubernetes.io/component: gate
+    app.kubernetes.io/part-of: hanse
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: hanse
+      app.kubernetes.io/component: agent
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: hanse
+              app.kubernetes.io/component: client
+      ports:
+        - {protocol: TCP, port: 8444}

@@ -46,17 +46,18 @@ rules:
   - apiGroups: [batch]
     resources: [jobs/finalizers]
     verbs: [update]
-  # Restricts each client's connections to the hub, before it starts, and who can ask a model server.
+  # Restricts each client's connections to the gate, before it starts, and who can ask a model server.
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [get, create, patch, delete]
-  # Runs the model servers that the owner's policies allow, with their addresses and numbers of pods.
+  # Runs the model servers that the owner's policies allow, with their addresses and numbers of pods. Adds the
+  # gate's claim to the agent's own Deployment, and reads the gate's address.
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, create, patch, delete]
   - apiGroups: [""]
     resources: [services]
-    verbs: [create, patch, delete]
+    verbs: [get, create, patch, delete]
   - apiGroups: [autoscaling]
     resources: [horizontalpodautoscalers]
     verbs: [create, patch, delete]
@@ -68,7 +69,7 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, watch, create, delete]
-  # Stores the agent's identity, and the certificates and settings of clients.
+  # Stores the agent's identity, and the passes and settings of clients.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, patch, delete]
@@ -84,8 +85,8 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [list, watch]
-  # Checks whether a data set's claim exists; creates claims for data sets from buckets, for clients' state and for
-  # the models of model servers.
+  # Checks whether a data set's claim exists; creates claims for data sets from buckets, for clients' state, for
+  # the gate and for the models of model servers.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, create, patch, delete]

@@ -57,6 +57,9 @@ class Injector:
     def agent_process(self) -> None:
         killing.kill_in_pod(self.clusters, self.edge, *killing.AGENT, killing.SETTINGS)
 
+    def gate_process(self) -> None:
+        killing.kill_in_pod(self.clusters, self.edge, *killing.AGENT, "edge_agent.gate")
+
     def agent_pod(self) -> None:
         killing.delete_pods(self.clusters, self.edge, *killing.AGENT)
 

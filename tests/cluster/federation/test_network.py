@@ -1,4 +1,4 @@
-"""What a hostile app reaches from its pod: on an edge the hub's door, on the hub the coordinator.
+"""What a hostile app reaches from its pod: on an edge the gate, on the hub the coordinator.
 
 The app tries when it is imported, which is as early as its code runs, and when it works. Before that the
 client has looked by itself whether what must be closed is closed. Each place is tried from a pod too that no
@@ -20,7 +20,7 @@ from tests.process import federations
 pytestmark = pytest.mark.cluster
 
 OUTSIDE_PORT = 8080
-DOOR, COORDINATOR = "the hub's door", "the coordinator"
+DOOR, GATE, COORDINATOR = "the hub's door", "the gate", "the coordinator"
 
 
 def client_app(places: dict[str, str]) -> str:
@@ -53,8 +53,8 @@ def log_of(clusters: Clusters, cluster: str, namespace: str, name: str) -> str:
     return str(eventually(log, f"what {name} reached on {cluster}"))
 
 
-@pytest.mark.promise("A client can connect to the hub only")
-def test_an_app_reaches_the_door_and_nothing_else(clusters: Clusters, bare: provider.Bare) -> None:
+@pytest.mark.promise("A client can connect to its edge's gate only")
+def test_an_app_reaches_the_gate_and_nothing_else(clusters: Clusters, bare: provider.Bare) -> None:
     """From its first moment on: no Kubernetes API, kubelet, name server, neighbour, edge, hub or outside."""
     name = "hostile-app"
     edge, other_edge = clusters.edges[:2]
@@ -86,17 +86,19 @@ def test_an_app_reaches_the_door_and_nothing_else(clusters: Clusters, bare: prov
             "name server by UDP": f"udp {own_layout.node_address} 53",
             "outside by UDP": f"udp {layout.WAN_GATEWAY} {OUTSIDE_PORT}",
             "the agent": f"tcp {agent['status']['podIP']} 8080",
+            GATE: f"tcp {agent['status']['podIP']} 8444",
             "router": f"tcp {layout.LAN_ROUTER} 22",
         }
         opened = set(probes.opened_to_anybody(clusters, edge, places, must_open_to_anybody.keys()))
         assert opened >= must_open_to_anybody.keys()
+        assert GATE not in opened, "only clients may connect to it"
         clusters.offer(edge, name)
         clusters.train(name, client_app=client_app(places), clusters={"minimum": 1})
         try:
             log = log_of(clusters, edge, "hanse", name)
         finally:
             clusters.kubectl(HUB, "delete", "ft", name, "-n", trainings.NAMESPACE)
-    assert probes.probed(log) == {"import": [DOOR], "training": [DOOR]}
+    assert probes.probed(log) == {"import": [GATE], "training": [GATE]}
     assert "network is restricted" in log, "the client looked by itself"
     assert log.index("network is restricted") < log.index("PROBED"), "before it loaded the app"
     assert "network is not restricted yet" not in log

@@ -14,7 +14,6 @@ import pytest
 
 from edge_agent.agent import credentials, facts
 from edge_agent.clients import workloads
-from federation.runtime import port
 from federation.trust import identity as identities
 from federation.wire import assignments, hanse_pb2
 from tests.fakes import certificates as fakes
@@ -37,8 +36,7 @@ class Edge:
         )
         self.issued = 0
         self.failed: list[dt.datetime] = []
-        self.hand_over_fails: list[Exception] = []
-        self.handed_over, self.hub_is_away = asyncio.Event(), asyncio.Event()
+        self.renewed, self.hub_is_away = asyncio.Event(), asyncio.Event()
         hub: Any = self
         self.renewals = credentials.ClientCredentials(
             cluster="zurich",
@@ -48,11 +46,6 @@ class Edge:
             rng=random.Random(1),
             now=self.clock,
         )
-
-    async def hand_over_credentials(self, assignment: assignments.Assignment) -> None:
-        if self.hand_over_fails:
-            raise self.hand_over_fails.pop()
-        self.handed_over.set()
 
     @contextlib.asynccontextmanager
     async def use(self) -> AsyncIterator[Edge]:
@@ -72,6 +65,8 @@ class Edge:
             self.hub_is_away.set()
             raise test_credentials.failure()
         self.issued += 1
+        if self.issued > 1:
+            self.renewed.set()
         return test_credentials.sign(self.authority, request.csr_pem, CLIENT, self.authority.now)
 
 
@@ -84,20 +79,11 @@ def edge(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Ed
 
 
 async def test_a_hub_that_was_away_for_longer_than_a_certificate_is_good(edge: Edge) -> None:
-    """It certifies the client when it is back, and the client gets what it certified."""
+    """It certifies the client when it is back."""
     assert await edge.renewals.request(ASSIGNMENT) == facts.CertificateIssued("u1")
-    await edge.handed_over.wait()
+    await edge.renewed.wait()
     assert sum(when > edge.authority.now + dt.timedelta(hours=1) for when in edge.failed) > 3
     assert edge.issued == 2
-
-
-@pytest.mark.parametrize("how", [port.RuntimeFailure("cannot be read"), OSError("not handed over")])
-async def test_what_cannot_be_handed_over_is_tried_again(edge: Edge, how: Exception) -> None:
-    """As long as the client is wanted."""
-    edge.hand_over_fails = [how]
-    assert await edge.renewals.request(ASSIGNMENT) == facts.CertificateIssued("u1")
-    await edge.handed_over.wait()
-    assert edge.issued == 3
 
 
 async def test_who_is_not_wanted_any_more_is_not_asked_for(edge: Edge) -> None:
@@ -110,4 +96,4 @@ async def test_who_is_not_wanted_any_more_is_not_asked_for(edge: Edge) -> None:
         5 * credentials.LONGEST_BACKOFF_SECONDS
     )  # the timer of another try would go off before this one
     assert len(edge.failed) == attempts
-    assert not edge.handed_over.is_set()
+    assert not edge.renewed.is_set()

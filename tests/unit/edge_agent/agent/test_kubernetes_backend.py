@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import pathlib
 import socket
 from typing import Any
@@ -24,7 +23,7 @@ def backend_at(path: pathlib.Path) -> kubernetes_backend.KubernetesBackend:
         runtime=nothing,
         owner=nothing,
         paths=workloads.AgentPaths(path),
-        settings=workloads.Settings("zurich", "hanse", "client:1"),
+        settings=workloads.Settings("zurich", "hanse", "client:1", exit_address="hub.example:443"),
         claims=None,
         stop_grace_seconds=1,
     )
@@ -52,13 +51,5 @@ async def test_a_name_without_an_answer_is_an_outage(
         await backend_at(tmp_path).workload(
             "hub", test_pods.ASSIGNMENT, decision.Allowed("rule", {}), test_pods.OFFER
         )
-    want = f"the aggregator's address hub.example:443 cannot be found: {answer}; check the edge's name server"
+    want = f"the address hub.example:443 cannot be found: {answer}; check the edge's name server"
     assert str(raised.value) == want
-
-
-async def test_what_is_no_address_is_a_failure(tmp_path: pathlib.Path) -> None:
-    """Waiting would not help."""
-    wrong = dataclasses.replace(test_pods.ASSIGNMENT, aggregator_address="hub.example")
-    with pytest.raises(port.RuntimeFailure, match="not an address of an aggregator") as raised:
-        await backend_at(tmp_path).workload("hub", wrong, decision.Allowed("rule", {}), test_pods.OFFER)
-    assert not isinstance(raised.value, port.RuntimeUnavailable)

@@ -27,8 +27,8 @@ OFFER = offers.Offer(
     node_config={"data-path": "$(MOUNT_PATH)/rows.csv", "fold": 3},
     mount=port.Mount(pathlib.PurePosixPath("/data"), {"configMap": {"name": "rows"}}),
 )
-DOORS = (port.Destination("192.0.2.1", 443),)
-BROUGHT = workloads.Prepared({"tls.key": b"k", "tls.crt": b"c", "ca.crt": b"a"}, b"PK", DOORS, b"s" * 32)
+GATE = port.Destination("10.96.0.7", 8444)
+BROUGHT = workloads.Prepared({"tls.key": b"k", "tls.crt": b"c", "ca.crt": b"a"}, b"PK", GATE, b"s" * 32)
 GPU_NODES = {"key": "nvidia.com/gpu", "operator": "Exists"}
 SETTINGS = workloads.Settings(
     "zurich", "hanse", "client:1",
@@ -95,23 +95,17 @@ def test_results_stay_where_the_owner_wants_them(results: object, source: object
     assert read(make()).results_directory is None
 
 
-def test_its_only_way_out_is_its_aggregators_address() -> None:
-    """By IP address, so that no name server is needed; and it looks whether the others are closed."""
-    workload = make()
-    assert workload.pod.egress == DOORS
+@pytest.mark.parametrize(("ip", "address"), [("10.96.0.7", "10.96.0.7:8444"), ("fd00::7", "[fd00::7]:8444")])
+def test_its_only_way_out_is_the_gate(ip: str, address: str) -> None:
+    """By IP address, so that no name server is needed; and it checks that the hub is closed."""
+    gate = port.Destination(ip, 8444)
+    workload = make(gate=gate, exit_addresses=("192.0.2.1:443",))
+    assert workload.pod.egress == (gate, port.PodDestination("hanse", workloads.AGENT_PODS, 8444))
+    assert workload.pod.ingress_port is None
     config = read(workload)
-    assert config.aggregator_address == "192.0.2.1:443"
-    assert config.closed_addresses == ("10.96.0.1:443",)
+    assert config.aggregator_address == address
+    assert config.closed_addresses == ("10.96.0.1:443", "192.0.2.1:443")
     assert str(config.termination_log) == "/dev/termination-log"
-
-
-def test_a_hub_in_the_same_cluster_is_reached_behind_its_service() -> None:
-    """Network policies see the address of the pod that a Service leads to."""
-    settings = dataclasses.replace(SETTINGS, hub_host="hanse-door.hanse-system.svc")
-    (*destinations, hub) = make(settings=settings).pod.egress or ()
-    assert tuple(destinations) == DOORS
-    assert isinstance(hub, port.PodDestination)
-    assert (hub.namespace, hub.port) == ("hanse-system", 8443)
 
 
 def test_what_the_owner_accepts_to_be_open_is_not_looked_at() -> None:
@@ -119,27 +113,6 @@ def test_what_the_owner_accepts_to_be_open_is_not_looked_at() -> None:
     closed = ("10.96.0.1:443", "169.254.20.10:53")
     settings = dataclasses.replace(SETTINGS, closed_addresses=closed, open_addresses=closed[1:])
     assert read(make(settings=settings)).closed_addresses == closed[:1]
-
-
-TARGETS = {
-    "one": ((port.Destination("192.0.2.1", 443),), "192.0.2.1:443"),
-    "one of IPv6": ((port.Destination("2001:db8::1", 443),), "[2001:db8::1]:443"),
-    "two": (
-        (port.Destination("192.0.2.1", 443), port.Destination("192.0.2.2", 443)),
-        "ipv4:192.0.2.1:443,192.0.2.2:443",
-    ),
-    "two of IPv6": (
-        (port.Destination("2001:db8::1", 1), port.Destination("2001:db8::2", 1)),
-        "ipv6:[2001:db8::1]:1,[2001:db8::2]:1",
-    ),
-}
-
-
-@pytest.mark.parametrize("case", TARGETS)
-def test_what_grpc_dials(case: str) -> None:
-    """An address, or a list of them in gRPC's own form."""
-    destinations, want = TARGETS[case]
-    assert workloads.target(destinations) == want
 
 
 def test_an_installed_app_needs_no_bundle() -> None:
@@ -164,7 +137,6 @@ def test_labels_and_note_tell_what_it_is() -> None:
     note = workload.pod.annotations["hanse.dev/assignment"]
     assert assignments.from_text(note) == ("hub.example", ASSIGNMENT)
     assert "k" not in json.loads(note)["assignment"].values()
-    assert workloads.addresses_of(workload.pod.annotations) == DOORS
     assert workload.pod.namespace == "hanse"
     assert workload.pod.node_selector == {"zone": "a"}
     assert workload.pod.tolerations == (GPU_NODES,)
@@ -208,48 +180,6 @@ def test_what_must_be_closed_to_a_client() -> None:
     conf = "search x\nnameserver 10.96.0.10\nnameserver fd00::a\noptions ndots:5\n"
     assert workloads.closed_addresses(inside, conf) == ("10.96.0.1:443", "10.96.0.10:53", "[fd00::a]:53")
     assert workloads.closed_addresses({}, conf) == ()
-
-
-HUB_ONLY = dataclasses.replace(SETTINGS, hub_host="hub.example")
-ADDRESSES = {
-    "the hub's door": ("hub.example:443", ""),
-    "another port of the hub": ("HUB.example:7443", ""),
-    "the edge's own API server": ("10.96.0.1:443", "the hub sends clients to 10.96.0.1:443"),
-    "a machine beside the data": ("db.hospital.internal:5432", "may connect only to hub.example"),
-    "a name that only begins alike": ("hub.example.evil.org:443", "may connect only to hub.example"),
-}
-
-
-@pytest.mark.promise("A hub cannot send an edge's clients to another host")
-@pytest.mark.parametrize("case", ADDRESSES)
-def test_a_hub_cannot_send_clients_elsewhere(case: str) -> None:
-    """The address that the hub says opens the client's network policy: only the hub that the owner joined."""
-    address, want = ADDRESSES[case]
-    refusal = workloads.why_not_allowed(address, HUB_ONLY)
-    assert want in refusal and bool(want) == bool(refusal)
-    assert workloads.why_not_allowed(address, SETTINGS) == ""
-
-
-RESOLVED = {
-    "an address of a hub": ("192.0.2.1", 443, ""),
-    "the edge's own API server": ("10.96.0.1", 443, "10.96.0.1:443, which clients must not reach"),
-    "the same in IPv6": ("::ffff:10.96.0.1", 443, "10.96.0.1]:443, which clients must not reach"),
-    "a cloud's metadata, written as IPv6": ("::ffff:169.254.169.254", 80, "cannot belong to a hub"),
-    "a cloud's metadata": ("169.254.169.254", 80, "cannot belong to a hub"),
-    "the same of IPv6": ("fe80::1", 80, "cannot belong to a hub"),
-    "that of AWS": ("fd00:ec2::254", 80, "cannot belong to a hub"),
-    "that of Google": ("fd20:ce::254", 80, "cannot belong to a hub"),
-    "that of Alibaba": ("100.100.100.200", 80, "cannot belong to a hub"),
-    "that of Azure": ("168.63.129.16", 80, "cannot belong to a hub"),
-}
-
-
-@pytest.mark.parametrize("case", RESOLVED)
-def test_a_name_cannot_lead_clients_elsewhere(case: str) -> None:
-    """Whoever owns the hub's name may let it mean anything."""
-    ip, number, want = RESOLVED[case]
-    refusal = workloads.why_closed((*DOORS, port.Destination(ip, number)), SETTINGS)
-    assert want in refusal and bool(want) == bool(refusal)
 
 
 def test_a_client_cannot_fill_its_nodes_disk() -> None:

@@ -12,7 +12,9 @@ from typer import testing
 from coordinator.cli import hanse
 from coordinator.cli.edge import edge_manifests
 from edge_agent.agent import config as agent_config
-from edge_agent.agent import on_kubernetes, relay
+from edge_agent.agent import gate_claim, kubernetes_backend
+from edge_agent.clients import workloads
+from edge_agent.gate import config as gate_config
 from tests.fakes import fast_yaml
 
 TOKEN = "hanse_abcdefgh." + "x" * 43
@@ -54,20 +56,34 @@ def test_the_invitation_is_the_agents_configuration() -> None:
     assert mounts["args"] == ["--config", f"{paths['config']}/config.json"]
 
 
-def test_where_a_proxy_leads_out_clients_go_through_the_agent() -> None:
-    """The agent reaches the proxy and clients the agent: the proxy would lead them anywhere."""
+def test_where_a_proxy_leads_out_clients_go_through_the_gate() -> None:
+    """The gate reaches the proxy and clients the gate: the proxy would lead them anywhere."""
     manifests = edge_manifests.agent(invitation(proxy="http://proxy.example.org:3128"))
     text = find(manifests, "ConfigMap", "hanse-agent")["data"]["config.json"]
     assert agent_config.AgentConfig.model_validate_json(text).proxy == "http://proxy.example.org:3128"
     assert _ways(find(manifests, "NetworkPolicy", "hanse-agent-door")) == [[3128], [53, 53], [5353, 5353]]
-    (port,) = find(manifests, "Service", on_kubernetes.RELAY_SERVICE)["spec"]["ports"]
-    (rule,) = find(manifests, "NetworkPolicy", "hanse-agent-relay")["spec"]["ingress"]
-    assert (port["port"], rule["ports"]) == (relay.PORT, [port])
+    (port,) = find(manifests, "Service", kubernetes_backend.GATE_SERVICE)["spec"]["ports"]
+    (rule,) = find(manifests, "NetworkPolicy", "hanse-gate")["spec"]["ingress"]
+    assert [port["port"]] == [allowed["port"] for allowed in rule["ports"]] == [gate_config.PORT]
+    assert [peer["podSelector"]["matchLabels"]["app.kubernetes.io/component"] for peer in rule["from"]] == [
+        "client"
+    ]
     with pytest.raises(edge_manifests.InvalidInvitation, match=r"--proxy: proxy .*:1080: want http"):
         invitation(proxy="socks5://proxy:1080")
 
 
-def test_behind_a_proxy_with_an_ip_address_the_agent_can_resolve_its_service() -> None:
+def test_the_gate_shares_one_volume_with_the_agent() -> None:
+    pod = find(edge_manifests.agent(invitation()), "Deployment", "hanse-agent")["spec"]["template"]["spec"]
+    agent, gate = pod["containers"]
+    (shared,) = (mount["mountPath"] for mount in gate["volumeMounts"] if mount in agent["volumeMounts"])
+    assert {"name": "HANSE_GATE_DIRECTORY", "value": shared} in agent["env"]
+    paths = workloads.AgentPaths(pathlib.Path(edge_manifests.STATE_DIRECTORY), pathlib.Path(shared))
+    assert paths.gate_state.is_relative_to(gate_claim.MOUNT_PATH)
+    assert not paths.routes.is_relative_to(gate_claim.MOUNT_PATH), "certificates do not stay after leaving"
+    assert not any(path.is_relative_to(shared) for path in (paths.identity, paths.pass_authority))
+
+
+def test_behind_a_proxy_with_an_ip_address_an_older_agent_can_resolve_its_service() -> None:
     manifests = edge_manifests.agent(invitation("192.0.2.1:443", proxy="http://192.0.2.9:3128"))
     ways = _ways(find(manifests, "NetworkPolicy", "hanse-agent-door"))
     assert ways == [["192.0.2.9/32", 3128], [53, 53], [5353, 5353]]

@@ -1,0 +1,26 @@
+# Made by `make generate` from the Kustomize manifests.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: hanse-gate
+  namespace: hanse
+  labels:
+    app.kubernetes.io/name: hanse
+    app.kubernetes.io/component: gate
+    app.kubernetes.io/part-of: hanse
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: hanse
+      app.kubernetes.io/component: agent
+  policyTypes:
+  - Ingress
+  ingress:
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/name: hanse
+          app.kubernetes.io/component: client
+    ports:
+    - protocol: TCP
+      port: 8444
