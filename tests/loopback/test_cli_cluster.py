@@ -655,7 +655,7 @@ def test_an_edge_that_has_joined_is_upgraded_with_all_its_settings(cluster: Clus
 
     cluster.do(settle)
     upgraded = cluster.hanse("join", *options)
-    assert "14 objects applied; the agent starts in namespace settled" in upgraded.stderr, upgraded.output
+    assert "16 objects applied; the agent starts in namespace settled" in upgraded.stderr, upgraded.output
     stored = cluster.get("ConfigMap", "hanse-agent", "settled")
     assert stored is not None
     settings = json.loads(stored["data"]["config.json"])
@@ -724,7 +724,7 @@ def test_what_would_prevent_the_agents_pod_is_told_before_anything_is_applied(cl
     )
     assert "maximum memory usage per Container is 100Mi, but limit is 512Mi" in refused.stderr
     assert cluster.get("ConfigMap", "hanse-agent", "tight") is None
-    assert "15 objects applied" in cluster.hanse(*arguments, "--skip-checks").stderr
+    assert "17 objects applied" in cluster.hanse(*arguments, "--skip-checks").stderr
     failure = {
         "type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "pods are forbidden",
     }  # fmt: skip
