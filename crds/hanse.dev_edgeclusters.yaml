@@ -185,6 +185,15 @@ spec:
                           type: string
                         maxProperties: 64
                         type: object
+                      rules:
+                        description: rules say what trainings may send, as far as the owner publishes it. At most
+                          8 items. Set by the hub.
+                        items:
+                          maxLength: 512
+                          type: string
+                        maxItems: 8
+                        type: array
+                        x-kubernetes-list-type: atomic
                       schemaDigest:
                         description: schemaDigest is the digest of the data's schema, if the owner declares it.
                           At most 71 characters. Set by the hub.

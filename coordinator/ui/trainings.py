@@ -221,7 +221,7 @@ def cluster(resource: Object) -> dict[str, Any]:
         "version": (status.get("agent") or {}).get("version"),
         "certificateExpiresAt": (status.get("certificate") or {}).get("expiresAt"),
         "datasets": [
-            {"name": entry["name"], "examples": entry.get("examples")}
+            {"name": entry["name"], "examples": entry.get("examples"), "rules": entry.get("rules") or []}
             for entry in status.get("datasets") or ()
         ],
         "trainings": [f"{entry['namespace']}/{entry['name']}" for entry in status.get("trainings") or ()],

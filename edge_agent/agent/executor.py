@@ -17,13 +17,14 @@ from collections.abc import Awaitable, Callable, Coroutine
 
 import pydantic
 
-from edge_agent.agent import backends, credentials, facts, lifecycle, owner_files
+from edge_agent.agent import backends, credentials, decision_log, facts, lifecycle, owner_files
 from edge_agent.agent import hub_link as links
 from edge_agent.client import config as client_config
 from edge_agent.clients import app_bundles, name_resolution, workloads
 from edge_agent.datasets import offers
 from edge_agent.gate import routes
 from federation.api import reasons
+from federation.audit import writer
 from federation.policy import decision
 from federation.runtime import failpoints, port, tasks
 from federation.telemetry import logs
@@ -75,6 +76,9 @@ class Agent:
         self._settings = settings
         self._backend = settings.backend
         self._table = lifecycle.Table()
+        self._decision_log = decision_log.DecisionLog(
+            writer.AuditLog(self._backend.gate.state_directory, settings.cluster)
+        )
         self._facts: collections.deque[facts.Fact] = collections.deque()
         self._wake = asyncio.Event()
         self._hub = ""
@@ -116,7 +120,7 @@ class Agent:
         Raises: link.PermanentlyDenied.
         """
         self._declared = await self._backend.declared()
-        self.link.offer(self._declared.offers)
+        self.link.offer(self._declared.offers, self._declared.policies)
         for existing in await self._backend.existing_clients():
             self._take_over(existing)
         servers = self._backend.servers
@@ -128,6 +132,7 @@ class Agent:
                     self.link.run(),
                     self._watch_runtime(),
                     self._work(),
+                    self._decision_log.run(),
                 )
         except ExceptionGroup as group:
             raise group.exceptions[0] from group.exceptions[0].__cause__
@@ -166,7 +171,7 @@ class Agent:
         declared = await self._backend.declared()
         if declared is not self._declared:
             self._declared = declared
-            self.link.offer(declared.offers)
+            self.link.offer(declared.offers, declared.policies)
 
     async def _send_log(self, uid: str, name: str) -> None:
         if (lines := await self._backend.new_lines(name)) and not self._table.is_filtered(uid):
@@ -193,6 +198,9 @@ class Agent:
         self._facts.clear()
         instructions = self._table.handle(now, *happened)
         decisions = {assignment.uid: self._decided(assignment) for assignment in self._table.assignments()}
+        self._decision_log.record(
+            (assignment, decisions[assignment.uid]) for assignment in self._table.assignments()
+        )
         allowed_routes = {
             assignment.uid: self._backend.gate.route_of(self._hub, assignment, allowed, offer)
             for assignment in self._table.assignments()

@@ -19,6 +19,8 @@ import grpc.aio
 
 from edge_agent.agent import credentials, facts
 from edge_agent.datasets import offers
+from federation.api import policy
+from federation.policy import summaries
 from federation.runtime import failpoints, tasks
 from federation.telemetry import logs
 from federation.trust import calls, directory
@@ -145,11 +147,11 @@ class Link:
         self._write_lock = asyncio.Lock()
         self.connected = False
 
-    def offer(self, datasets: Sequence[offers.Offer]) -> None:
+    def offer(self, datasets: Sequence[offers.Offer], policies: Sequence[policy.EdgePolicy] = ()) -> None:
         """Send the offered data sets to the hub, now and in each new session. If there are too many, send the
         first ones.
         """
-        fitting = offered.that_fit(map(_offered, datasets))
+        fitting = offered.that_fit(_offered(dataset, policies) for dataset in datasets)
         if fitting != self._offers:
             if len(fitting) < len(datasets):
                 _log.warning(
@@ -349,11 +351,12 @@ def _served(message: hanse_pb2.ServedModels) -> tuple[served_models.ServedModel,
     return tuple(models)
 
 
-def _offered(offer: offers.Offer) -> hanse_pb2.OfferedDataset:
+def _offered(offer: offers.Offer, policies: Sequence[policy.EdgePolicy]) -> hanse_pb2.OfferedDataset:
     return hanse_pb2.OfferedDataset(
         name=offer.name,
         examples=offer.examples,
         labels=offer.labels,
+        rules=summaries.of_dataset(offer.name, policies),
         schema_digest=offer.schema_digest or "",
         keeps_results=offer.results is not None or offer.results_mount is not None,
     )

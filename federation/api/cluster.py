@@ -48,6 +48,10 @@ class EdgeClusterSpec(Model):
     ] = 10
 
 
+MAXIMUM_RULES = 8
+MAXIMUM_RULE_CHARACTERS = 512
+
+
 class ClusterDataset(Model):
     """A data set that the cluster offers."""
 
@@ -58,6 +62,11 @@ class ClusterDataset(Model):
     labels: Annotated[meta.Labels, Doc("are the labels that the owner gave it.", Change.BY_HUB)] = Field(
         default_factory=dict
     )
+    rules: Annotated[
+        tuple[Annotated[str, Field(max_length=MAXIMUM_RULE_CHARACTERS)], ...],
+        Field(max_length=MAXIMUM_RULES),
+        meta.atomic("say what trainings may send, as far as the owner publishes it.", Change.BY_HUB),
+    ] = ()
     schema_digest: Annotated[
         meta.Digest | None,
         Doc("is the digest of the data's schema, if the owner declares it.", Change.BY_HUB),

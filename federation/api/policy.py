@@ -216,9 +216,24 @@ class PolicyRule(Model):
     )
 
 
+class Publication(StrEnum):
+    """What the hub learns about a policy's rules."""
+
+    SUMMARY = "Summary"
+    NOTHING = "Nothing"
+
+
 class EdgePolicySpec(Model):
     """The owner's rules."""
 
+    publish: Annotated[
+        Publication | None,
+        Doc(
+            "specifies what the hub shows of these rules. Summary, the default: what may leave, and the "
+            "kinds of conditions, without the trainings, apps, keys, images and hours that they name.",
+            _ANY,
+        ),
+    ] = None
     rules: Annotated[
         tuple[PolicyRule, ...],
         Field(max_length=64),

@@ -72,6 +72,19 @@ class Verified:
     def approves(self) -> bool:
         return self.review is None or self.review.result is Result.APPROVED
 
+    @property
+    def description(self) -> str:
+        review = self.review
+        if review is None:
+            return f"Signed with the key {self.key}"
+        parts = (
+            (" by ", review.reviewer),
+            (" at ", review.time),
+            (" with the key ", self.key),
+            (": ", review.note),
+        )
+        return review.result + "".join(joint + text for joint, text in parts if text)
+
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class _Claim:

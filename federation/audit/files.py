@@ -8,12 +8,16 @@ audit.key                  the private key; it is outside, so that owners can ha
 
 from __future__ import annotations
 
+import codecs
+import contextlib
 import dataclasses
 import fcntl
+import io
 import json
 import os
 import pathlib
 import re
+from collections.abc import Iterable, Iterator
 
 from federation.audit import events
 
@@ -32,6 +36,10 @@ class Head:
     sequence: int
     digest: str
     public_key: str
+
+    @property
+    def position(self) -> events.Position:
+        return events.Position(self.sequence, self.digest.removeprefix("sha256:"))
 
 
 def head(state_directory: pathlib.Path) -> Head | None:
@@ -75,3 +83,19 @@ def segments(directory: pathlib.Path) -> list[pathlib.Path]:
 
 def segment_name(first_sequence: int) -> str:
     return f"{first_sequence:012d}.jsonl"
+
+
+def lines(paths: Iterable[pathlib.Path]) -> Iterator[bytes]:
+    """Yield the files' lines with their line breaks. An overlong line comes in parts. Raises: OSError."""
+    with contextlib.ExitStack() as stack:
+        for file in [stack.enter_context(path.open("rb")) for path in paths]:  # before rotation removes one
+            # A shell may have saved an exported log with a byte order mark.
+            is_wide = file.peek(2)[:2] in (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
+            text = stack.enter_context(
+                io.TextIOWrapper(file, "utf-16", "replace")
+                if is_wide
+                else io.TextIOWrapper(file, "utf-8-sig", "surrogateescape")
+            )
+            while line := text.readline(events.MAXIMUM_LINE_BYTES):
+                if line.strip():
+                    yield line.encode(errors="surrogateescape")

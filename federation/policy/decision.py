@@ -171,6 +171,17 @@ def decide(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetim
     )
 
 
+def after_waiting(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetime) -> Decision:
+    """Return the decision once the owner has approved the training, at the next time at which it may run."""
+    approved = [
+        dataclasses.replace(rule, manual_approval=False) for policy in policies for rule in rules.read(policy)
+    ]
+    decided = decide_by_rules(request, approved, now, len(policies))
+    if isinstance(decided, Waiting) and decided.until is not None:
+        return decide_by_rules(request, approved, decided.until, len(policies))
+    return decided
+
+
 def decide_by_rules(
     request: Request, candidates: Sequence[rules.Rule], now: dt.datetime, policies: int = 1
 ) -> Decision:
@@ -383,7 +394,7 @@ def _signature_problem(request: Request, rule: rules.Rule) -> str:
         return f"{rejecting[0]} has rejected this one; `hanse app verify` shows the review"
     if verified or request.signatures is None:
         return ""
-    return f"the hub sent no such signature of {request.app_digest}; have it signed with `hanse app sign`"
+    return f"the training has no such signature of {request.app_digest}; have it signed with `hanse app sign`"
 
 
 def _keys(request: Request, rule: rules.Rule) -> dict[str, str]:

@@ -124,7 +124,7 @@ class OfferedDatasets(_message.Message):
     def __init__(self, datasets: _Optional[_Iterable[_Union[OfferedDataset, _Mapping]]] = ...) -> None: ...
 
 class OfferedDataset(_message.Message):
-    __slots__ = ("name", "examples", "labels", "schema_digest", "keeps_results")
+    __slots__ = ("name", "examples", "labels", "schema_digest", "keeps_results", "rules")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -137,12 +137,14 @@ class OfferedDataset(_message.Message):
     LABELS_FIELD_NUMBER: _ClassVar[int]
     SCHEMA_DIGEST_FIELD_NUMBER: _ClassVar[int]
     KEEPS_RESULTS_FIELD_NUMBER: _ClassVar[int]
+    RULES_FIELD_NUMBER: _ClassVar[int]
     name: str
     examples: int
     labels: _containers.ScalarMap[str, str]
     schema_digest: str
     keeps_results: bool
-    def __init__(self, name: _Optional[str] = ..., examples: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schema_digest: _Optional[str] = ..., keeps_results: _Optional[bool] = ...) -> None: ...
+    rules: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, name: _Optional[str] = ..., examples: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schema_digest: _Optional[str] = ..., keeps_results: _Optional[bool] = ..., rules: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Heartbeat(_message.Message):
     __slots__ = ("sequence",)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from collections.abc import Iterable
 
 from federation.wire import hanse_pb2 as pb
@@ -9,11 +10,21 @@ from federation.wire import limits
 
 
 def that_fit(datasets: Iterable[pb.OfferedDataset]) -> list[pb.OfferedDataset]:
-    """Return the first ones by name that the status of an EdgeCluster can hold together."""
+    """Return the first ones by name that the status of an EdgeCluster can hold together.
+
+    Published rules get only the space that remains, so they never displace a data set.
+    """
     fitting, space = list[pb.OfferedDataset](), limits.MAX_OFFERED_BYTES
-    for dataset in sorted(datasets, key=lambda dataset: dataset.name)[: limits.MAX_OFFERED_DATASETS]:
-        space -= dataset.ByteSize()
+    by_name = sorted(datasets, key=lambda dataset: dataset.name)[: limits.MAX_OFFERED_DATASETS]
+    for dataset in by_name:
+        bare = copy.deepcopy(dataset)
+        bare.ClearField("rules")
+        space -= bare.ByteSize()
         if space < 0:
             break
-        fitting.append(dataset)
+        fitting.append(bare)
+    for bare, dataset in zip(fitting, by_name, strict=False):
+        space -= dataset.ByteSize() - bare.ByteSize()
+        if space >= 0:
+            bare.rules.extend(dataset.rules)
     return fitting

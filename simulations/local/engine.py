@@ -165,6 +165,8 @@ class Simulation:
                 outcome = await self._run(state, logs)
             finally:
                 self._take_interim_model()
+                for sentence in results.take_audit_logs(state, self._options.results):
+                    self._view.note(sentence)
                 self._save_checkpoint(state, packed)
             self._add_earlier_parts(outcome)
             outcome.peakMemoryBytes = self._memory.by_process()

@@ -2,6 +2,7 @@
 
     RESULTS/model.safetensors  card.json  app.fab  curve.png (not with -o json)  report.json  logs/NAME.log
     status.json (while it runs, too; see live_status)
+    logs/audit/EDGE/
     files/ (if the ServerApp wrote any)
 
 `-o json`, the summary in the terminal and the files contain the same result.
@@ -20,8 +21,9 @@ from pathlib import Path
 from typing import Any
 
 from coordinator.display import json_text
-from federation import stored_models, training_status
+from federation import durable, stored_models, training_status
 from federation.apps import written_files
+from federation.audit import files as audit_files
 from federation.runtime import processes
 from federation.telemetry import round_history
 from simulations.local import live_status, run_notes
@@ -33,6 +35,7 @@ APP_FILE = stored_models.APP
 CURVE_FILE = "curve.png"
 REPORT_FILE = "report.json"
 LOGS = "logs"
+AUDIT_LOGS = f"{LOGS}/audit"
 FILES = written_files.DIRECTORY
 LOCK_FILE = ".hanse-run"
 
@@ -317,3 +320,16 @@ def _remove_empty_logs(directory: Path) -> None:
 
 def _has_files(directory: Path) -> bool:
     return any(path.name != LOCK_FILE for path in directory.iterdir())
+
+
+def take_audit_logs(state: Path, directory: Path) -> list[str]:
+    """Copy the edges' audit logs to the results, without private keys. Return a sentence if it fails."""
+    try:
+        for log in state.glob(f"edges/*/state/gate/{audit_files.DIRECTORY}"):
+            with durable.replacing(directory / AUDIT_LOGS / log.parents[2].name) as copy:
+                shutil.copytree(log, copy)
+    except OSError:
+        return [
+            f"the audit logs could not be copied to {directory / AUDIT_LOGS}; check the space on its disk"
+        ]
+    return []

@@ -63,6 +63,14 @@ spec:
           spec:
             description: spec has the owner's rules. May change at any time.
             properties:
+              publish:
+                description: 'publish specifies what the hub shows of these rules. Summary, the default: what may
+                  leave, and the kinds of conditions, without the trainings, apps, keys, images and hours that they
+                  name. No default. One of Summary, Nothing. May change at any time.'
+                enum:
+                - Summary
+                - Nothing
+                type: string
               rules:
                 description: rules are the owner's rules. A training runs if one allows it and none denies it. No
                   default. At most 64 items. May change at any time.

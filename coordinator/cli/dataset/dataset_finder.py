@@ -1,7 +1,7 @@
 """`hanse datasets find`: which clusters the hub would ask to take part in a training, before anything runs.
 
-The hub's part of the answer comes from the planner that also plans trainings. An owner's policy is not known
-to the hub. What it answered to earlier trainings is shown as a hint.
+The hub's part of the answer comes from the planner that also plans trainings. Of an owner's policy the hub
+knows at most a summary. What it answered to earlier trainings is shown as a hint.
 """
 
 from __future__ import annotations
@@ -82,6 +82,8 @@ def find(
         return
     if answers:
         typer.echo(tables.of_rows(list(map(_row, answers)), [] if form is output.Output.WIDE else ["LABELS"]))
+    if rules := _rule_rows(answers):
+        typer.echo(f"\n{tables.of_rows(rules)}")
     subject = f"the data set {dataset}" if dataset else "a data set"
     if training is not None:
         output.note(f"{asked_count} clusters would be asked, and {needed} are needed (spec.clusters.minimum)")
@@ -117,6 +119,7 @@ def answer_of(
             "reason": membership.reason,
             "message": _UNDECIDED if membership.placed else membership.message,
             "earlier": before,
+            "rules": list((offer or {}).get("rules") or ()),
             "examples": (offer or {}).get("examples"),
             "labels": {
                 **snapshot.labels_of(by_name[membership.cluster]),
@@ -183,3 +186,11 @@ def _row(answer: dict[str, Any]) -> tables.Row:
         "LABELS": ",".join(f"{key}={value}" for key, value in sorted(answer["labels"].items())),
         "MESSAGE": f"{answer['message']} {answer['earlier']}",
     }
+
+
+def _rule_rows(answers: Sequence[dict[str, Any]]) -> list[tables.Row]:
+    return [
+        {"CLUSTER": answer["cluster"], "DATASET": answer["dataset"], "PUBLISHED RULE": rule}
+        for answer in answers
+        for rule in answer["rules"]
+    ]

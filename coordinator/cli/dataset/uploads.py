@@ -65,7 +65,7 @@ def upload(
         output.refuse(f"{source}: there are no files in it")
 
     async def work(api: client.Client) -> Sequence[str]:
-        async with _receiving_pod(api, namespace, claim, image) as pod:
+        async with claim_pod(api, namespace, claim, image) as pod:
             return await _send(api, namespace, pod, files, claim=claim, replace=replace)
 
     sent = kube_api.run(work)
@@ -100,8 +100,10 @@ def _files(source: pathlib.Path) -> Iterator[tuple[str, pathlib.Path]]:
 
 
 @contextlib.asynccontextmanager
-async def _receiving_pod(api: client.Client, namespace: str, claim: str, image: str) -> AsyncIterator[str]:
-    """Run a pod that can write to the claim, and remove it. Yields its name. Raises: Refused."""
+async def claim_pod(
+    api: client.Client, namespace: str, claim: str, image: str, *, read_only: bool = False
+) -> AsyncIterator[str]:
+    """Run a pod that has the claim at CLAIM, and remove it. Yields its name. Raises: Refused."""
     existing_claim = await kube_api.absent_is_none(api.get("PersistentVolumeClaim", claim, namespace))
     if existing_claim is None:
         raise output.Refused(
@@ -122,19 +124,26 @@ async def _receiving_pod(api: client.Client, namespace: str, claim: str, image: 
         priority_class=settings.get("priority_class", ""),
         image_pull_secrets=tuple(settings.get("image_pull_secrets", ())),
     )
-    name = f"hanse-upload-{secrets.token_hex(4)}"
+    name = f"hanse-{'read' if read_only else 'upload'}-{secrets.token_hex(4)}"
     one_node = workload_pods.is_for_one_node(existing_claim)
-    receiver = workload(name, namespace, claim, image, settings, one_node=one_node)
+    receiver = workload(name, namespace, claim, image, settings, one_node=one_node, read_only=read_only)
     async with pods.temporary(api, workload_pods.pod(receiver, platform), START_SECONDS):
         yield name
 
 
 def workload(
-    name: str, namespace: str, claim: str, image: str, settings: Mapping[str, Any], *, one_node: bool
+    name: str,
+    namespace: str,
+    claim: str,
+    image: str,
+    settings: Mapping[str, Any],
+    *,
+    one_node: bool,
+    read_only: bool = False,
 ) -> port.Workload:
     """Return what receives the files. settings: `kubernetes` of the agent's config.json."""
     mount = port.Mount(
-        CLAIM, {"persistentVolumeClaim": {"claimName": claim}}, read_only=False, one_node=one_node
+        CLAIM, {"persistentVolumeClaim": {"claimName": claim}}, read_only=read_only, one_node=one_node
     )
     return port.Workload(
         name=name,

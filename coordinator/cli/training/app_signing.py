@@ -114,24 +114,11 @@ def verify(
         problem = "" if all(signature.approves for signature in verified) else "was rejected in a review"
     output.result(
         form,
-        "\n".join([f"{app}  {digest}", *map(describe, verified)]),
+        "\n".join([f"{app}  {digest}", *(signature.description for signature in verified)]),
         {"digest": digest, "verified": not problem, "signatures": list(map(dataclasses.asdict, verified))},
     )
     if problem:
         output.refuse(f"{app} {problem}", output.FAILED)
-
-
-def describe(signature: signatures.Verified) -> str:
-    review = signature.review
-    if review is None:
-        return f"Signed with the key {signature.key}"
-    parts = (
-        (" by ", review.reviewer),
-        (" at ", review.time),
-        (" with the key ", signature.key),
-        (": ", review.note),
-    )
-    return review.result + "".join(joint + text for joint, text in parts if text)
 
 
 def _check_target(path: Path, app: Path) -> None:

@@ -21,6 +21,7 @@ from coordinator.hub.planning import snapshot
 from coordinator.hub.sessions import links
 from coordinator.hub.storage import app_bundles
 from federation.api import cluster as api
+from federation.api import cluster as cluster_api
 from federation.api import meta, reasons, untrusted_text
 from federation.kube import errors
 from federation.runtime import failpoints, tasks
@@ -338,6 +339,10 @@ class Control(pb_grpc.ControlServicer):
                 listed[entry.name]["examples"] = min(entry.examples, _MAXIMUM_EXAMPLES)
             if _DIGEST.fullmatch(entry.schema_digest):
                 listed[entry.name]["schemaDigest"] = entry.schema_digest
+            if rules := entry.rules[: cluster_api.MAXIMUM_RULES]:
+                listed[entry.name]["rules"] = [
+                    untrusted_text.one_line(rule, cluster_api.MAXIMUM_RULE_CHARACTERS) for rule in rules
+                ]
             if entry.keeps_results:
                 listed[entry.name]["keepsResults"] = True
             if labels := _valid_labels(entry.labels):

@@ -39,8 +39,15 @@ export class ClustersPage {
       !isLive && el("p", { class: "note" }, "This simulation has ended. The table shows its last state."),
       clusters.length || note ? null : el("p", { class: "note" }, "No cluster has joined yet."),
       clusters.length > 0 &&
-        list(["Cluster", "Connection", "Data sets", "Takes part in", "Certificate"], clusters.map((cluster) => this.row(cluster, isLive))),
+        list(["Cluster", "Connection", "Data sets", "What leaves", "Takes part in", "Certificate"], clusters.map((cluster) => this.row(cluster, isLive))),
     );
+  }
+
+  rules(datasets) {
+    return datasets.flatMap(({ name, rules }) => {
+      const prefix = datasets.length > 1 ? `${name}: ` : "";
+      return rules.length ? rules.map((rule) => el("p", {}, prefix, rule)) : el("p", { class: "why" }, prefix, "No rule is published.");
+    });
   }
 
   row(cluster, isLive) {
@@ -59,6 +66,7 @@ export class ClustersPage {
         !cluster.connected && el("p", { class: "why" }, seen ? `Last seen ${words.ago(seen)}. ` : "", cluster.message),
       ),
       el("td", { class: "name" }, ...cluster.datasets.map((dataset) => el("p", {}, dataset.name, dataset.examples ? el("span", { class: "why" }, ` ${words.count(dataset.examples, "example")}`) : null)), !cluster.datasets.length && "none"),
+      el("td", { class: "prose" }, ...this.rules(cluster.datasets), !cluster.datasets.length && "nothing"),
       el("td", { class: "name" }, ...cluster.trainings.map((name) => el("p", {}, name)), !cluster.trainings.length && "nothing"),
       el("td", { title: words.exactly(expires) }, expires ? `expires ${words.ago(expires)}` : "–", isSoon && isLive && el("p", { class: "why" }, "The agent renews it by itself.")),
     ];

@@ -129,7 +129,7 @@ def test_a_signature_of_flower_counts():
 def test_a_signature_reaches_the_edge_and_changes_neither_app_nor_training(generate, options):
     save(generate())
     before = applied_spec()
-    assert "the hub sent no such signature" in decided().message
+    assert "the training has no such signature" in decided().message
     run(f"app sign app --key board.key {options}")
     assert [signature.key for signature in decided().signed_by] == ["board"]
     assert runs.digest(applied_spec()) == runs.digest(before)

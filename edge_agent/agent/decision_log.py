@@ -1,0 +1,84 @@
+"""Writes a line to the audit log when the decision about a training is new or has changed."""
+
+from __future__ import annotations
+
+import asyncio
+import collections
+import contextlib
+import dataclasses
+from collections.abc import Iterable
+
+from federation.audit import events, writer
+from federation.policy import decision, summaries
+from federation.telemetry import logs
+from federation.wire import assignments
+
+_log = logs.get_logger(__name__)
+
+_MOST_UNWRITTEN = 1000
+
+
+class DecisionLog:
+    """Lines that cannot be written are kept for the next call. The gate sends nothing meanwhile, because it
+    needs the same log.
+    """
+
+    def __init__(self, log: writer.AuditLog) -> None:
+        self._audit_log = log
+        self._recorded: dict[str, events.Event] = {}
+        self._unwritten: collections.deque[events.Event] = collections.deque(maxlen=_MOST_UNWRITTEN)
+        self._error = ""
+        self._needs_sync = asyncio.Event()
+
+    def record(self, decisions: Iterable[tuple[assignments.Assignment, decision.Decision]]) -> None:
+        """Take the current decisions about all assignments. This does not wait for the disk."""
+        earlier, self._recorded = self._recorded, {}
+        for assignment, decided in decisions:
+            event = _event(assignment, decided)
+            # The message of a wait may count the progress of a download.
+            essence = dataclasses.replace(event, message="") if event.kind is events.Kind.WAITING else event
+            self._recorded[assignment.uid] = essence
+            if essence != earlier.get(assignment.uid):
+                self._unwritten.append(event)
+        try:
+            while self._unwritten:
+                self._audit_log.append(self._unwritten[0], synced=False)
+                self._unwritten.popleft()
+                self._error = ""
+                self._needs_sync.set()
+        except writer.AuditError as error:
+            if str(error) != self._error:
+                _log.warning("decision not written to the audit log", error=str(error))
+            self._error = str(error)
+
+    async def run(self) -> None:
+        """Sync new lines until cancelled."""
+        while await self._needs_sync.wait():
+            self._needs_sync.clear()
+            with contextlib.suppress(writer.AuditError):  # the next line reports a lasting error
+                await asyncio.to_thread(self._audit_log.sync)
+
+
+def _event(assignment: assignments.Assignment, decided: decision.Decision) -> events.Event:
+    details = {"uid": assignment.uid, "image": assignment.image, "client_app": assignment.client_app}
+    if isinstance(decided, decision.Allowed):
+        kind, reason, message = events.Kind.ALLOWED, "", f"may send {summaries.of_release(decided.release)}"
+        details |= {
+            "policy": decided.policy,
+            "signatures": "; ".join(signature.description for signature in decided.signed_by),
+        }
+        if decided.egress_bytes_per_day is not None:
+            details["egress_bytes_per_day"] = str(decided.egress_bytes_per_day)
+    else:
+        kind = events.Kind.REFUSED if isinstance(decided, decision.Refused) else events.Kind.WAITING
+        reason, message = str(decided.reason), decided.message
+    return events.Event(
+        kind,
+        training=assignment.training,
+        dataset=assignment.dataset,
+        app_digest=assignment.proven_digest,
+        rule=decided.rule,
+        reason=reason,
+        message=message,
+        details={name: text for name, text in details.items() if text},
+    )

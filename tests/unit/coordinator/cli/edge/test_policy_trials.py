@@ -1,0 +1,76 @@
+"""`hanse policy test` with files."""
+
+import json
+import pathlib
+
+import pytest
+from typer.testing import CliRunner
+
+from coordinator.cli import hanse
+
+HOSPITALS = pathlib.Path(__file__).parents[5] / "simulations" / "hospitals"
+FILTERED = {
+    "name": "filtered",
+    "release": {"arrays": ["bias"], "maximumArrayBytes": "248", "metrics": "Never"},
+}
+
+
+@pytest.fixture
+def tried(tmp_path):
+    def run(rules, *options, training=HOSPITALS, code=0):
+        metadata = {"name": "cardiology", "namespace": "hanse"}
+        draft = {
+            "apiVersion": "hanse.dev/v1alpha1",
+            "kind": "EdgePolicy",
+            "metadata": metadata,
+            "spec": {"rules": rules},
+        }
+        (tmp_path / "draft.yaml").write_text(json.dumps(draft))
+        files = [
+            "-f",
+            training,
+            "--policy",
+            HOSPITALS / "edges" / "zurich",
+            "--policy",
+            tmp_path / "draft.yaml",
+        ]
+        result = CliRunner().invoke(
+            hanse.app, ["policy", "test", *map(str, files), *options], catch_exceptions=False
+        )
+        assert result.exit_code == code, result.output
+        return result.output
+
+    return run
+
+
+def test_it_says_which_rule_applies_and_how_many_bytes_leave(tried):
+    assert "bytes per round have no limit" in tried([{"name": "any"}])
+    text = tried([{"name": "any"}, FILTERED])
+    assert "Allowed: rule filtered of EdgePolicy cardiology\nAlso allowed by any." in text
+    assert "248 bytes per round" in text
+
+
+def test_an_owner_sees_what_would_leave_before_approving(tried):
+    rule = FILTERED | {"approval": "Manual", "schedule": {"windows": ["Mon 03:00-03:01"]}}
+    document = json.loads(tried([rule], "-o", "json"))
+    assert (document["decision"], document["bytesPerRound"]) == ("Waiting", 248)
+
+
+def test_a_packed_training_gets_the_same_answer(tried, tmp_path):
+    packed = tmp_path / "packed.yaml"
+    packed.write_text(
+        CliRunner().invoke(hanse.app, ["app", "manifests", f"{HOSPITALS}/training.yaml"]).stdout
+    )
+    assert tried([FILTERED], training=packed) == tried([FILTERED])
+
+
+def test_a_refusal_has_its_cause(tried):
+    assert "allows 2 rounds" in tried([{"name": "short", "limits": {"rounds": 2}}], code=1)
+    assert "offers no data set lungs" in tried([FILTERED], "--set", "spec.dataset=lungs", code=1)
+    assert "has 5" in tried([{"name": "many", "release": {"minimumExamples": 11}}], "--examples", "5", code=1)
+
+
+def test_the_name_of_a_hub_is_not_guessed(tried):
+    rules = [{"name": "ours", "trainings": [{"hub": "*.example"}]}]
+    assert "--hub" in tried(rules, code=2)
+    assert "Allowed" in tried(rules, "--hub", "hub.example")
