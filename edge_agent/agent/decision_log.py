@@ -1,4 +1,4 @@
-"""Writes a line to the audit log when the decision about a training is new or has changed."""
+"""Writes each new or changed decision about a training or a model service to the audit log."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from federation.audit import events, writer
 from federation.policy import decision, summaries
 from federation.telemetry import logs
-from federation.wire import assignments
+from federation.wire import assignments, served_models
 
 _log = logs.get_logger(__name__)
 
@@ -25,20 +25,34 @@ class DecisionLog:
 
     def __init__(self, log: writer.AuditLog) -> None:
         self._audit_log = log
-        self._recorded: dict[str, events.Event] = {}
+        self._recorded: dict[object, events.Event] = {}
         self._unwritten: collections.deque[events.Event] = collections.deque(maxlen=_MOST_UNWRITTEN)
         self._error = ""
         self._needs_sync = asyncio.Event()
 
-    def record(self, decisions: Iterable[tuple[assignments.Assignment, decision.Decision]]) -> None:
-        """Take the current decisions about all assignments. This does not wait for the disk."""
-        earlier, self._recorded = self._recorded, {}
+    def record(
+        self,
+        decisions: Iterable[tuple[assignments.Assignment, decision.Decision]],
+        services: Iterable[tuple[served_models.ServedModel, decision.Decision]] = (),
+    ) -> None:
+        """Take all current decisions. This does not wait for the disk."""
+        current: dict[object, events.Event] = {}
         for assignment, decided in decisions:
-            event = _event(assignment, decided)
+            details = {"uid": assignment.uid, "image": assignment.image, "client_app": assignment.client_app}
+            current[assignment.uid] = _event(
+                assignment.training, assignment.dataset, assignment.proven_digest, details, decided
+            )
+        for model, decided in services:
+            details = {"service": model.name, "version": model.version, "image": model.image}
+            current[model.key] = _event(
+                f"{model.namespace}/{model.training}", model.dataset, model.app_digest, details, decided
+            )
+        earlier, self._recorded = self._recorded, {}
+        for key, event in current.items():
             # The message of a wait may count the progress of a download.
             essence = dataclasses.replace(event, message="") if event.kind is events.Kind.WAITING else event
-            self._recorded[assignment.uid] = essence
-            if essence != earlier.get(assignment.uid):
+            self._recorded[key] = essence
+            if essence != earlier.get(key):
                 self._unwritten.append(event)
         try:
             while self._unwritten:
@@ -59,10 +73,13 @@ class DecisionLog:
                 await asyncio.to_thread(self._audit_log.sync)
 
 
-def _event(assignment: assignments.Assignment, decided: decision.Decision) -> events.Event:
-    details = {"uid": assignment.uid, "image": assignment.image, "client_app": assignment.client_app}
+def _event(
+    training: str, dataset: str, app_digest: str, details: dict[str, str | None], decided: decision.Decision
+) -> events.Event:
     if isinstance(decided, decision.Allowed):
         kind, reason, message = events.Kind.ALLOWED, "", f"may send {summaries.of_release(decided.release)}"
+        if "service" in details:
+            message = "its model may answer requests"
         details |= {
             "policy": decided.policy,
             "signatures": "; ".join(signature.description for signature in decided.signed_by),
@@ -74,9 +91,9 @@ def _event(assignment: assignments.Assignment, decided: decision.Decision) -> ev
         reason, message = str(decided.reason), decided.message
     return events.Event(
         kind,
-        training=assignment.training,
-        dataset=assignment.dataset,
-        app_digest=assignment.proven_digest,
+        training=training,
+        dataset=dataset,
+        app_digest=app_digest,
         rule=decided.rule,
         reason=reason,
         message=message,

@@ -199,7 +199,8 @@ class Agent:
         instructions = self._table.handle(now, *happened)
         decisions = {assignment.uid: self._decided(assignment) for assignment in self._table.assignments()}
         self._decision_log.record(
-            (assignment, decisions[assignment.uid]) for assignment in self._table.assignments()
+            [(assignment, decisions[assignment.uid]) for assignment in self._table.assignments()],
+            self._backend.servers.decisions() if self._backend.servers else (),
         )
         allowed_routes = {
             assignment.uid: self._backend.gate.route_of(self._hub, assignment, allowed, offer)

@@ -64,6 +64,7 @@ class _Server:
     answers: bool = False
     """Whether a pod was available when the Deployment was last read."""
     due_at: float = 0.0
+    decided: tuple[served_models.ServedModel, decision.Decision] | None = None
 
 
 class ModelServers:
@@ -151,6 +152,10 @@ class ModelServers:
         _log.info("model stored", name=evaluated.service, version=evaluated.version)
         self._changed.set()
 
+    def decisions(self) -> list[tuple[served_models.ServedModel, decision.Decision]]:
+        """Return the policy's last decision about each model that the hub wants."""
+        return [server.decided for server in self._servers.values() if server.decided is not None]
+
     def statuses(self) -> dict[_Key, served_models.Status]:
         """Return the last status of each service, for a new session with the hub."""
         return {key: server.status for key, server in self._servers.items() if server.status is not None}
@@ -231,6 +236,8 @@ class ModelServers:
     async def _reconcile(self, server: _Server, declared: owner_files.Resources) -> served_models.Status:
         """Apply or remove the objects of one service. Raises: KubernetesError."""
         chosen, decided = self._choose(server.record, declared)
+        request = self._request(server.record, choice.name_of(server.record.wanted), declared)
+        server.decided = (server.record.wanted, decision.decide(request, declared.policies, self._now()))
         if not isinstance(decided, decision.Allowed):
             await self._remove_pods(server)
             return served_models.Status(State.REFUSED, "", _sentence(decided.message))
