@@ -466,7 +466,9 @@ class Agent:
         )
         failpoints.reach("agent.client-ended")
         if (servers := self._backend.servers) is not None and uid in self._evaluations:
-            await servers.evaluated(self._evaluations[uid], event.termination_message)
+            await servers.evaluated(
+                self._evaluations[uid], event.termination_message, is_filtered=self._table.is_filtered(uid)
+            )
         await self._send_log(uid, event.name)
         detail = f"the client {how}" + (f": {event.message}" if event.message else "")
         self._enqueue(

@@ -43,12 +43,14 @@ class Record:
     hub: the hub that sent it, for the owner's policy.
     serves: the model that answers; empty if none does.
     stored: the models on the claim. A model is named TRAINING.VERSION.
+    is_filtered: a client under a `release` has stored one. That stays true if the hub changes the service.
     """
 
     hub: str
     wanted: served_models.ServedModel
     serves: str = ""
     stored: Mapping[str, Evaluation] = dataclasses.field(default_factory=dict)
+    is_filtered: bool = False
 
 
 _RECORD = pydantic.TypeAdapter(Record)

@@ -18,7 +18,7 @@ from edge_agent import kube_objects
 from edge_agent.agent import owner_files
 from edge_agent.client import config as client_config
 from edge_agent.clients import state_claims, workloads
-from edge_agent.serving import choice, server_pods
+from edge_agent.serving import choice, concealment, server_pods
 from federation.api import conditions, kept_models, reasons
 from federation.api import server_pods as pod_states
 from federation.kube import client, errors
@@ -65,6 +65,7 @@ class _Server:
     """Whether a pod was available when the Deployment was last read."""
     due_at: float = 0.0
     decided: tuple[served_models.ServedModel, decision.Decision] | None = None
+    pace: concealment.Pace = dataclasses.field(default_factory=concealment.Pace)
 
 
 class ModelServers:
@@ -133,7 +134,9 @@ class ModelServers:
             metric="" if rule is None else rule.metric,
         )
 
-    async def evaluated(self, assignment: assignments.Assignment, last_words: str) -> None:
+    async def evaluated(
+        self, assignment: assignments.Assignment, last_words: str, *, is_filtered: bool
+    ) -> None:
         """A client that evaluated a model has ended."""
         evaluated, report = assignment.evaluates, kept_models.from_words(last_words)
         if evaluated is None or report is None:
@@ -147,7 +150,9 @@ class ModelServers:
             evaluations[f"{evaluated.training}.{evaluated.version}"] = choice.Evaluation(
                 **texts, app_digest=assignment.proven_digest, signatures=assignment.signatures
             )
-            server.record = dataclasses.replace(server.record, stored=evaluations)
+            server.record = dataclasses.replace(
+                server.record, stored=evaluations, is_filtered=is_filtered or server.record.is_filtered
+            )
             server.due_at = 0.0
         _log.info("model stored", name=evaluated.service, version=evaluated.version)
         self._changed.set()
@@ -192,9 +197,18 @@ class ModelServers:
                     if is_settled and server.due_at == soon:  # otherwise it has changed meanwhile
                         server.due_at = loop.time() + READY_SECONDS
                         server.applied = None  # what others have changed is applied again
-                    if status != server.status:
-                        server.status = status
-                        on_status(key, status)
+                    is_filtered = self._is_filtered(server.record, declared)
+                    shown = concealment.without_details(status) if is_filtered else status
+                    if shown != server.status and (not is_filtered or server.pace.take(loop.time())):
+                        _log.info("model server reported", name="/".join(key), message=status.message)
+                        server.status = shown
+                        on_status(key, shown)
+
+    def _is_filtered(self, record: choice.Record, declared: owner_files.Resources) -> bool:
+        """Whether a `release` applies to the service, or applied to a client that wrote to its claim."""
+        request = self._request(record, record.serves, declared)
+        decided = decision.decide(request, declared.policies, self._now())
+        return record.is_filtered or (isinstance(decided, decision.Allowed) and decided.release is not None)
 
     def _unwanted(self) -> list[_Key]:
         return [] if self._listed is None else [key for key in self._servers if key not in self._listed]

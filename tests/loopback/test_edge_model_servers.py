@@ -81,7 +81,7 @@ async def deployed(cluster: edges.Cluster, version: str) -> dict[str, Any]:
     return deployment
 
 
-async def policy(cluster: edges.Cluster, **rule: str) -> None:
+async def policy(cluster: edges.Cluster, **rule: object) -> None:
     """The owner's only rule."""
     rules = [{"name": "cardiology-only", "effect": "Allow", **rule}]
     await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": rules})
@@ -175,6 +175,25 @@ async def test_from_the_owners_permission_to_the_end_of_a_service(
             if not claim["metadata"].get("deletionTimestamp")
         ]:
             await the_hub_rests()
+
+
+async def test_under_a_release_the_measured_values_stay_at_the_edge(
+    hub: tuple[loopback.Hub, str], cluster: edges.Cluster, agent: edges.Agent
+) -> None:
+    the_hub, _ = hub
+    await policy(cluster, serve="Allow", release={"metrics": "Never"})
+    async with agent.working():
+        await the_hub.hear("datasets")
+        serve(the_hub, "20")
+        await hear(the_hub, "WaitingForModel")
+        await evaluate(the_hub, cluster, "20")
+        await deployed(cluster, "20")
+        serve(the_hub, "21")
+        await hear(the_hub, "WaitingForModel", "20")
+        await evaluate(the_hub, cluster, "21", value="0.79", beside="hospitals.20", beside_value="0.84")
+        older = await hear(the_hub, "KeptOlderVersion", "20")
+        assert "withholds the values" in older.message
+        assert "0.79" not in str(older)
 
 
 async def the_hub_rests() -> None:
