@@ -46,6 +46,7 @@ class Reply:
     upload_seconds: from the first to the last byte of the reply.
     drift: how far the update points away from the others', from 0 (same direction) to 2 (opposite). Rounds
         of more than 100 clusters have none.
+    filters: those that the reply passed at its edge's gate, by the edge's word.
     """
 
     outcome: str = ""
@@ -61,6 +62,7 @@ class Reply:
     bytes_received: int = 0
     drift: float | None = None
     lists: Mapping[str, Sequence[float]] = dataclasses.field(default_factory=dict)
+    filters: tuple[str, ...] = ()
 
 
 @dataclasses.dataclass(frozen=True)
@@ -182,6 +184,7 @@ _REPLY_KEYS: Final = {
     "bytes_sent": "bytesSent",
     "bytes_received": "bytesReceived",
     "drift": "drift",
+    "filters": "filters",
 }
 
 _NO_REPLY: Final = Reply()
@@ -257,6 +260,7 @@ def _reply(document: Mapping[str, Any]) -> Reply:
         bytes_sent=int(document.get("bytesSent", 0)),
         bytes_received=int(document.get("bytesReceived", 0)),
         drift=_number(document.get("drift")),
+        filters=tuple(map(str, document.get("filters", ()))),
         lists=_lists(document.get("lists", {})),
     )
 

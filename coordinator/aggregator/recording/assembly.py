@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import math
+import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
@@ -20,6 +21,8 @@ from federation.telemetry import app_metrics, round_history
 from federation.wire import hanse_pb2 as pb
 
 MAXIMUM_MESSAGE_CHARACTERS: Final = 500
+MAXIMUM_FILTERS: Final = 24
+_FILTER_NAME: Final = re.compile(r"[-A-Za-z0-9]{1,63}")
 
 Answer = Mapping[str, object] | instructions.Error
 """The values in a reply, or the error that the app received."""
@@ -236,6 +239,8 @@ class Assembler:
                 upload_seconds=transfer.ended_at - transfer.began_at, checks_seconds=transfer.checks_seconds
             )
             reply.sketch = transfer.sketch
+            if filters := tuple(filter(_FILTER_NAME.fullmatch, transfer.header.filters[:MAXIMUM_FILTERS])):
+                reply.update(filters=filters)
             is_measured = isinstance(answer, Mapping) and transfer.header.HasField("working_seconds")
             if is_measured and 0 <= transfer.header.working_seconds < math.inf:
                 reply.add(working_seconds=transfer.header.working_seconds)

@@ -486,6 +486,7 @@ export class TrainingPage {
           const own = phases.filter(([, phase]) => phase.clusters[name]);
           const bad = own.map(([, phase]) => phase.clusters[name]).find((part) => words.outcome(part.outcome ?? "").kind !== "counted");
           const took = own.reduce((sum, [, phase]) => sum + (phase.clusters[name].seconds ?? 0), 0);
+          const filters = [...new Set(own.flatMap(([, phase]) => phase.clusters[name].filters ?? []))];
           return el(
             "tr",
             {},
@@ -502,7 +503,7 @@ export class TrainingPage {
               }),
             ),
             el("td", { class: "took" }, took ? words.duration(took) : "–"),
-            el("td", { class: bad ? "why" : "why usual" }, bad ? [sentenceCase(words.outcome(bad.outcome ?? "").text), !this.hasCard(name, bad) && bad.message].filter(Boolean).join(". ") : "counted"),
+            el("td", { class: bad || filters.length ? "why" : "why usual" }, bad ? [sentenceCase(words.outcome(bad.outcome ?? "").text), !this.hasCard(name, bad) && bad.message].filter(Boolean).join(". ") : filters.length ? `counted; filters: ${filters.join(", ")}` : "counted"),
           );
         })),
       ),

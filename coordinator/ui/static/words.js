@@ -82,6 +82,7 @@ export function outcome(reason) {
   if (reason === "DeadlineExceeded") return { kind: "late", text: "late: after the deadline" };
   if (reason === "EnoughReported") return { kind: "late", text: "late: enough others had reported" };
   if (reason === "ClientAppFailed") return { kind: "refused", text: "app failed" };
+  if (reason === "ReplyStopped") return { kind: "refused", text: "stopped at its edge" };
   if (reason === "UpdateRefused") return { kind: "refused", text: "update refused" };
   return { kind: "refused", text: spaced(reason) };
 }
