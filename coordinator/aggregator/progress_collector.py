@@ -29,6 +29,7 @@ LOG_LINES = 20
 _LASTING = frozenset(
     {
         reasons.ClusterReason.UPDATE_REFUSED,
+        reasons.ClusterReason.REPLY_STOPPED,
         reasons.ClusterReason.CLIENT_APP_FAILED,
         reasons.ClusterReason.DEADLINE_EXCEEDED,
         reasons.ClusterReason.ENOUGH_REPORTED,

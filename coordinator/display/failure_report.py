@@ -21,6 +21,7 @@ _SUBJECTS: Mapping[str, str] = {
     reasons.TrainingReason.SERVER_APP_EXITED: "The ServerApp exited",
     reasons.ClusterReason.APP_NOT_LOADABLE: "The app cannot be loaded",
     reasons.ClusterReason.UPDATE_REFUSED: "The update was refused",
+    reasons.ClusterReason.REPLY_STOPPED: "The reply was withheld",
 }
 
 

@@ -385,6 +385,11 @@ class ClusterReason(Documented):
         "Its update failed a check; the message names the array and the violation. If the app returns other "
         "arrays than it receives, set spec.updateChecks.structure to Any.",
     )
+    REPLY_STOPPED = (
+        "ReplyStopped",
+        "Its gate did not let the reply leave. If the message names no limit, ask its owner to read the logs "
+        "of gate and client.",
+    )
     METRIC_MISSING = (
         "MetricMissing",
         "Its reply counts but lacks a metric that other clusters have; the metric is averaged over those.",

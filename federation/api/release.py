@@ -21,8 +21,8 @@ EXAMPLES_METRIC = "num-examples"
 """The metric by which Flower's strategies weight replies. The gate sets it to the owner's declared count."""
 
 
-STOPPED_CODE = 403
-"""The code of each error reply of a gate. Flower's own codes are below 10."""
+STOPPED_CODE = 0x47415445
+"""The code of each error reply of a gate: GATE in ASCII, because apps choose small codes themselves."""
 
 
 class MetricRounds(StrEnum):

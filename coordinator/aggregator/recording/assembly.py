@@ -16,7 +16,7 @@ from typing import Any, Final
 from coordinator.aggregator.rounds import instructions
 from coordinator.aggregator.serverapp import round_metrics
 from coordinator.aggregator.updates import drift
-from federation.api import failures, reasons
+from federation.api import failures, reasons, release
 from federation.telemetry import app_metrics, round_history
 from federation.wire import hanse_pb2 as pb
 
@@ -310,6 +310,8 @@ class Assembler:
         match error.code:
             case instructions.REPLY_REFUSED:
                 return _REFUSED.value, text
+            case release.STOPPED_CODE:
+                return reasons.ClusterReason.REPLY_STOPPED.value, text
             case instructions.MESSAGE_EXPIRED:
                 return reasons.ClusterReason.DEADLINE_EXCEEDED.value, text
             case instructions.NODE_UNAVAILABLE:

@@ -18,7 +18,7 @@ from coordinator.aggregator.rounds import (
 )
 from coordinator.aggregator.rounds.instructions import WhyDiscarded
 from coordinator.aggregator.rounds.transitions import MessageFact, RunFact
-from federation.api import failures, reasons, training
+from federation.api import failures, reasons, release, training
 
 # Settled messages are remembered, to distinguish duplicate and late replies from unknown ones. Each needs
 # about two kilobytes, so small trainings remember only the last 50 rounds. The maximum is enough for five
@@ -346,6 +346,10 @@ class Batches(records.Ledger):
                 self._settle(message, fact, error, why)
                 refused = reasons.ClusterReason.UPDATE_REFUSED
                 self._report_cluster(node, reasons.ClusterState.READY, refused, f"{reason}: {text}")
+            case events.Errored(release.STOPPED_CODE as code, text):
+                self._settle(message, fact, instructions.Error(code, text), sentences.REPLY_STOPPED)
+                stopped = reasons.ClusterReason.REPLY_STOPPED
+                self._report_cluster(node, reasons.ClusterState.READY, stopped, text)
             case events.Errored(code, text):
                 self._settle(message, fact, instructions.Error(code, text), sentences.APP_FAILED)
                 failed = reasons.ClusterReason.CLIENT_APP_FAILED
@@ -438,7 +442,8 @@ class Batches(records.Ledger):
         self._step_message(message, fact)
         node, failure = self._node(message.node), None
         node.open.pop(message.message_id, None)
-        if fact is MessageFact.REPLY_ERROR:
+        is_stopped = isinstance(outcome, instructions.Error) and outcome.code == release.STOPPED_CODE
+        if fact is MessageFact.REPLY_ERROR and not is_stopped:
             failure = round_rules.Failure(node.name, why, reasons.TrainingReason.CLIENT_APP_FAILED)
         elif isinstance(outcome, instructions.Error):
             failure = round_rules.Failure(node.name, why)

@@ -14,6 +14,8 @@ _MAXIMUM_CLAUSE = 240
 APP_FAILED = "its ClientApp failed"
 """Why a cluster with an error reply is missing. The errors follow the sentence, one line for each cause."""
 
+REPLY_STOPPED = "stopped at the gate"
+
 
 def seconds(length: float) -> str:
     """Return a duration as text: `600 s`, `0.5 s`."""

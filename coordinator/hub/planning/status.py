@@ -512,6 +512,7 @@ _FATAL_REASONS = frozenset(
     {
         reasons.ClusterReason.CLIENT_APP_FAILED,
         reasons.ClusterReason.UPDATE_REFUSED,
+        reasons.ClusterReason.REPLY_STOPPED,
         reasons.ClusterReason.DEADLINE_EXCEEDED,
     }
 )
