@@ -1,4 +1,4 @@
-"""The `release` of an EdgePolicy rule: what may leave the edge, whatever the app does."""
+"""The `release` of an EdgePolicy rule: what may leave the edge, for any app."""
 
 from __future__ import annotations
 

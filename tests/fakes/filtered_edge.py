@@ -76,9 +76,13 @@ class Peer:
         await self.call.write(frames.serialise(self._frame_type(**body)))
 
     async def send(
-        self, outgoing: codec.OutgoingMessage, position: Any = None, held: Any = (), chunks: int | None = None
+        self,
+        outgoing: codec.OutgoingMessage,
+        position: Any = None,
+        cached: Any = (),
+        chunks: int | None = None,
     ) -> None:
-        transfer = transfers.Outgoing(outgoing, held)
+        transfer = transfers.Outgoing(outgoing, cached)
         await self.say(begin=transfer.begin(position))
         for chunk in list(transfer.chunks())[:chunks]:
             await self.call.write(frames.serialise(chunk))

@@ -123,7 +123,7 @@ CHANNELS = [
 async def test_apps_with_different_secrets_give_the_hub_the_same_bytes(
     tmp_path: pathlib.Path, app: Callable, passes: bool
 ) -> None:
-    heard = []
+    transcripts = []
     for secret in SECRETS:
         async with running(
             tmp_path / secret, metrics="EachRound", round_to="0.25", minimum_examples=5
@@ -136,8 +136,8 @@ async def test_apps_with_different_secrets_give_the_hub_the_same_bytes(
             await edge.hub.send(message("m2", {}, "get_parameters"))
             await edge.hub.receive()
             assert edge.hub_calls.empty()
-            heard.append(edge.hub.heard)
-    assert heard[0] == heard[1]
+            transcripts.append(edge.hub.heard)
+    assert transcripts[0] == transcripts[1]
     if passes:
         arrays = {name: array.numpy() for name, array in content_of(released)["arrays"].items()}
         np.testing.assert_equal(arrays, TRAINED | {"personal": MODEL["personal"]})
@@ -251,7 +251,7 @@ async def test_a_withdrawn_message_is_not_answered_and_its_arrays_are_held(tmp_p
         await edge.hub.say(withdrawn=pb.MessageWithdrawn(message_id="m1"))
         assert (await edge.client.until("withdrawn")).message_id == "m1"
         await edge.client.send(reply("m1", records(TRAINED)))
-        await edge.hub.send(message("m2", MODEL | {"bias": np.full(2, 3.0)}), held=first.digests)
+        await edge.hub.send(message("m2", MODEL | {"bias": np.full(2, 3.0)}), cached=first.digests)
         await edge.client.receive()
         await edge.client.send(reply("m2", records(TRAINED)))
         released = await edge.hub.receive()
@@ -274,3 +274,12 @@ async def test_a_large_model_is_filtered_in_little_memory(tmp_path: pathlib.Path
             assert tracemalloc.get_traced_memory()[1] < 24 * 1024**2
         finally:
             tracemalloc.stop()
+
+
+async def test_a_reply_waits_for_its_message_at_a_gate_that_starts_in_mid_round(
+    tmp_path: pathlib.Path,
+) -> None:
+    async with running(tmp_path) as edge:
+        await edge.client.send(reply("m1", records(TRAINED)))
+        await edge.hub.send(message("m1", MODEL))
+        assert (await edge.hub.receive()).header.has_content

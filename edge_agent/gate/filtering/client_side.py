@@ -151,6 +151,11 @@ class ClientSide:
                 await self._drained.wait()
 
     async def _begin(self, begin: pb.TransferBegin) -> None:
+        # The owner may add a release in mid-round. The client then answers a message that the hub has yet to
+        # send again, and would not answer it twice.
+        while not self._spool.has_seen_a_message:
+            self._changed.clear()
+            await tasks.at_most(POLL_SECONDS, self._changed.wait())
         message_id = self._arriving = outbox.answered_by(begin.transfer_id) or ""
         entry = self._spool.entries.get(message_id)
         if entry is None or not self._spool.awaits(message_id, self._copy):

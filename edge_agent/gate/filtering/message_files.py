@@ -76,7 +76,7 @@ def write(path: pathlib.Path, draft: drafts.Draft) -> None:
     """Compute a draft's arrays and store the message. Raises: OSError, and any error of the draft."""
     header = pb.MessageHeader()
     header.CopyFrom(draft.header)
-    offsets = {}
+    offsets: dict[bytes, int] = {}
     with durable.replacing(path, synced=True) as partial, partial.open("wb") as file:
         for entry, content in zip(codec.entries_of(header), draft.contents, strict=True):
             offset, digest = file.tell(), digests.start()
@@ -84,7 +84,9 @@ def write(path: pathlib.Path, draft: drafts.Draft) -> None:
                 file.write(data)
                 digest.update(data)
             entry.digest, entry.length_bytes = digest.digest(), file.tell() - offset
-            offsets[entry.digest] = offset
+            if offsets.setdefault(entry.digest, offset) != offset:  # a hub may give one array many names
+                file.seek(offset)
+                file.truncate()
         write_index(file, header, offsets)
 
 

@@ -83,6 +83,10 @@ class Spool:
     def has_begun(self) -> bool:
         return self._path.exists()
 
+    @property
+    def has_seen_a_message(self) -> bool:
+        return self._tally.messages > 0
+
     def begin(self) -> None:
         with self._lock:
             self._save()

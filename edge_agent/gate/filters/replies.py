@@ -69,7 +69,7 @@ class Reply:
     arrays: the allowed ones, in the order of the hub's message.
     metrics: the allowed ones that the app reported as finite numbers.
     claimed_examples: the app's own count, which never leaves.
-    passed: the names of the filters so far. The hub reads them, so they must not depend on the data.
+    passed: the names of the rule's filters. The hub reads them, so they must not depend on the data.
     """
 
     arrays: tuple[Array, ...] = ()

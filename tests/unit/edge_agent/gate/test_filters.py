@@ -121,18 +121,18 @@ def test_a_failing_filter_lets_nothing_pass(broken: replies.Filter) -> None:
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_message_arrives_whole_wherever_the_gate_dies(tmp_path: pathlib.Path, seed: int) -> None:
     rng, sent = random.Random(seed), message("m", dict(arrays_of(np.random.default_rng(seed))))
-    partial, whole = tmp_path / "partial", tmp_path / "whole"
+    partial, stored = tmp_path / "partial", tmp_path / "stored"
     stream = b"".join(sent.chunks())
     partial.write_bytes(stream[: rng.randint(0, len(stream))] if seed else stream + b"half an index")
-    successor = inbox.Inbox(partial, lambda _, file: file.replace(whole), holds=False)
+    successor = inbox.Inbox(partial, lambda _, file: file.replace(stored), holds=False)
     transfer = transfers.Outgoing(sent)
     for frame in (transfer.begin(successor.link_up()), *transfer.chunks(rng.randint(1, 200))):
         successor.take(frame)
-    assert b"".join(message_files.read(whole).chunks()) == stream
+    assert b"".join(message_files.read(stored).chunks()) == stream
 
-    whole.write_bytes(whole.read_bytes()[: -rng.randint(1, 200)])
+    stored.write_bytes(stored.read_bytes()[: -rng.randint(1, 200)])
     with pytest.raises(OSError, match="damaged"):
-        message_files.read(whole)
+        message_files.read(stored)
 
 
 def test_damaged_counts_are_not_reset(tmp_path: pathlib.Path) -> None:
