@@ -199,6 +199,23 @@ spec:
                                 pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
                                 type: string
                             type: object
+                          secureAggregation:
+                            description: secureAggregation refuses matching trainings without masks, even if another
+                              rule allows them. Without it, the gate of a masked training believes the hub's list
+                              of members. No default. May change at any time.
+                            properties:
+                              knownMembers:
+                                description: knownMembers is how many known gates, this one included, must be in
+                                  each sum with its update. Each entry of the ConfigMap hanse-known-members has
+                                  one key from `hanse gate key`; all owners should list the same. If a round asks
+                                  n of them, (n + knownMembers) / 2, rounded down, must stay to its end. Above 7,
+                                  masks take longer in large federations. Default 3. Range 3 to 100. May change
+                                  at any time.
+                                maximum: 100
+                                minimum: 3
+                                type: integer
+                                format: int32
+                            type: object
                         type: object
                       limits:
                         description: limits are the most that a training may use; without it, there is no limit.
@@ -476,6 +493,12 @@ spec:
                       maxLength: 32768
                       type: string
                   type: object
+                gateKey:
+                  description: gateKey is the fingerprint by which other owners know this gate. At most 71 characters.
+                    Set by the edge agent.
+                  maxLength: 71
+                  pattern: ^sha256:[0-9a-f]{64}$
+                  type: string
                 conditions:
                   description: conditions are the object's conditions, one of each type. At most 16 items. Set by
                     the edge agent.

@@ -13,7 +13,7 @@ import typer
 from coordinator.cli import completion
 from coordinator.cli.common import groups
 from coordinator.cli.dataset import datasets
-from coordinator.cli.edge import approvals, audit, join, leave, policies
+from coordinator.cli.edge import approvals, audit, gate, join, leave, policies
 from coordinator.cli.experiment import run_commands
 from coordinator.cli.membership import join_tokens, memberships
 from coordinator.cli.model import models, serve
@@ -46,6 +46,7 @@ app.command("leave", connects=True)(leave.leave)
 app.command("approve", connects=True)(approvals.approve)
 app.add_typer(policies.app)
 app.add_typer(audit.app)
+app.add_typer(gate.app)
 app.add_typer(datasets.app)
 app.add_typer(memberships.app)
 app.add_typer(join_tokens.app)

@@ -61,6 +61,8 @@ class GateAccess:
             credential_directory=self.routes_directory / name / workloads.CREDENTIALS.name,
             egress_bytes_per_day=allowed.egress_bytes_per_day,
             release=allowed.release,
+            masks=allowed.masks,
+            run_config=None if allowed.masks is None else assignment.run_config,
             examples=None if allowed.release is None else offer.examples,
         )
 

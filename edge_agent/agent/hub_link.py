@@ -227,6 +227,7 @@ class Link:
                     protocol=hanse_pb2.ProtocolRange(oldest=protocol.OLDEST, newest=protocol.NEWEST),
                     agent_version=self._agent_version,
                     serves_models=self._on_served is not None,
+                    masks_updates=True,
                 )
                 async with asyncio.timeout(WELCOME_TIMEOUT_SECONDS):
                     await calls.admitted(call)

@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from edge_agent.agent import owner_files, owner_objects
 from edge_agent.datasets import bucket_claims
+from federation import gate_key
 from federation.api import dataset as datasets
 from federation.api import policy as policies
 from federation.audit import files as audit_files
@@ -58,6 +59,7 @@ class Owner:
         self._waiting: dict[str, tuple[str, ...]] = {}
         self._connection_error: str | None = None
         self._audit: policies.AuditStatus | None = None
+        self._gate_key: str | None = None
         self._ready = asyncio.Event()
         self._changed = asyncio.Event()
         self._statuses_stale = asyncio.Event()
@@ -94,8 +96,14 @@ class Owner:
         )
 
     async def follow_audit_log(self, gate_state_directory: pathlib.Path, storage: str) -> None:
-        """Publish the log's end in the policies' statuses until cancelled."""
+        """Publish the log's end and the gate's key in the policies' statuses until cancelled."""
         while True:
+            try:
+                if self._gate_key is None:
+                    self._gate_key = await asyncio.to_thread(gate_key.fingerprint, gate_state_directory)
+                    self._statuses_stale.set()
+            except OSError as error:
+                _log.warning("key of the gate not read", error=str(error))
             await self.read_audit_head(gate_state_directory, storage)
             await asyncio.sleep(AUDIT_SECONDS)
 
@@ -258,7 +266,9 @@ class Owner:
         """Write a status if it has changed. Return whether the API server has the current one."""
         if isinstance(resource, policies.EdgePolicy):
             published = resource.status.audit if resource.status else None
-            status = status.model_copy(update={"audit": self._latest_audit(published)})
+            status = status.model_copy(
+                update={"audit": self._latest_audit(published), "gate_key": self._gate_key}
+            )
         if status == resource.status:
             return True
         try:

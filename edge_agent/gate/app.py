@@ -29,9 +29,13 @@ _UTC_NOW = functools.partial(dt.datetime.now, dt.UTC)
 def _handler_of(outlet: sessions.Outlet) -> sessions.RouteHandler:
     if outlet.route.release is None:
         return streaming.Streaming(outlet)
-    from edge_agent.gate.filtering import session  # only filters need numpy's memory
+    from edge_agent.gate.filtering import session, steps  # only filters need numpy's memory
+    from edge_agent.gate.masking import steps as masking
 
-    return session.Filtering(outlet, outlet.route.release)
+    route_steps = steps.Steps()
+    if outlet.route.masks is not None:
+        route_steps = masking.Masking(outlet.route, outlet.state_directory).around(route_steps)
+    return session.Filtering(outlet, outlet.route.release, route_steps)
 
 
 class Gate:

@@ -16,6 +16,7 @@ import pydantic
 
 from federation import durable
 from federation.api.release import Release
+from federation.policy.members import Masks
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -55,6 +56,15 @@ class Route(pydantic.BaseModel):
     """None: all that the client sends leaves."""
     examples: int | None = None
     """The data set's declared count, for a route that filters."""
+    masks: Masks | None = None
+    run_config: str | None = None
+    """Of a route with masks, whose members must all have the same."""
+
+    @pydantic.model_validator(mode="after")
+    def _masks_need_filtering(self) -> Route:
+        if self.masks is not None and self.release is None:
+            raise ValueError("a route with masks needs a release")
+        return self
 
     @property
     def terms(self) -> str:

@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from federation.api import meta
+from federation.api import meta, training
 from federation.api.meta import Change, Doc, Model, Rule
 from federation.api.release import Release
 
@@ -58,7 +58,10 @@ class TrainingPattern(Model):
 SIGNING_KEYS = "hanse-signing-keys"
 """The ConfigMap in the agent's namespace with the public keys that `signedBy` names."""
 
-CONFIG_MAPS = (SIGNING_KEYS,)
+KNOWN_MEMBERS = "hanse-known-members"
+"""The ConfigMap in the agent's namespace with the keys of other owners' gates."""
+
+CONFIG_MAPS = (SIGNING_KEYS, KNOWN_MEMBERS)
 """The owner's ConfigMaps on which decisions depend."""
 
 
@@ -91,12 +94,36 @@ class PolicyDifferentialPrivacy(Model):
     ] = None
 
 
+class PolicySecureAggregation(Model):
+    """Among whom this edge's updates must be hidden."""
+
+    known_members: Annotated[
+        int,
+        Field(ge=training.MINIMUM_MEMBERS, le=training.MAXIMUM_MEMBERS),
+        Doc(
+            "is how many known gates, this one included, must be in each sum with its update. Each entry of "
+            f"the ConfigMap {KNOWN_MEMBERS} has one key from `hanse gate key`; all owners should list the "
+            "same. If a round asks n of them, (n + knownMembers) / 2, rounded down, must stay to its end. "
+            "Above 7, masks take longer in large federations.",
+            _ANY,
+        ),
+    ] = training.MINIMUM_MEMBERS
+
+
 class PolicyPrivacy(Model):
     """The privacy that a training must promise."""
 
     differential_privacy: Annotated[
         PolicyDifferentialPrivacy | None,
         Doc("is the differential privacy that a training must promise.", _ANY),
+    ] = None
+    secure_aggregation: Annotated[
+        PolicySecureAggregation | None,
+        Doc(
+            "refuses matching trainings without masks, even if another rule allows them. Without it, the "
+            "gate of a masked training believes the hub's list of members.",
+            _ANY,
+        ),
     ] = None
 
 
@@ -278,6 +305,9 @@ class EdgePolicyStatus(Model):
     ] = ()
     audit: Annotated[
         AuditStatus | None, Doc("is the end of the edge's audit log, read every 10 seconds.", Change.BY_AGENT)
+    ] = None
+    gate_key: Annotated[
+        meta.Digest | None, Doc("is the fingerprint by which other owners know this gate.", Change.BY_AGENT)
     ] = None
     conditions: Annotated[meta.Conditions, meta.AGENT_CONDITIONS] = ()
 

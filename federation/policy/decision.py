@@ -18,8 +18,9 @@ from collections.abc import Callable, Mapping, Sequence
 from federation.api import globs, images, meta, reasons
 from federation.api import policy as api
 from federation.api import release as release_api
+from federation.api import training as training_api
 from federation.apps import signatures
-from federation.policy import rules
+from federation.policy import members, rules
 from federation.wire import assignments
 
 _Reason = reasons.ClusterReason
@@ -90,6 +91,7 @@ class Allowed:
     policy: str = ""
     egress_bytes_per_day: int | None = None
     release: release_api.Release | None = None
+    masks: members.Masks | None = None
     other_rules: tuple[str, ...] = ()
     signed_by: tuple[signatures.Verified, ...] = ()
 
@@ -211,7 +213,7 @@ def decide_by_rules(
         if closest is None or rank < closest[0]:
             closest = (rank, rule, finding)
     if allowing:
-        return _by_strictest(request, allowing)
+        return _with_masks(request, allowing, _by_strictest(request, allowing))
     if closest is None:
         message = (
             f"no policy of {request.cluster} has a rule that allows anything; "
@@ -252,6 +254,34 @@ def _by_strictest(request: Request, allowing: Sequence[rules.Rule]) -> Decision:
         release=rule.release,
         other_rules=tuple(other.name for other in allowing if other is not rule),
     )
+
+
+def _with_masks(request: Request, allowing: Sequence[rules.Rule], decided: Decision) -> Decision:
+    """Add the masks that the training asks for, among as many known members as any of the rules demands."""
+    rule = max(allowing, key=lambda rule: rule.known_members)
+    is_promised = request.privacy.get("secureAggregation") is not None
+    is_needed = rule.known_members or (is_promised and request.strategy != training_api.EVALUATION)
+    if not isinstance(decided, Allowed) or request.use is Use.SERVICE or not is_needed:
+        return decided
+    masks = members.Masks(has_all_metrics=decided.release is None)
+    if rule.known_members:
+        demand = f"policy {rule.name} of {request.cluster} demands secure aggregation"
+        if not is_promised:
+            message = f"{demand}; set spec.privacy.secureAggregation: Required"
+            return Refused(_Reason.PRIVACY_INSUFFICIENT, rule.name, message)
+        try:
+            keys = members.known_keys(request.config_maps, rule.known_members)
+        except ValueError as error:
+            message = f"{demand}, and {error}; its owner must add what `hanse gate key` prints at other edges"
+            return Refused(_Reason.POLICY_DENIED, rule.name, message)
+        masks = dataclasses.replace(masks, known_members=rule.known_members, known_keys=keys)
+    if not request.declared_examples:
+        message = (
+            f"secure aggregation weights updates by declared examples, and data set {request.dataset} of "
+            f"{request.cluster} declares none; its owner can set spec.declare.examples"
+        )
+        return Refused(_Reason.TOO_FEW_EXAMPLES, rule.name, message)
+    return dataclasses.replace(decided, masks=masks, release=decided.release or members.UNLIMITED)
 
 
 def _denies(request: Request, rule: rules.Rule) -> bool:

@@ -154,6 +154,7 @@ class Rule:
     maximum_epsilon: decimal.Decimal | None = None
     ceilings: Mapping[str, str] = dataclasses.field(default_factory=dict)
     release: release_api.Release | None = None
+    known_members: int = 0
     egress_bytes_per_day: int | None = None
     maximum_rounds: int | None = None
     minimum_examples: int | None = None
@@ -202,6 +203,9 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
         digests=rule.apps.digests if rule.apps else None,
         signers=rule.apps.signed_by if rule.apps else None,
         release=rule.release,
+        known_members=masks.known_members
+        if (masks := rule.privacy and rule.privacy.secure_aggregation)
+        else 0,
         strategies=rule.strategies,
         manual_approval=rule.approval is api.Approval.MANUAL,
         approved=frozenset(

@@ -55,6 +55,7 @@ def _of_rule(rule: rules.Rule) -> str:
         "a listed image": rule.images is not None,
         "a listed strategy": rule.strategies is not None,
         "differential privacy": rule.maximum_epsilon is not None,
+        f"secure aggregation among {rule.known_members} known members": bool(rule.known_members),
         "the owner's approval": rule.manual_approval,
     }
     subject = "Trainings" if rule.trainings is None else "Listed trainings"

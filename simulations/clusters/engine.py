@@ -27,7 +27,7 @@ from federation.telemetry import round_history
 from simulations.clusters import federation, objects, pod_logs
 from simulations.lab import base, choose, images, programs, state
 from simulations.lab import port as lab_port
-from simulations.local import live_status, monitor, results, scenario
+from simulations.local import known_members, live_status, monitor, results, scenario
 from simulations.local.errors import SimulationError, SimulationFailed
 
 LAB = "simulation"
@@ -146,6 +146,15 @@ class Simulation:
         await asyncio.gather(
             *(lab_federation.apply(edge.name, objects.edge(edge)) for edge in self._plan.edges)
         )
+        if self._plan.training.spec.privacy.secure_aggregation:
+            self._view.start("the owners exchange the keys of their gates")
+            gate_keys = {
+                edge.name: await lab_federation.gate_key(edge.name)
+                for edge in self._plan.edges
+                if any(resource.kind == "EdgePolicy" for resource in edge.resources)
+            }
+            for edge in self._plan.edges:
+                await lab_federation.apply(edge.name, objects.edge(known_members.with_keys(edge, gate_keys)))
 
     async def _train(
         self, lab: base.Lab, lab_federation: federation.Federation, names: Images

@@ -114,6 +114,12 @@ class Federation:
         self._on_progress(f"joining {len(edges)} edges")
         await asyncio.gather(*(self.join(edge) for edge in edges))
 
+    async def gate_key(self, edge: str) -> str:
+        """Return the key of an edge that has a policy. Raises: SimulationFailed."""
+        published = ("--for=jsonpath={.status.gateKey}", f"--timeout={READY_SECONDS}s")
+        await self.kubectl(edge, "wait", "edgepolicy", "--all", "-n", EDGE_NAMESPACE, *published)
+        return (await self.hanse(edge, "gate", "key")).strip()
+
     async def has_agent(self, edge: str) -> bool:
         """Whether this edge has already joined."""
         deployment = await self.kubectl(

@@ -26,12 +26,14 @@ from pathlib import Path
 from typing import Any
 
 from coordinator.display import view
+from federation import gate_key
 from federation.runtime import forkserver
 from federation.runtime.processes import Child, remove_tree, write_private_file
 from federation.telemetry import round_history, trace_ids
 from simulations.local import (
     checkpoints,
     fingerprints,
+    known_members,
     live_status,
     memory,
     missing_files,
@@ -196,9 +198,13 @@ class Simulation:
             stack.push_async_callback(self._stop, coordinator)
             endpoints = await self._endpoints(coordinator, state / "coordinator")
             self._view.start(f"joining {len(self._edges)} edges")
-            await asyncio.gather(
-                *(self._start_agent(edge, endpoints, state, logs, server) for edge in self._edges)
-            )
+            gate_keys = {
+                edge.name: gate_key.fingerprint(state / "edges" / edge.name / "state" / "gate")
+                for edge in self._edges
+                if self._plan.training.spec.privacy.secure_aggregation
+            }
+            edges = [known_members.with_keys(edge, gate_keys) for edge in self._edges]
+            await asyncio.gather(*(self._start_agent(edge, endpoints, state, logs, server) for edge in edges))
             stack.callback(self._live_status.close)
             if self._options.beside is not None:
                 stack.callback(asyncio.create_task(self._options.beside()).cancel)

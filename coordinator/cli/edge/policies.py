@@ -192,9 +192,13 @@ def _document(
         document |= {"reason": decided.reason, "message": decided.message}
     if not isinstance(eventual, decision.Allowed):
         return document
+    if eventual.masks is not None and eventual.masks.has_all_metrics:
+        eventual = dataclasses.replace(eventual, release=None)  # the owner has set none
     leaves = release_words.describe(eventual.release)
     if eventual.release is None:
         leaves.append("The bytes per round have no limit; `release` in the rule sets one.")
+    if eventual.masks is not None:
+        leaves.append(eventual.masks.description)
     if eventual.egress_bytes_per_day is not None:
         leaves.append(f"All trainings of the rule send up to {eventual.egress_bytes_per_day:,} bytes a day.")
     return document | {

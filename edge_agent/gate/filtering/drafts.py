@@ -72,7 +72,7 @@ def plain(request: reading.Request, reply: replies.Reply) -> Draft:
         for entry in record.arrays.entries:
             array = released.get((record.name, entry.name))
             contents.append(chunks_of(message.arrays[entry.digest]) if array is None else _serialised(array))
-    metrics = {name: float(reply.metrics[name]) for name in request.metric_names if name in reply.metrics}
+    metrics = request.released(reply.metrics)
     if method is None:
         values = _values({**metrics, api.EXAMPLES_METRIC: request.examples})
         header.records.add(name=request.release.metric_record, metrics=values)

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import dataclasses
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 import numpy as np
 
 from edge_agent.gate.filters import replies
 from federation.api import globs
 from federation.api import release as api
+from federation.masks import rules
 from federation.wire import codec, npy
 from federation.wire import hanse_pb2 as pb
 
@@ -26,6 +27,8 @@ class Request:
     unchanged: the reply of an app that changes no array and reports no metric.
     metric_names: the metrics that may leave in this reply.
     examples: the weight of the reply.
+    has_all_metrics: the owner's rule has no release, so metrics of any name leave.
+    masked_round: of a Train message with secure aggregation.
     """
 
     message: codec.OutgoingMessage
@@ -33,6 +36,12 @@ class Request:
     unchanged: replies.Reply
     metric_names: tuple[str, ...]
     examples: int
+    has_all_metrics: bool = False
+    masked_round: rules.Round | None = None
+
+    def released(self, metrics: Mapping[str, float]) -> dict[str, float]:
+        names = sorted(metrics.keys() - {api.EXAMPLES_METRIC}) if self.has_all_metrics else self.metric_names
+        return {name: float(metrics[name]) for name in names if name in metrics}
 
 
 def trains(header: pb.MessageHeader) -> bool:
@@ -127,7 +136,7 @@ def reply_of(request: Request, message: codec.OutgoingMessage) -> replies.Reply:
             raise replies.Stopped(f"array {array.name} has shape {layout.shape}, the hub sent {array.shape}")
         arrays.append(dataclasses.replace(array, values=read))
     numbers = _numbers(header, older_method(request.message.header))
-    metrics = {name: numbers[name] for name in request.metric_names if name in numbers}
+    metrics = request.released(numbers)
     return replies.Reply(tuple(arrays), metrics, numbers.get(api.EXAMPLES_METRIC), request.unchanged.passed)
 
 

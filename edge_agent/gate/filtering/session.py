@@ -161,7 +161,7 @@ class Filtering:
 
     async def _build(self, entry: spools.Entry, message: codec.OutgoingMessage, deadline: float) -> None:
         try:
-            request = await waiting.in_thread(self._request, entry, message)
+            request = await waiting.in_thread(lambda: self._steps.prepare(self._request(entry, message)))
             reply = await self._steps.combine(request, functools.partial(self._ask, entry, request, deadline))
             await waiting.in_thread(lambda: self._store(entry, self._steps.encode(request, reply)))
         except Exception as error:

@@ -33,6 +33,7 @@ class Steps:
 
     answer: returns the gate's own reply to a message, which no copy gets and which leaves at once; otherwise
         None. It sees each message first, also while the steps below work on an earlier one.
+    prepare: checks or changes a request before any copy gets it.
     combine: asks copies, for one message at a time. It is cancelled if the hub withdraws the message.
     encode: turns the combined reply into the message that leaves.
     greet: adds to the gate's hello.
@@ -40,6 +41,7 @@ class Steps:
     """
 
     answer: Callable[[codec.OutgoingMessage], drafts.Draft | None] = lambda message: None
+    prepare: Callable[[reading.Request], reading.Request] = lambda request: request
     combine: Callable[[reading.Request, Ask], Awaitable[replies.Reply]] = only_copy
     encode: Callable[[reading.Request, replies.Reply], drafts.Draft] = drafts.plain
     greet: Callable[[pb.ClientHello], None] = lambda hello: None

@@ -1,0 +1,134 @@
+"""Adds masks to the steps of a filtering session. No array of the app leaves such a session unmasked."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import pathlib
+import secrets
+import threading
+from collections.abc import Iterator
+
+from edge_agent.gate import routes
+from edge_agent.gate.filtering import drafts, reading, steps
+from edge_agent.gate.filters import replies
+from edge_agent.gate.masking import updates
+from federation import durable, gate_key
+from federation.masks import keys, member, messages
+from federation.wire import codec
+from federation.wire import hanse_pb2 as pb
+
+
+class Masking:
+    def __init__(self, route: routes.Route, state_directory: pathlib.Path) -> None:
+        assert route.masks is not None
+        self._route, self._demands, self._state_directory = route, route.masks, state_directory
+        self._path = routes.state_of(state_directory, route.name) / "masks.json"
+        self._lock = threading.Lock()
+
+    def around(self, inner: steps.Steps) -> steps.Steps:
+        return dataclasses.replace(
+            inner,
+            answer=lambda message: self._answer(message.header) or inner.answer(message),
+            prepare=lambda request: inner.prepare(self._prepare(request)),
+            encode=self._encode,
+        )
+
+    @contextlib.contextmanager
+    def _member(self, error: type[replies.Stopped] = replies.Refused) -> Iterator[member.Member]:
+        """Yield the gate's side of the protocol. What it remembers is on the disk when the block ends.
+
+        error: Stopped once the app has run, because its speed can influence a refusal.
+        """
+        route = self._route
+        with self._lock:
+            stored = self._read()
+            gate = member.Member(
+                signing_key=gate_key.load(self._state_directory),
+                terms=keys.derive(
+                    "terms", route.uid, route.dataset, route.app_digest, route.run_config or ""
+                ),
+                weight=min(route.examples or 1, messages.MAXIMUM_WEIGHT),
+                known_members=self._demands.known_members,
+                known_keys=self._demands.known_keys,
+                memory=stored or member.Memory(sealing_key=secrets.token_bytes(keys.SECRET_BYTES)),
+            )
+            try:
+                yield gate
+            except messages.Refused as refusal:
+                raise error(str(refusal)) from None
+            if gate.memory != stored:
+                durable.make_directory(self._path.parent, 0o700)
+                with durable.replacing(self._path, synced=True) as partial:
+                    partial.touch(0o600)
+                    partial.write_text(gate.memory.model_dump_json(), encoding="utf-8")
+
+    def _read(self) -> member.Memory | None:
+        """A new memory has a new sealing key, so a gate that has lost its own can answer no earlier round."""
+        try:
+            return member.Memory.model_validate_json(self._path.read_bytes())
+        except (FileNotFoundError, ValueError):
+            return None
+
+    def _answer(self, message: pb.MessageHeader) -> drafts.Draft | None:
+        if message.message_type != messages.MESSAGE_TYPE:
+            return None
+        answer: messages.Message
+        with self._member() as gate:
+            match step := messages.parse(messages.Step, messages.text_in(message)).root:
+                case messages.Introduce():
+                    answer = gate.introduce()
+                case messages.Invitation():
+                    answer = gate.offer(step, message.group_id, secrets.token_bytes(keys.SECRET_BYTES))
+                case messages.Arrivals():
+                    answer = gate.confirm(step)
+                case messages.Unmask():
+                    answer = gate.reveal(step)
+        header = drafts.reply_header(message)
+        messages.attach(header, answer)
+        return drafts.Draft(header)
+
+    def _prepare(self, request: reading.Request) -> reading.Request:
+        """Check the round of a Train message, and give the app the message without it."""
+        request = dataclasses.replace(request, has_all_metrics=self._demands.has_all_metrics)
+        header = request.message.header
+        if not reading.trains(header):
+            return request
+        if (view := messages.text_in(header)) is None:
+            raise replies.Refused("the hub asked for an update without masks; upgrade the aggregator's image")
+        kinds = {array.dtype.kind for array in request.unchanged.arrays}
+        if not kinds or "b" in kinds or reading.older_method(header):
+            raise replies.Refused("masks need arrays of floats or integers, sent with Flower's Message API")
+        with self._member() as gate:
+            accepted = gate.accept(messages.parse(messages.View, view), messages.question_of(header))
+        for_app = pb.MessageHeader()
+        for_app.CopyFrom(header)
+        del for_app.records[:]
+        for_app.records.extend(record for record in header.records if record.name != messages.RECORD)
+        return dataclasses.replace(
+            request,
+            message=codec.OutgoingMessage(for_app, request.message.arrays),
+            masked_round=accepted,
+        )
+
+    def _encode(self, request: reading.Request, reply: replies.Reply) -> drafts.Draft:
+        if not reading.trains(request.message.header):
+            return drafts.plain(request, reply)
+        accepted = request.masked_round
+        assert accepted is not None
+
+        def use_masks(update_digest: bytes) -> None:
+            # With the id, a second message fails whatever its update is.
+            with self._member(replies.Stopped) as gate:
+                gate.use_masks(accepted, update_digest + request.message.header.message_id.encode())
+
+        with self._member(replies.Stopped) as gate:
+            return updates.masked(
+                drafts.plain(request, dataclasses.replace(reply, passed=(*reply.passed, "masks"))),
+                reply.arrays,
+                updates.weighted_changes(accepted.grid.weights[gate.index]),
+                grid=accepted.grid,
+                masks=gate.masks(accepted),
+                signature=gate.receipt(accepted),
+                on_complete=use_masks,
+            )

@@ -1,0 +1,37 @@
+"""The key by which other owners know a gate. It is in the gate's state directory, and outlives trainings."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import pathlib
+import secrets
+import tempfile
+
+from federation import durable
+from federation.masks import keys
+
+_FILE = "member.key"
+
+
+def load(state_directory: pathlib.Path) -> bytes:
+    """Return the signing key. Of agent and gate, the first to ask creates it. Raises: OSError."""
+    path = state_directory / _FILE
+    if not path.exists():
+        durable.make_directory(state_directory, 0o700)
+        with tempfile.NamedTemporaryFile(dir=state_directory, buffering=0) as file:
+            file.write(secrets.token_bytes(keys.SECRET_BYTES))
+            os.fsync(file.fileno())
+            with contextlib.suppress(FileExistsError):
+                os.link(file.name, path)
+        durable.sync(state_directory)
+    key = path.read_bytes()
+    if len(key) != keys.SECRET_BYTES:
+        raise OSError(errno.EIO, "the gate's key is damaged; restore or remove it", str(path))
+    return key
+
+
+def fingerprint(state_directory: pathlib.Path) -> str:
+    """Raises: OSError."""
+    return keys.fingerprint(keys.verifying_key(load(state_directory)))

@@ -1,0 +1,54 @@
+"""What an owner demands of secure aggregation, and which gates they know."""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Mapping
+
+from federation.api import policy, release, training
+
+_KEY = re.compile(r"sha256:[0-9a-f]{64}")
+
+UNLIMITED = release.Release(
+    arrays=("*",),
+    maximum_array_bytes="1Ti",
+    maximum_replies=10_000_000,
+    metrics=release.MetricRounds.EACH_ROUND,
+    metric_decimals=15,
+    reply_interval_seconds=0,
+    reply_deadline_seconds=training.LONGEST_ROUND_SECONDS,
+)
+"""For masks under a rule without `release`: the gate must build the reply, but has nothing to withhold."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Masks:
+    """known_keys: None if the owner demands nothing, and so believes the hub's list of members."""
+
+    known_members: int = training.MINIMUM_MEMBERS
+    known_keys: tuple[str, ...] | None = None
+    has_all_metrics: bool = False
+
+    @property
+    def description(self) -> str:
+        which = "that you know"
+        if self.known_keys is None:
+            which = "that the hub may have invented (privacy.secureAggregation in the rule prevents that)"
+        return (
+            f"Arrays leave masked, for a sum with those of at least {self.known_members - 1} gates {which}. "
+            "Metrics and the declared examples are not masked."
+        )
+
+
+def known_keys(config_maps: Mapping[str, Mapping[str, str]], known_members: int) -> tuple[str, ...]:
+    """Raises: ValueError, as a part of a sentence that the hub may read."""
+    entries = config_maps.get(policy.KNOWN_MEMBERS, {})
+    fingerprints = {name: text.lstrip("\ufeff").strip().lower() for name, text in sorted(entries.items())}
+    for name, fingerprint in fingerprints.items():
+        if not _KEY.fullmatch(fingerprint):
+            raise ValueError(f"entry {name} of its ConfigMap {policy.KNOWN_MEMBERS} is no key")
+    keys = tuple(sorted(set(fingerprints.values())))
+    if len(keys) < known_members - 1:
+        raise ValueError(f"its ConfigMap {policy.KNOWN_MEMBERS} has {len(keys)} of {known_members - 1} keys")
+    return keys
