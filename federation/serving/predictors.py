@@ -12,6 +12,7 @@ returns arrays by output name. The callable may have these attributes:
         [-1]. Without `inputs`, requests are not checked.
     optional: the inputs that a request may leave out.
     usual: the mean and the standard deviation of inputs, by name, from which metrics measure a drift.
+    choices: the values of inputs, by name, that the form of `hanse serve` offers.
     example: a value, or a list of values, for each input of an example request.
 
 A ValueError that the callable raises is the caller's mistake, and its text is the answer.
@@ -58,6 +59,7 @@ class Predictor:
         self.outputs = _tensors(name, "outputs", getattr(call, "outputs", None))
         self.optional = frozenset(map(str, getattr(call, "optional", None) or ()))
         self.usual = _pairs(name, getattr(call, "usual", None) or {})
+        self.choices = _choices(getattr(call, "choices", None))
         self._example = dict(getattr(call, "example", None) or {})
 
     def read(self, body: protocol.Body) -> protocol.Request:
@@ -69,7 +71,7 @@ class Predictor:
 
     @functools.cached_property
     def _short_example(self) -> str:
-        examples = {tensor.name: self._example_of(tensor) for tensor in self.inputs}
+        examples = {tensor.name: self.example_of(tensor) for tensor in self.inputs}
         columns = {name: values.tolist() for name, values in examples.items() if values is not None}
         text = json.dumps(columns, default=str)
         return text if columns and len(text) <= _LONGEST_EXAMPLE_CHARACTERS else protocol.EXAMPLE
@@ -106,11 +108,11 @@ class Predictor:
                     "data": _plain(values),
                 }
                 for tensor in self.inputs
-                if (values := self._example_of(tensor)) is not None
+                if (values := self.example_of(tensor)) is not None
             ]
         }
 
-    def _example_of(self, tensor: protocol.Tensor) -> npt.NDArray[Any] | None:
+    def example_of(self, tensor: protocol.Tensor) -> npt.NDArray[Any] | None:
         if tensor.name in self._example:
             values = np.asarray(self._example[tensor.name])
             return values if values.ndim else values.reshape([1] * len(tensor.shape))
@@ -128,6 +130,12 @@ def _pairs(name: str, declared: Any) -> dict[str, tuple[float, float]]:
         raise NoPredictor(
             f"`usual` of the predictor from {name} must be a dictionary such as {{'age': (54.4, 9.0)}}"
         ) from error
+
+
+def _choices(declared: Any) -> dict[str, list[str]]:
+    """Ignore any other form, because an older app may use this attribute for something else."""
+    entries = declared.items() if isinstance(declared, Mapping) else ()
+    return {str(name): list(map(str, values)) for name, values in entries if isinstance(values, list | tuple)}
 
 
 def _plain(values: npt.NDArray[Any]) -> list[Any]:

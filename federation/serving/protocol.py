@@ -5,7 +5,7 @@ clients of Triton and KServe use by default). The header JSON_LENGTH then has th
 
 Three additions: `null` in a floating-point tensor is NaN, because JSON has no NaN, in requests and answers.
 Whole numbers are accepted for floating-point inputs. A model that describes its inputs also takes plain
-values by name: {"age": 78}, or {"age": [78, 41]} for two rows.
+values by name: {"age": 78}, or {"age": [78, 41]} for two rows. A list of such rows gets a list of rows back.
 
 Source: https://github.com/kserve/open-inference-protocol (specification/protocol/inference_rest.md), and
 https://github.com/triton-inference-server/server (docs/protocol/extension_binary_data.md).
@@ -16,6 +16,7 @@ from __future__ import annotations
 import dataclasses
 import json
 import math
+import re
 import struct
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -32,6 +33,10 @@ MAXIMUM_ERROR_CHARACTERS = 4000
 MAXIMUM_DIMENSIONS = 32  # the limit of numpy 1
 MAXIMUM_VALUES = 2**24
 """A body of the largest size has no room for more. Sizes of 0 count as 1, so empty tensors have it too."""
+MAXIMUM_ROW_CELLS = 2**20
+"""Rows times inputs in a list of rows. A row may leave out inputs, so the body's size is no limit."""
+
+_LIST = re.compile(rb"(\xef\xbb\xbf)?\s*\[")
 
 BYTES = "BYTES"
 DATA_TYPES: Mapping[str, np.dtype[Any]] = {
@@ -101,12 +106,14 @@ class Request:
 
     outputs: the wanted outputs, each with whether its data shall be binary; empty for all outputs.
     is_binary: whether outputs are binary if `outputs` does not name them.
+    rows: the length of a request that is a list of rows; otherwise 0.
     """
 
     inputs: Tensors
     identifier: str = ""
     outputs: Mapping[str, bool] = dataclasses.field(default_factory=dict)
     is_binary: bool = False
+    rows: int = 0
 
 
 @dataclasses.dataclass(frozen=True)
@@ -135,6 +142,9 @@ def read(
     if json_length is not None and not 0 <= json_length <= len(body):
         raise InvalidRequest(f"{JSON_LENGTH} is {json_length}, and the body has {len(body)} bytes")
     end = len(body) if json_length is None else json_length
+    if inputs and _LIST.match(body):
+        rows = _parsed(body)
+        return Request(_from_plain(_columns(rows, inputs, optional), inputs, optional), rows=len(rows))
     content = head_of(body, json_length)
     if inputs and content and "inputs" not in content:
         return Request(_from_plain(content, inputs, optional))
@@ -156,21 +166,42 @@ def read(
     return Request(tensors, identifier, _wanted(content, is_binary), is_binary)
 
 
+def _columns(rows: Sequence[Any], inputs: Sequence[Tensor], optional: frozenset[str]) -> dict[str, list[Any]]:
+    """Return rows as lists by name, with null for an optional value that a row lacks."""
+    if not rows or not all(isinstance(row, dict) and row for row in rows):
+        raise WrongForm("the body must be a JSON object, or a list with one for each row")
+    if len(rows) > (limit := MAXIMUM_ROW_CELLS // len(inputs)):
+        raise InvalidRequest(f"this model takes at most {limit} rows in a list; send fewer at once")
+    names: set[str] = set()
+    for number, row in enumerate(rows, start=1):
+        try:
+            _check_names(row, inputs, optional)
+        except InvalidRequest as error:
+            raise InvalidRequest(f"row {number}: {error}") from error
+        names.update(row)
+    return {name: [row.get(name) for row in rows] for name in names}
+
+
 def _from_plain(content: Mapping[str, Any], inputs: Sequence[Tensor], optional: frozenset[str]) -> Tensors:
     """Return the tensors of plain values by name. Raises: WrongForm."""
     try:
         _check_names(content, inputs, optional)
         tensors = {
-            want.name: _plain_tensor(want, content[want.name]) for want in inputs if want.name in content
+            want.name: _plain_tensor(want, content[want.name], is_optional=want.name in optional)
+            for want in inputs
+            if want.name in content
         }
         return fit(tensors, inputs, optional)
     except InvalidRequest as error:
         raise WrongForm(str(error)) from error
 
 
-def _plain_tensor(want: Tensor, data: Any) -> Values:
+def _plain_tensor(want: Tensor, data: Any, *, is_optional: bool) -> Values:
     """Return a value or nested lists as a tensor. A single row gets the dimensions that it lacks."""
-    values = _from_json(want.name, want.data_type, [data])
+    flat = _flat([data])
+    if is_optional and want.data_type == BYTES:
+        flat = ["" if item is None else item for item in flat]
+    values = _from_json(want.name, want.data_type, flat)
     shape: list[int] = []
     level = [data]
     while any(isinstance(item, list) for item in level):
@@ -327,7 +358,7 @@ def fit(tensors: Tensors, inputs: Sequence[Tensor], optional: frozenset[str] = f
 
 
 def _check_names(tensors: Mapping[str, Any], inputs: Sequence[Tensor], optional: frozenset[str]) -> None:
-    names = [tensor.name for tensor in inputs]
+    names = dict.fromkeys(tensor.name for tensor in inputs)
     if unknown := [name for name in tensors if name not in names]:
         raise InvalidRequest(f"the model has no input {unknown[0]}; it has {', '.join(names)}")
     if missing := [name for name in names if name not in tensors and name not in optional]:
@@ -383,12 +414,16 @@ def _with_head(body: Body, content: Mapping[str, Any]) -> Body:
     return Body(head + body.data[body.json_length :], len(head))
 
 
-def head_of(body: bytes, json_length: int | None) -> Mapping[str, Any]:
-    """Return the JSON of a request or an answer. Raises: InvalidRequest."""
+def _parsed(text: bytes) -> Any:
     try:
-        content = json.loads(body if json_length is None else body[:json_length])
+        return json.loads(text)
     except (ValueError, RecursionError) as error:
         raise WrongForm(f"the body is not JSON: {error}") from error
+
+
+def head_of(body: bytes, json_length: int | None) -> Mapping[str, Any]:
+    """Return the JSON of a request or an answer. Raises: InvalidRequest."""
+    content = _parsed(body if json_length is None else body[:json_length])
     if not isinstance(content, dict):
         raise WrongForm("the body must be a JSON object")
     return content
@@ -406,6 +441,8 @@ def write(model: str, version: str, request: Request, outputs: Mapping[str, Any]
     """
     if unknown := next((name for name in request.outputs if name not in outputs), None):
         raise InvalidRequest(f"the model has no output {unknown}; it has {', '.join(outputs)}")
+    if request.rows:
+        return _as_rows(request.rows, outputs)
     described, binary = [], []
     for name in request.outputs or outputs:
         values = _array(name, outputs[name])
@@ -422,6 +459,19 @@ def write(model: str, version: str, request: Request, outputs: Mapping[str, Any]
         content["id"] = request.identifier
     head = json.dumps(content, allow_nan=False).encode()
     return Body(b"".join([head, *binary]), len(head) if binary else None)
+
+
+def _as_rows(count: int, outputs: Mapping[str, Any]) -> Body:
+    columns = {}
+    for name, output in outputs.items():
+        values = _array(name, output)
+        if values.shape[:1] != (count,):
+            raise InvalidRequest(
+                f"output {name} does not have a value for each row; send an object, not a list"
+            )
+        columns[name] = _objects_array(_to_json(name, values)).reshape(values.shape).tolist()
+    rows = [dict(zip(columns, row, strict=True)) for row in zip(*columns.values(), strict=True)]
+    return Body(json.dumps(rows, allow_nan=False).encode())
 
 
 def _array(name: str, output: Any) -> Values:

@@ -32,6 +32,7 @@ from aiohttp import http, web
 from federation import release, stored_models
 from federation.serving import (
     client_certificates,
+    form,
     input_drift,
     predictors,
     protocol,
@@ -111,10 +112,18 @@ class Limits:
 class ModelServer:
     """Answers requests for one model."""
 
-    def __init__(self, model: Model, limits: Limits | None = None, chain: steps.Chain | None = None) -> None:
+    def __init__(
+        self,
+        model: Model,
+        limits: Limits | None = None,
+        chain: steps.Chain | None = None,
+        *,
+        has_form: bool = False,
+    ) -> None:
         """Prepare the server. `start` makes it listen.
 
         chain: the steps before and after the model; None for none.
+        has_form: `GET /` is a page with which people try the model.
         """
         self._chain = chain or steps.Chain()
         self._model = model
@@ -145,6 +154,8 @@ class ModelServer:
                     web.post(f"{path}/infer", self._infer),
                 ]
             )
+        if has_form:
+            served.add_routes(form.routes(model.name, model.version, model.predictor))
         self._runner = web.AppRunner(
             served,
             access_log=None,

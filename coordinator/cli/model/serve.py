@@ -60,10 +60,10 @@ def serve(
     hub_namespace: kube_api.InstalledIn = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Answer requests with a trained model, until Ctrl-C. Prints a `curl` command to try it.
+    """Answer requests with a trained model, until Ctrl-C. A page has a form to try it.
 
-    The server speaks the Open Inference Protocol V2. The app names the function that answers: `predictor` in
-    `[tool.hanse]` of its pyproject.toml.
+    The server speaks the Open Inference Protocol V2. It also takes a plain row, `{"age": 63}`, or a list of
+    rows. The app names the function that answers: `predictor` in `[tool.hanse]` of its pyproject.toml.
 
     Examples: `hanse serve`, `hanse serve cardiology/hospitals --port 9000`
     """
@@ -135,7 +135,7 @@ async def _until_interrupted(model: server.Model, host: str, port: int | None, f
     asked_to_stop = asyncio.Event()
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, asked_to_stop.set)
-    serving = server.ModelServer(model)
+    serving = server.ModelServer(model, has_form=True)
     try:
         url = f"http://{await _listen(serving, host, port)}"
     except OSError as error:
@@ -145,6 +145,7 @@ async def _until_interrupted(model: server.Model, host: str, port: int | None, f
         )
     request = server.request_line(url, model)
     text = f"{model.name}, version {model.version}, is served at {url}\nask it    {request}"
+    text += f"\nor open   {url}/ for a form"
     document = {"url": url, "model": model.name, "version": model.version, "sha256": model.sha256}
     output.result(form, text, {**document, "request": request})
     await asked_to_stop.wait()

@@ -1,0 +1,56 @@
+"""The page with which people try a model. `hanse serve` has it; the servers on clusters do not."""
+
+from __future__ import annotations
+
+import functools
+import json
+from pathlib import Path
+from typing import Any
+
+from aiohttp import web
+
+from federation.serving import predictors
+
+_STATIC = Path(__file__).with_name("static")
+_FILES = {"/": "form.html", "/form.js": "form.js", "/form.css": "form.css"}
+_HEADERS = {
+    "Content-Security-Policy": (
+        "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; "
+        "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+    ),
+    "X-Content-Type-Options": "nosniff",
+    "Cache-Control": "no-cache",
+}
+
+
+def routes(name: str, version: str, predictor: predictors.Predictor) -> list[web.RouteDef]:
+    async def describe(_: web.Request) -> web.Response:
+        return web.json_response({"name": name, "version": version, "fields": _fields(predictor)})
+
+    files = (web.get(path, functools.partial(_file, file)) for path, file in _FILES.items())
+    return [*files, web.get("/form.json", describe)]
+
+
+async def _file(name: str, _: web.Request) -> web.StreamResponse:
+    return web.FileResponse(_STATIC / name, headers=_HEADERS)
+
+
+def _fields(predictor: predictors.Predictor) -> list[dict[str, Any]]:
+    fields = []
+    for tensor in predictor.inputs:
+        values, is_single = predictor.example_of(tensor), tensor.shape in ((-1,), (1,), ())
+        example: object = ""
+        if values is not None and values.size:
+            example = values.item(0) if is_single else values.tolist()
+        if isinstance(example, bytes):
+            example = example.decode(errors="replace")
+        fields.append(
+            {
+                **tensor.metadata(),
+                "isSingle": is_single,
+                "isOptional": tensor.name in predictor.optional,
+                "choices": predictor.choices.get(tensor.name, []),
+                "example": example if isinstance(example, str) else json.dumps(example, default=str),
+            }
+        )
+    return fields

@@ -1,0 +1,66 @@
+// One field for each input of the model. Names and answers become text nodes, never markup.
+
+const WHOLE_REQUEST = {
+  name: "request",
+  choices: [],
+  example: '{"inputs": [{"name": "NAME", "shape": [1], "datatype": "FP64", "data": [1.5]}]}',
+};
+
+const model = await (await fetch("form.json")).json();
+const fields = model.fields.length ? model.fields : [WHOLE_REQUEST];
+const controls = fields.map(control);
+const address = new URL(`v2/models/${encodeURIComponent(model.name)}/infer`, location.href);
+const [heading, form, answer, details] = ["h1", "form", "#answer", "details"].map((selector) => document.querySelector(selector));
+
+function element(tag, properties, ...children) {
+  const created = document.createElement(tag);
+  created.append(...children);
+  return Object.assign(created, properties);
+}
+
+function control({ datatype, isSingle, isOptional, choices, example }) {
+  const common = { value: example, required: !isOptional };
+  const options = datatype === "BOOL" ? ["false", "true"] : choices;
+  if (!isSingle) return element("textarea", { ...common, rows: 4 });
+  if (options.length) return element("select", common, ...["", ...options].map((value) => element("option", { value }, value)));
+  return element("input", datatype === "BYTES" ? common : { type: "number", step: datatype.startsWith("FP") ? "any" : "1", ...common });
+}
+
+function valueOf({ name, datatype, isSingle }, text) {
+  if (isSingle && datatype !== "BOOL") return datatype === "BYTES" ? text : Number(text);
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw new Error(`${name} is not JSON: ${error.message}`);
+  }
+}
+
+async function ask() {
+  const entries = fields.flatMap((field, index) => (controls[index].value === "" ? [] : [[field.name, valueOf(field, controls[index].value)]]));
+  if (!entries.length) throw new Error("Fill in at least one field.");
+  const body = JSON.stringify(model.fields.length ? Object.fromEntries(entries) : entries[0][1]);
+  const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;
+  details.hidden = false;
+  details.querySelector("pre").textContent = `curl ${quoted(address.href)} -d ${quoted(body)}`;
+  const response = await fetch(address, { method: "POST", body }).catch(() => null);
+  if (!response) throw new Error("The server does not answer; run hanse serve again.");
+  const { outputs, error } = await response.json();
+  if (!response.ok) throw new Error(error);
+  const short = (value) => (typeof value === "number" && !Number.isInteger(value) ? Number(value.toPrecision(5)) : (value ?? "not a number"));
+  return element("dl", {}, ...outputs.flatMap(({ name, data }) => [element("dt", {}, name), element("dd", {}, data.map(short).join(", "))]));
+}
+
+document.title = model.name;
+heading.replaceChildren(model.name, element("small", {}, ` version ${model.version}`));
+document.getElementById("fields").append(
+  ...fields.map(({ name, isOptional, isSingle, shape }, index) => {
+    const hints = [isOptional && "optional", !isSingle && (shape ? `JSON with the shape [${shape.join(", ")}]` : "JSON")];
+    return element("label", {}, `${name} `, element("small", {}, hints.filter(Boolean).join(", ")), controls[index]);
+  }),
+);
+form.addEventListener("input", () => answer.replaceChildren()); // the answer was for other values
+form.addEventListener("submit", async (event) => {
+  event.preventDefault();
+  answer.replaceChildren(await ask().catch((error) => element("p", {}, error.message)));
+  answer.scrollIntoView({ block: "nearest" });
+});
