@@ -288,12 +288,15 @@ class Aggregator:
             steers = model.first is not None or model.keep is not None
             watch.install(self._watcher, self._compaction(), self._watcher if steers else None)
             log.info("server app starts")
-            context = host.make_context(self._run_id, host.SERVER_NODE_ID, {}, run_config)
+            node_config = {"data": str(self._config.data_directory)} if self._config.data_directory else {}
+            context = host.make_context(self._run_id, host.SERVER_NODE_ID, node_config, run_config)
+            self._watcher.context = context
             self._noise.randomness.seed(self._run_id, noise_sources.find(self._server_sources()))
             failpoints.reach("aggregator.app-starts")
             with contextlib.suppress(kept_rounds.RoundsOver), averages.used(self._spool):
                 app(self._grid(app), context)
             failpoints.reach("aggregator.app-ended")
+            self._watcher.app_returned()
             self._history.finish()
             self._service.driver.finished()
         except driver_module.TrainingOver as over:

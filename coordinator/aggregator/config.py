@@ -93,6 +93,8 @@ class AggregatorConfig(pydantic.BaseModel):
     """A directory with a file for each environment variable that is needed to open the store."""
     interim_models: Path | None = None
     """A local store for the newest model when the training is paused; None: only the journal has it."""
+    data_directory: Path | None = None
+    """Where the files of spec.server.data are."""
     stores_files: bool = False
     """Whether the files that the ServerApp writes are stored with the model, because the work directory is
     removed with the pod.

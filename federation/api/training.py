@@ -347,6 +347,43 @@ class EnvironmentSource(Model):
     ] = None
 
 
+class DataClaim(Model):
+    """A claim of the training's namespace."""
+
+    claim_name: Annotated[meta.ObjectName, Doc("is the PersistentVolumeClaim's name.", Change.NEVER)]
+
+
+class DataConfigMap(Model):
+    """A ConfigMap of the training's namespace."""
+
+    name: Annotated[meta.ObjectName, Doc("is the ConfigMap's name.", Change.NEVER)]
+
+
+class ServerData(Model):
+    """Files of the hub's own, such as a test set."""
+
+    CEL = (
+        Rule(
+            "has(self.configMap) ? !has(self.persistentVolumeClaim) : "
+            "(has(self.persistentVolumeClaim) || has(self.path))",
+            "give path, or one of configMap and persistentVolumeClaim, or both path and one of them",
+        ),
+    )
+
+    path: Annotated[
+        Annotated[str, Field(min_length=1, max_length=4096)] | None,
+        Doc(
+            "is the directory that simulations read, relative to the manifest's file. Without a volume "
+            "beside it, `hanse apply` packs its files into a ConfigMap, at most 1 MiB.",
+            Change.NEVER,
+        ),
+    ] = None
+    config_map: Annotated[DataConfigMap | None, Doc("has the files on a cluster.", Change.NEVER)] = None
+    persistent_volume_claim: Annotated[
+        DataClaim | None, Doc("has the files on a cluster. It cannot be a claim for models.", Change.NEVER)
+    ] = None
+
+
 class Server(Model):
     """The training's aggregator, which runs the ServerApp."""
 
@@ -361,6 +398,14 @@ class Server(Model):
     resources: Annotated[
         Resources, Doc("are the resources of the aggregator on the hub.", Change.NEXT_START)
     ] = Resources()
+    data: Annotated[
+        ServerData | None,
+        Doc(
+            'are files that only the ServerApp reads, such as a test set. context.node_config["data"] is '
+            "their directory, which is read-only on a cluster.",
+            Change.NEVER,
+        ),
+    ] = None
     env_from: Annotated[
         Annotated[tuple[EnvironmentSource, ...], Field(max_length=32)],
         meta.atomic(

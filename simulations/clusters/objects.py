@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from federation.apps import bundle, config, on_clusters, signature_files
+from federation.apps import bundle, config, on_clusters, server_data, signature_files
 from federation.apps.errors import AppError
 from simulations.lab.images import targets
 from simulations.local.errors import SimulationError
@@ -93,9 +93,13 @@ def hub(scenario: Scenario, images: Mapping[str, str] | None = None) -> tuple[li
             training["spec"].setdefault(part, {}).setdefault("image", images[target])
     namespace = training["metadata"].setdefault("namespace", "default")
     objects = on_clusters.namespace(namespace) + [cluster.manifest() for cluster in scenario.clusters]
-    if scenario.app_directory is None:
-        return objects, training
+    if scenario.data_directory is not None:  # a new cluster has none of the user's volumes
+        training["spec"]["server"]["data"] = {"path": str(scenario.data_directory)}
     try:
+        *config_maps, training = server_data.packed(training, scenario.directory)
+        objects += config_maps
+        if scenario.app_directory is None:
+            return objects, training
         packed = bundle.pack(scenario.app_directory)
         app, training = on_clusters.training(training, packed)
         signature_files.attach(

@@ -51,6 +51,8 @@ def of(plan: scenario.Scenario, packed: Mapping[str, bytes]) -> dict[str, str]:
             digests[path] = _digest(value)
     for edge in plan.edges:
         digests[f"the data of {edge.name}"] = _digest(list(_data(edge)))
+    if plan.data_directory is not None:
+        digests["the files of spec.server.data"] = _digest(list(_contents(plan.data_directory)))
     return digests
 
 

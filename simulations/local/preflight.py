@@ -54,6 +54,7 @@ def check(
     """
     _check_names(scenario)
     _check_dataset_and_quorum(scenario)
+    _check_server_data(scenario, on_clusters)
     _check_app(scenario, on_clusters, imports_app)
     _check_port("--port", port)
     _check_port("--metrics-port", metrics_port)
@@ -161,6 +162,17 @@ def _check_dataset_and_quorum(scenario: Scenario) -> None:
         raise SimulationError(
             f"{scenario.title}: spec.clusters.minimum: {spec.clusters.minimum} clusters are needed "
             f"and {supply}; lower the minimum or add edges"
+        )
+
+
+def _check_server_data(scenario: Scenario, on_clusters: bool) -> None:
+    directory = scenario.data_directory
+    if directory is not None and not directory.is_dir():
+        raise SimulationError(f"{scenario.title}: spec.server.data.path: {directory} is not a directory")
+    if directory is None and scenario.training.spec.server.data is not None and not on_clusters:
+        raise SimulationError(
+            f"{scenario.title}: spec.server.data: its volume exists only on a cluster; add path, a directory "
+            "with the same files"
         )
 
 

@@ -78,6 +78,12 @@ class Scenario:
         path = self.training.spec.app.source.path
         return None if path is None else (self.directory / path).resolve()
 
+    @property
+    def data_directory(self) -> Path | None:
+        """The directory in spec.server.data.path."""
+        volume = self.training.spec.server.data
+        return (self.directory / volume.path).resolve() if volume and volume.path else None
+
 
 def read(directory: Path) -> Scenario:
     """Read a simulation's directory.
@@ -287,6 +293,8 @@ def write_hub(scenario: Scenario, path: Path) -> None:
         document["spec"]["app"]["source"]["path"] = str(scenario.app_directory)
         if paths := signature_files.of_app(scenario.app_directory):
             signature_files.attach(document["spec"], paths, bundle.pack(scenario.app_directory).digest)
+    if scenario.data_directory is not None:
+        document["spec"]["server"]["data"]["path"] = str(scenario.data_directory)
     _write(path, [document, *(cluster.manifest() for cluster in scenario.clusters)])
 
 

@@ -321,6 +321,22 @@ async def test_an_aggregator_runs_the_image_that_its_training_names_if_that_is_a
         await scene.training(server={"image": "registry.example/apps/other:1"})
 
 
+@pytest.mark.full
+@pytest.mark.parametrize(
+    ("kind", "reference"),
+    [("configMap", {"name": "scans"}), ("persistentVolumeClaim", {"claimName": "scans"})],
+)
+async def test_an_aggregator_can_read_the_hubs_own_data(scene: Scene, kind: str, reference: dict) -> None:
+    leader = await scene.with_all("a")
+    await scene.training(server={"data": {kind: reference}})
+    async with scene.agent(leader):
+        (job,) = await until(scene.jobs)
+    pod = job["spec"]["template"]["spec"]
+    (name,) = (volume["name"] for volume in pod["volumes"] if "scans" in volume.get(kind, {}).values())
+    mount = {"name": name, "mountPath": "/run/hanse/data", "readOnly": True}
+    assert mount in pod["containers"][0]["volumeMounts"]
+
+
 async def test_an_aggregator_can_read_the_model_of_an_earlier_training(scene: Scene) -> None:
     """Its claim is mounted read-only. The status of the earlier training names the model."""
     await scene.member()

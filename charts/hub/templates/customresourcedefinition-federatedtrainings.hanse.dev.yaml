@@ -461,6 +461,50 @@ spec:
                         type: object
                     type: object
                     default: {}
+                  data:
+                    description: data are files that only the ServerApp reads, such as a test set. context.node_config["data"]
+                      is their directory, which is read-only on a cluster. No default. Cannot change after creation.
+                    properties:
+                      path:
+                        description: path is the directory that simulations read, relative to the manifest's file.
+                          Without a volume beside it, `hanse apply` packs its files into a ConfigMap, at most 1
+                          MiB. No default. At most 4096 characters. Cannot change after creation.
+                        maxLength: 4096
+                        minLength: 1
+                        type: string
+                      configMap:
+                        description: configMap has the files on a cluster. No default. Cannot change after creation.
+                        properties:
+                          name:
+                            description: name is the ConfigMap's name. Required. At most 253 characters. Cannot
+                              change after creation.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      persistentVolumeClaim:
+                        description: persistentVolumeClaim has the files on a cluster. It cannot be a claim for
+                          models. No default. Cannot change after creation.
+                        properties:
+                          claimName:
+                            description: claimName is the PersistentVolumeClaim's name. Required. At most 253 characters.
+                              Cannot change after creation.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - claimName
+                        type: object
+                    type: object
+                    x-kubernetes-validations:
+                    - message: give path, or one of configMap and persistentVolumeClaim, or both path and one of
+                        them
+                      rule: 'has(self.configMap) ? !has(self.persistentVolumeClaim) : (has(self.persistentVolumeClaim)
+                        || has(self.path))'
                   envFrom:
                     description: envFrom are Secrets and ConfigMaps with environment variables for the ServerApp,
                       such as the address and key of an experiment tracker, as in a container's envFrom. Variables
@@ -1308,6 +1352,11 @@ spec:
             || self.spec.server.image == oldSelf.spec.server.image))
           message: image cannot change after creation; create another FederatedTraining instead
           fieldPath: .spec.server.image
+        - rule: (has(oldSelf.status) && has(oldSelf.status.completedAt) && has(oldSelf.spec.retrainPolicy) && oldSelf.spec.retrainPolicy
+            == 'OnChange') || (has(self.spec.server.data) == has(oldSelf.spec.server.data) && (!has(self.spec.server.data)
+            || self.spec.server.data == oldSelf.spec.server.data))
+          message: data cannot change after creation; create another FederatedTraining instead
+          fieldPath: .spec.server.data
         - rule: (has(oldSelf.status) && has(oldSelf.status.completedAt) && has(oldSelf.spec.retrainPolicy) && oldSelf.spec.retrainPolicy
             == 'OnChange') || (has(self.spec.model.store) == has(oldSelf.spec.model.store) && (!has(self.spec.model.store)
             || self.spec.model.store == oldSelf.spec.model.store))

@@ -149,7 +149,7 @@ def quorum_lost(
     other_causes = [(name, why) for name, why in missing if why != APP_FAILED]
     app = f"the ClientApp failed at {sentences.listed(failed)}; " if failed else ""
     absences = f", missing {names_with_reasons(other_causes)}" if other_causes else ""
-    working_note = f", {at_work} still at work" if at_work else ""
+    working_note = f", {at_work} had not replied yet" if at_work else ""
     return f"{app}{reported} of {clusters(recipients)} reported, quorum is {needed}{absences}{working_note}"
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from flwr.app import ArrayRecord, Message, MetricRecord
+from flwr.app import ArrayRecord, Context, Message, MetricRecord
 from flwr.common import FitRes
 from flwr.serverapp.exception import InconsistentMessageReplies
 
@@ -20,6 +20,9 @@ from federation.api import reasons, training
 from federation.flower import messages as flower_messages
 from federation.flower import model_files
 from federation.telemetry import app_metrics, round_history
+
+MODEL_KEY = "hanse.model"
+"""The record in a ServerApp's context.state that is its model, whichever arrays the app sends."""
 
 _NAMED_METRICS = 5
 """The most missing metrics that a message lists."""
@@ -63,18 +66,52 @@ class Watcher:
         """Whether a strategy's `start` has been called."""
         self.check_strategy: Callable[[object], None] = lambda strategy: None
         """Raises TrainingOver for a strategy that this training cannot use."""
+        self.context: Context | None = None
         self._aggregates = False
 
     @property
     def kept(self) -> tuple[ArrayRecord | None, int]:
         """The model to store, and its round."""
         best = self.choice.best
-        return (self.arrays, self.round) if best is None else (best.arrays, best.round)
+        if best is not None:
+            return best.arrays, best.round
+        declared = self._declared()
+        if declared is not None and model_files.not_finite(declared) is None:
+            return declared, self.numbering.round
+        return self.arrays, self.round
+
+    def _declared(self) -> ArrayRecord | None:
+        """Return a copy of the record under MODEL_KEY, because the app may replace its arrays later."""
+        record = None if self.context is None else self.context.state.get(MODEL_KEY)
+        return ArrayRecord(dict(record.items())) if isinstance(record, ArrayRecord) else None
+
+    def app_returned(self) -> None:
+        """Take the model that the app has declared. Raises: TrainingOver if it cannot be the result."""
+        if self.context is None or MODEL_KEY not in self.context.state:
+            return
+        self.choice.close()
+        declared, best = self._declared(), self.choice.best
+        if not declared:
+            problem = "has no arrays; assign an ArrayRecord"
+        elif (broken := model_files.not_finite(declared)) is not None:
+            problem = f"has NaN or infinity in the array {broken}; lower the learning rate"
+        elif best is not None and set(best.arrays) != set(declared):
+            self.choice.best = None  # so that the declared model is stored
+            problem = f"was not set in round {best.round}; for spec.model.keep, set it before each evaluation"
+        else:
+            self.arrays, self.round = declared, self.numbering.round
+            return
+        raise driver.TrainingOver(
+            reasons.TrainingReason.SERVER_APP_FAILED, f'context.state["{MODEL_KEY}"] {problem}.'
+        )
 
     @property
     def trained(self) -> bool:
-        """Whether a strategy has aggregated the newest arrays from the clients' training."""
-        return self._aggregates
+        """Whether the newest arrays are a model: a strategy has aggregated them, or the app says so."""
+        if self._aggregates:
+            return True
+        declared = self._declared()
+        return declared is not None and len(declared) > 0 and model_files.not_finite(declared) is None
 
     def started(self, strategy: object, num_rounds: int) -> None:
         """A strategy starts. Its rounds are numbered after those of an earlier one, because an app may train
@@ -100,7 +137,7 @@ class Watcher:
         if not self._aggregates:
             self.arrays, self.round = arrays, number
             self._evaluations.clear()
-            if number:
+            if number and self._declared() is None:
                 self.choice.trained(number, arrays)
 
     def sends(self, arrays: ArrayRecord, *, trains: bool) -> None:
@@ -135,6 +172,8 @@ class Watcher:
         """Pass the metrics of the newest model to the choice."""
         clusters = dict(self._evaluations.values()) if phase == training.MetricPhase.EVALUATE else {}
         measured = round_history.Phase(metrics=values.scalars, lists=values.lists, clusters=clusters)
+        if (declared := self._declared()) is not None:
+            self.choice.declared(self.numbering.round, declared)
         self.choice.measured(phase, measured)
 
     def first(self, own: ArrayRecord | None) -> ArrayRecord | None:

@@ -94,6 +94,13 @@ class RoundChoice:
         if self._keep is not None:
             self._open = _Open(number, arrays, {})
 
+    def declared(self, number: int, arrays: ArrayRecord) -> None:
+        """The app says that this is the round's model. The round keeps the metrics that it has."""
+        if self._open is not None and self._open.round == number:
+            self._open.arrays = arrays
+        else:
+            self.trained(number, arrays)
+
     def measured(self, phase: str, measured: round_history.Phase) -> None:
         """A phase of the newest model's round has these metrics."""
         self._newest_phases[phase] = measured

@@ -13,7 +13,7 @@ from coordinator.cli.edge import edge_manifests
 from coordinator.cli.training import app_signing
 from federation import durable
 from federation.api import manifests as api_manifests
-from federation.apps import bundle, on_clusters, signature_files
+from federation.apps import bundle, on_clusters, server_data, signature_files
 
 app = groups.group(
     "app", "Flower apps: pack and sign them.", "hanse app manifests simulations/hospitals/training.yaml"
@@ -108,9 +108,9 @@ def for_cluster(
     """
     if resource["kind"] != "FederatedTraining":
         return [resource]
-    objects = [resource]
+    objects = server_data.packed(resource, directory)
     if path := resource["spec"]["app"]["source"].get("path"):
-        objects = [*on_clusters.training(resource, _pack(directory / path))]
+        objects[-1:] = on_clusters.training(objects[-1], _pack(directory / path))
         signature_paths = [*signature_files.of_app(directory / path), *signature_paths]
     spec = objects[-1]["spec"]
     for note in signature_files.attach(spec, signature_paths, spec["app"].get("digest", "")):

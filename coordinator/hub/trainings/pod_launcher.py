@@ -39,6 +39,7 @@ STORE_CREDENTIALS = pathlib.PurePosixPath("/run/hanse/model-store")
 ROUNDS = pathlib.PurePosixPath("/run/hanse/rounds")
 TRACKER_CREDENTIALS = pathlib.PurePosixPath("/run/hanse/tracker")
 FIRST_CREDENTIALS = pathlib.PurePosixPath("/run/hanse/first-model-store")
+DATA = pathlib.PurePosixPath("/run/hanse/data")
 WORK = pathlib.PurePosixPath("/var/lib/hanse/work")
 
 SCRATCH = pathlib.PurePosixPath("/tmp")  # noqa: S108
@@ -108,6 +109,7 @@ class PodLauncher:
             )
             first_claim = "" if first is None else first.claim
             first_on_one = await cluster_objects.is_for_one_node(self.api, training.namespace, first_claim)
+            data_mounts = await self._data_mounts(name, training, model_claims={claim, first_claim})
             await cluster_objects.ensure_account(self.api, training.namespace)
             address = await self._hub_address()
         except prerequisites.UnusableStore as error:
@@ -119,7 +121,28 @@ class PodLauncher:
                 name, "the hub does not know the aggregators' image; set HANSE_AGGREGATOR_IMAGE"
             )
         mounts = _mounts(store, self.kubernetes.models_claim, one_node) + _first_mounts(first, first_on_one)
-        return await self._workload(name, training, clusters, store, first, mounts, address)
+        return await self._workload(name, training, clusters, store, first, mounts + data_mounts, address)
+
+    async def _data_mounts(
+        self, name: str, training: snapshot.Training, model_claims: set[str]
+    ) -> tuple[runtimes.Mount, ...]:
+        """Return the volume of spec.server.data. Raises: WorkloadImpossible, KubernetesError."""
+        volume = training.spec.server.data
+        if volume is None:
+            return ()
+        if volume.config_map is not None:
+            return (runtimes.Mount(DATA, {"configMap": {"name": volume.config_map.name}}),)
+        if volume.persistent_volume_claim is None:
+            raise runtimes.WorkloadImpossible(
+                name, "a hub cannot read spec.server.data.path; use `hanse apply`, which packs its files"
+            )
+        claim = volume.persistent_volume_claim.claim_name
+        if claim in model_claims:  # a pod with one claim in two volumes may never start
+            raise runtimes.WorkloadImpossible(
+                name, f"spec.server.data: {claim} is a claim for models; put the data on another one"
+            )
+        one_node = await cluster_objects.is_for_one_node(self.api, training.namespace, claim)
+        return (runtimes.Mount(DATA, {"persistentVolumeClaim": {"claimName": claim}}, one_node=one_node),)
 
     async def _hub_address(self) -> str:
         """Return host:port of the control listener for pods in other namespaces."""
@@ -169,6 +192,7 @@ class PodLauncher:
             model_store_name=store.name,
             model_store_credentials=pathlib.Path(STORE_CREDENTIALS) if store.secret else None,
             stores_files=True,
+            data_directory=pathlib.Path(DATA) if training.spec.server.data else None,
             first_model=_first_model(training, first),
             delivery_seconds=DELIVERY_SECONDS,
             termination_log=pathlib.Path(runtimes.TERMINATION_LOG),

@@ -40,6 +40,7 @@ class Launcher:
         credentials = home / "credentials"
         await asyncio.to_thread(self.issuer.write_credentials, credentials, identity)
         assert isinstance(training.app, snapshot.App)
+        volume = training.spec.server.data
         aggregator_config = workloads.configuration(
             training,
             clusters,
@@ -51,6 +52,7 @@ class Launcher:
             advertised_host=self.settings.advertised_host,
             work_directory=home / "work",
             model_store=self._model_store(training.spec.model.store or ""),
+            data_directory=pathlib.Path(volume.path) if volume and volume.path else None,
             interim_models=self.settings.interim_models,
             first_model=workloads.first_model_of(training),
         )
