@@ -5,5 +5,5 @@
 - `trainings`, `settings`, `round_table` and `model_services`: what the page shows of them, without I/O.
 - `static`: the page itself. It is served as it is, without a build step.
 
-Start reading in `server`. The package only reads: it changes nothing on a cluster.
+Start reading in `server`. The package writes only the notes of simulations, and nothing on a cluster.
 """

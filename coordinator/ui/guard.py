@@ -59,6 +59,17 @@ def refusal(headers: Mapping[str, str]) -> str:
     return ""
 
 
+def refusal_to_change(headers: Mapping[str, str]) -> str:
+    """Return why a request may not change anything, in addition to `refusal`; empty if it may.
+
+    The cookie is not enough, because a page on another port of this machine has it sent too. No form can send
+    JSON, and no script of another origin may.
+    """
+    is_own = headers.get("Origin") == f"http://{headers.get('Host')}"
+    is_json = headers.get("Content-Type", "").partition(";")[0] == "application/json"
+    return "" if is_own and is_json else "only the page itself may change a run"
+
+
 def _name(address: str) -> str:
     try:
         return urlsplit(address).hostname or ""

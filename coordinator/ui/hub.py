@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from coordinator.ui import model_services, pod_metrics, round_table, source, trainings
+from federation import stored_models
 from federation.kube import client, errors, object_watch, round_history, stores
 
 RETRY_SECONDS: Final = 15.0
@@ -238,6 +239,14 @@ class Hub:
             if not (place / name).is_file():
                 await self._access.fetch(_named(key), place)
         return place / name
+
+    async def results(self, key: str) -> Path:
+        return (await self.file(key, stored_models.CARD)).parent
+
+    async def annotate(self, key: str, fields: Mapping[str, Any]) -> None:
+        raise source.Unavailable(
+            "the page changes nothing on a hub; use `kubectl label` or `kubectl annotate`"
+        )
 
 
 def _name(resource: Mapping[str, Any]) -> str:

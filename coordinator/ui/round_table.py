@@ -15,6 +15,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from coordinator.display import class_metrics
 from federation.telemetry import cluster_changes, round_history, same_clusters
 
 SECONDS: Final = "seconds"
@@ -190,13 +191,33 @@ class RoundTable:
             matrix[row, : len(column)] = column
         return matrix
 
+    def result(self, name: str, kept_round: int | None) -> float | None:
+        """Return a metric in the kept round if it has it, otherwise its newest value."""
+        row = self._result_row(name, kept_round)
+        return None if row is None else self._columns[name, ""][row]
+
+    def _result_row(self, name: str, kept_round: int | None) -> int | None:
+        column = self._columns.get((name, ""), array.array("d"))
+        kept = bisect.bisect_left(self._rounds, kept_round or 0)
+        if kept < len(column) and self._rounds[kept] == kept_round and math.isfinite(column[kept]):
+            return kept
+        return next((row for row in reversed(range(len(column))) if math.isfinite(column[row])), None)
+
+    def classes(self, number: int | None, first_cluster: str) -> dict[str, Any]:
+        """Return a round's metrics by class. number: None for the newest round of the history."""
+        line = self.line(self._recorded if number is None else number)
+        record = round_history.from_line(line) if line else round_history.Round(0)
+        return {
+            "round": record.round,
+            **dataclasses.asdict(class_metrics.of_round(record.phases, first_cluster)),
+        }
+
     def measurement(self, name: str, kept_round: int | None) -> tuple[int | None, round_history.Phase]:
         """Return the kept round if it has a metric, otherwise the newest that has it, and its phase."""
-        column = self._columns.get((name, ""), ())
-        rounds = [number for number, value in zip(self._rounds, column, strict=False) if math.isfinite(value)]
-        if not rounds:
+        row = self._result_row(name, kept_round)
+        if row is None:
             return None, round_history.Phase()
-        number = kept_round if kept_round is not None and kept_round in rounds else rounds[-1]
+        number = self._rounds[row]
         phases = round_history.from_line(self.line(number)).phases
         return number, phases.get(name.partition("/")[0], round_history.Phase())
 
@@ -227,6 +248,18 @@ class RoundTable:
         if version <= 0:
             return range(len(self._rounds))
         return [row for row, changed in enumerate(self._changed) if changed > version]
+
+
+def all_metrics(tables: Sequence[RoundTable], kept_rounds: Sequence[int | None]) -> list[dict[str, Any]]:
+    """Return each metric with one value for each training. Metrics with nested names come last."""
+    names = {name for table in tables for name in table.names() if "/" in name}
+    return [
+        {
+            "name": name,
+            "values": [table.result(name, kept) for table, kept in zip(tables, kept_rounds, strict=True)],
+        }
+        for name in sorted(names, key=lambda name: (name.count("/"), name))
+    ]
 
 
 def side_by_side(

@@ -13,7 +13,7 @@ from typing import Any, Final
 from coordinator.display import log_lines
 from coordinator.ui import round_table, source, trainings
 from federation.telemetry import round_history
-from simulations.local import earlier_runs, live_status, results
+from simulations.local import earlier_runs, live_status, results, run_notes
 
 POLL_SECONDS: Final = 0.2
 """How often the files of running simulations are checked."""
@@ -26,7 +26,7 @@ CHUNK_BYTES: Final = 1 << 17
 
 TAIL_BYTES: Final = 1 << 17
 
-_FILES: Final = (live_status.FILE, results.REPORT_FILE, results.MODEL_FILE)
+_FILES: Final = (live_status.FILE, results.REPORT_FILE, results.MODEL_FILE, run_notes.FILE)
 
 
 class Runs:
@@ -116,6 +116,16 @@ class Runs:
             raise source.Unavailable(f"{path} does not exist; the simulation stores it at its end")
         return path
 
+    async def results(self, key: str) -> Path:
+        return self._run(key).directory
+
+    async def annotate(self, key: str, fields: Mapping[str, Any]) -> None:
+        directory = self._run(key).directory
+        await asyncio.to_thread(
+            run_notes.change, directory, lambda notes: dataclasses.replace(notes, **fields)
+        )
+        self._polls = 0  # the next poll reads finished runs too
+
     def _run(self, key: str) -> _Run:
         if key not in self._runs:
             raise source.Unavailable("this run was removed")
@@ -177,7 +187,7 @@ class _Run:
         self.is_over = not runs
         self.training = self._described(status, report, runs)
         # The list has the rows of all runs. A row that cannot be sent has to fail here.
-        json.dumps(trainings.summary(self.training), allow_nan=False)
+        json.dumps(trainings.row(self.training), allow_nan=False)
         self.fault = ""
         return True
 
@@ -208,6 +218,7 @@ class _Run:
             has_exited=not runs,
             model=earlier_runs.shown(model.resolve()) if model.is_file() else "",
             card=card,
+            notes=dataclasses.asdict(run_notes.read(self.directory)),
             configuration=report.get("configuration") or card.get("configuration") or {},
             processes=tuple(sorted(log.stem for log in logs)),
             clusters=tuple(status.get("clusters") or ()),

@@ -3,6 +3,7 @@
 GET /?token=TOKEN      gives the browser its cookie, once
 GET /static/NAME       the page's files
 GET /api/NAME          data; needs the cookie
+POST /api/notes        changes name, note or tags of a simulation; needs the cookie and the page's origin
 GET /api/changes       server-sent events with version numbers. The page then asks for what it shows.
 """
 
@@ -10,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import dataclasses
 import json
 import re
 from collections.abc import Awaitable, Callable, Sequence
@@ -19,9 +21,11 @@ from urllib.parse import quote
 
 from aiohttp import web
 
+from coordinator.display import app_files
 from coordinator.ui import guard, round_table, source, trainings
 from federation import stored_models
 from federation.runtime import tasks
+from simulations.local.errors import SimulationError
 
 HOST: Final = "127.0.0.1"
 STATIC: Final = Path(__file__).with_name("static")
@@ -71,6 +75,8 @@ class Server:
             "series": self._series,
             "outcomes": self._outcomes,
             "round": self._round,
+            "classes": self._classes,
+            "app-files": self._app_files,
             "log": self._log,
             "model": self._model,
             "compare": self._compare,
@@ -80,6 +86,8 @@ class Server:
         }.items():
             app.router.add_get(f"/api/{name}", handler)
         app.router.add_get("/api/file", self._file)
+        app.router.add_get("/api/app-file", self._app_file)
+        app.router.add_post("/api/notes", self._notes)
         app.on_shutdown.append(self._end_streams)
         self._runner = web.AppRunner(app, access_log=None, shutdown_timeout=1.0)
 
@@ -118,6 +126,8 @@ class Server:
     async def _guarded(self, request: web.Request, handler: _Handler) -> web.StreamResponse:
         if why := guard.refusal(request.headers):
             return _refused(403, why)
+        if request.method not in ("GET", "HEAD") and (why := guard.refusal_to_change(request.headers)):
+            return _refused(403, why)
         if request.path.startswith("/api/") and not self._guard.accepts(
             request.cookies.get(self._cookie, "")
         ):
@@ -131,7 +141,8 @@ class Server:
         except (FileNotFoundError, PermissionError) as error:
             return _refused(404, f"{error.filename}: {error.strerror}")
         if not answer.prepared:
-            answer.headers.update(_HEADERS)
+            for name, value in _HEADERS.items():
+                answer.headers.setdefault(name, value)
         return answer
 
     @property
@@ -195,7 +206,7 @@ class Server:
 
     async def _trainings(self, _: web.Request) -> web.Response:
         summaries = [
-            trainings.summary(training) for origin in self._sources for training in origin.all_trainings()
+            trainings.row(training) for origin in self._sources for training in origin.all_trainings()
         ]
         notes = [*self.notes, *(note for origin in self._sources if (note := origin.note()))]
         return _json({"trainings": summaries, "notes": notes})
@@ -238,20 +249,54 @@ class Server:
         if name not in MODEL_FILES:
             raise source.Unavailable(f"a model has the files {' and '.join(MODEL_FILES)}")
         path = await origin.file(training.key, name)
-        download_name = re.sub(r"[^A-Za-z0-9._-]", "-", f"{training.file_name}{Path(name).suffix}")
-        return web.FileResponse(
-            path, headers={"Content-Disposition": f'attachment; filename="{download_name}"'}
-        )
+        return _download(path, f"{training.file_name}{Path(name).suffix}")
+
+    async def _app_files(self, request: web.Request) -> web.Response:
+        origin, training = self._find(request.query.get("key", ""))
+        previews = await asyncio.to_thread(app_files.previews, await origin.results(training.key))
+        return _json({"files": list(map(dataclasses.asdict, previews))})
+
+    async def _app_file(self, request: web.Request) -> web.StreamResponse:
+        origin, training = self._find(request.query.get("key", ""))
+        paths = await asyncio.to_thread(app_files.paths, await origin.results(training.key))
+        if (path := paths.get(request.query.get("name", ""))) is None:
+            raise source.Unavailable("the app has saved no such file")
+        return _download(path, path.name)
+
+    async def _classes(self, request: web.Request) -> web.Response:
+        training, table = await self._table(request)
+        number = _number(request, "round") if "round" in request.query else training.kept_round
+        return _json(table.classes(number, request.query.get("cluster", "")))
+
+    async def _notes(self, request: web.Request) -> web.Response:
+        origin, training = self._find(request.query.get("key", ""))
+        try:
+            fields = json.loads(await request.read())
+        except (RecursionError, ValueError, web.HTTPRequestEntityTooLarge):
+            fields = None
+        if not isinstance(fields, dict) or fields.keys() - {"name", "note", "tags"}:
+            return _refused(400, "send a JSON object with name, note or tags, of at most 1 MiB")
+        try:
+            await origin.annotate(training.key, fields)
+        except SimulationError as error:
+            return _refused(400, str(error))
+        except OSError as error:
+            return _refused(409, f"{training.place}: {error.strerror}")
+        return _json({})
 
     async def _compare(self, request: web.Request) -> web.Response:
         compared = [self._find(key) for key in request.query.getall("key", [])]
-        names = [(await origin.table(training.key)).names() for origin, training in compared]
-        return _json(trainings.comparison([training for _, training in compared], names))
+        tables = [await origin.table(training.key) for origin, training in compared]
+        metrics = round_table.all_metrics(tables, [training.kept_round for _, training in compared])
+        names = [table.names() for table in tables]
+        return _json(
+            trainings.comparison([training for _, training in compared], names) | {"metrics": metrics}
+        )
 
     async def _results(self, request: web.Request) -> web.Response:
         compared = [self._find(key) for key in request.query.getall("key", [])]
         tables = [await origin.table(training.key) for origin, training in compared]
-        kept_rounds = [(training.status.get("model") or {}).get("round") for _, training in compared]
+        kept_rounds = [training.kept_round for _, training in compared]
         return _json(round_table.side_by_side(tables, kept_rounds, request.query.get("name", "")))
 
     async def _clusters(self, _: web.Request) -> web.Response:
@@ -281,6 +326,18 @@ def _json(document: Any) -> web.Response:
     """Return JSON. Numbers that are not finite do not occur. Escapes let it hold names that are not UTF-8."""
     text = json.dumps(document, separators=(",", ":"), allow_nan=False)
     return web.Response(text=text, content_type="application/json", headers={"Cache-Control": "no-store"})
+
+
+def _download(path: Path, name: str) -> web.FileResponse:
+    """Return a file that a browser saves or shows in an <img>, and never runs as a page or a script."""
+    safe_name = re.sub(r"[^A-Za-z0-9._-]", "-", name)
+    headers = {
+        "Content-Type": app_files.image_type(path) or "application/octet-stream",
+        "Content-Disposition": f'attachment; filename="{safe_name}"',
+        "Content-Security-Policy": "sandbox; default-src 'none'; style-src 'unsafe-inline'; img-src data:",
+        "Cache-Control": "no-cache",
+    }
+    return web.FileResponse(path, headers=headers)
 
 
 def _refused(status: int, why: str) -> web.Response:

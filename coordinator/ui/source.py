@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -71,3 +71,9 @@ class Source(Protocol):
 
     async def file(self, key: str, name: str) -> Path:
         """Return the file of a model, fetched if needed. Raises: Unavailable."""
+
+    async def results(self, key: str) -> Path:
+        """Return the directory with a model and its app's files, fetched if needed. Raises: Unavailable."""
+
+    async def annotate(self, key: str, fields: Mapping[str, Any]) -> None:
+        """Change some of name, note and tags. Raises: Unavailable, SimulationError, OSError."""

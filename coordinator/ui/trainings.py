@@ -12,7 +12,7 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from coordinator.display import failure_report
+from coordinator.display import class_metrics, failure_report
 from coordinator.ui import settings
 from federation import training_status
 from federation.api import conditions, failures
@@ -35,6 +35,7 @@ class Training:
     card: the model card without its metrics; empty if it is not at hand.
     processes: the names of the logs that can be shown.
     clusters: the hub's EdgeClusters.
+    notes: name, note and tags of a simulation; None on a hub.
     """
 
     key: str
@@ -49,6 +50,7 @@ class Training:
     configuration: Object = dataclasses.field(default_factory=dict)
     processes: tuple[str, ...] = ()
     clusters: tuple[Object, ...] = ()
+    notes: Object | None = None
 
     @functools.cached_property
     def status(self) -> Object:
@@ -62,6 +64,11 @@ class Training:
         return "/".join(str(metadata[part]) for part in ("namespace", "name") if metadata.get(part))
 
     @property
+    def kept_round(self) -> int | None:
+        number: int | None = (self.status.get("model") or {}).get("round")
+        return number
+
+    @functools.cached_property
     def settings(self) -> dict[str, str]:
         return settings.of(self.resource.get("spec") or {}, self.configuration)
 
@@ -78,7 +85,7 @@ def is_over(training: Training) -> bool:
 
 
 def summary(training: Training) -> dict[str, Any]:
-    """Return the row of a training in the list."""
+    """Return what each page shows of a training."""
     status, metadata = training.status, training.resource.get("metadata") or {}
     rounds = status.get("round") or {}
     clusters = status.get("clusters") or ()
@@ -86,6 +93,7 @@ def summary(training: Training) -> dict[str, Any]:
         "key": training.key,
         "name": training.name,
         "place": training.place,
+        "notes": training.notes,
         "phase": training.phase or training_status.phase(status),
         "message": failures.for_simulation(training.message).partition("\n")[0]
         or training_status.message(status),
@@ -97,6 +105,26 @@ def summary(training: Training) -> dict[str, Any]:
         "createdAt": metadata.get("creationTimestamp"),
         "startedAt": status.get("startedAt"),
         "endedAt": status.get("completedAt"),
+    }
+
+
+def row(training: Training) -> dict[str, Any]:
+    """Return the row of a training in the list, with its settings and the metrics of its model."""
+    deciding = training_status.deciding_metric(training.resource)
+    main = training_status.metrics(training.status, deciding) or {"round": None, "values": {}}
+    metrics = {
+        f"{entry['phase']}/{name}": float(value)
+        for entry in training.status.get("metrics") or ()
+        if entry["round"] == main["round"]
+        for name, value in entry["values"].items()
+        if value is not None and math.isfinite(float(value))
+    }
+    others = app_metrics.shown(class_metrics.general(main["values"]), deciding)
+    leading = dict.fromkeys(filter(None, [app_metrics.main(main["values"], deciding), *others]))
+    return summary(training) | {
+        "metrics": metrics,
+        "leadingMetrics": [f"{main['phase']}/{name}" for name in leading],
+        "settings": training.settings,
     }
 
 
@@ -112,7 +140,7 @@ def detail(training: Training) -> dict[str, Any]:
         "awaited": [] if is_over(training) else list(rounds.get("awaited") or ()),
         "roundStartedAt": rounds.get("startedAt"),
         "memberships": [
-            {**cluster, "hasFailed": failure_report.has_failed(cluster)}
+            {**_while_joining(training, cluster), "hasFailed": failure_report.has_failed(cluster)}
             for cluster in status.get("clusters") or ()
         ],
         "failures": [_failure(cause) for cause in _causes(training)],
@@ -126,6 +154,20 @@ def detail(training: Training) -> dict[str, Any]:
         "settings": [{"name": name, "value": value} for name, value in training.settings.items()],
         "processes": list(training.processes),
     }
+
+
+def _while_joining(training: Training, membership: Object) -> Object:
+    """The hub of a simulation starts before its edges, and excludes each until it is there."""
+    is_starting = bool(training.place) and not is_over(training) and not training.status.get("startedAt")
+    reason, name = membership.get("reason"), membership["name"]
+    has_offers = any(
+        edge["metadata"]["name"] == name and (edge.get("status") or {}).get("datasets")
+        for edge in (training.clusters if is_starting else ())
+    )
+    is_expected = reason in ("NotConnected", "NotAccepted") or (
+        reason == "DatasetNotOffered" and not has_offers
+    )
+    return {"name": name, "state": "Starting"} if is_starting and is_expected else membership
 
 
 def _causes(training: Training) -> list[failures.Cause]:

@@ -6,6 +6,7 @@ import { value } from "./words.js";
 /** A colour of the style sheet, which differs in dark and light. */
 export const colour = (name) => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
 
+const TIP_LINES = 12;
 const dark = matchMedia("(prefers-color-scheme: dark)");
 
 /**
@@ -18,7 +19,8 @@ export class Curves {
     Object.assign(this, { zoom, rounds, lines, series, chosen, picked, label, marks, height });
     this.frame = el("div", { class: "curves", tabindex: 0, role: "group", "aria-describedby": "keys" });
     this.readout = el("p", { class: "readout", "aria-live": "polite" });
-    this.place = el("div", {}, this.frame, this.readout);
+    this.tip = el("div", { class: "tip", role: "tooltip", hidden: true });
+    this.place = el("div", { class: "plot" }, this.frame, this.readout, this.tip);
     this.shape = "";
     this.frame.addEventListener("keydown", (event) => this.key(event));
     this.frame.addEventListener("click", () => this.near && this.picked?.(this.near));
@@ -153,6 +155,7 @@ export class Curves {
 
   /** Say the values of a round in words, for people who see the picture and for those who do not. */
   say(row) {
+    this.showTip(row);
     const rounds = this.rounds();
     const at = row ?? rounds.length - 1;
     if (rounds[at] === undefined) return;
@@ -161,6 +164,20 @@ export class Curves {
       el("span", {}, el("i", { style: { background: line.colour } }), `${line.name} `, el("b", {}, value(line.values[at], this.series()))),
     );
     this.readout.replaceChildren(el("span", {}, `Round ${rounds[at].toLocaleString("en")}`), ...parts.reverse());
+  }
+
+  /** List the values under the cursor from top to bottom. Of many lines, list the highest, lowest and nearest. */
+  showTip(row) {
+    const lines = this.lines().filter((line) => (line.values[row] ?? null) !== null);
+    this.tip.hidden = !lines.length || !this.plot;
+    if (this.tip.hidden) return;
+    lines.sort((left, right) => right.values[row] - left.values[row]);
+    const listed = lines.filter((line, place) => line.label || line.name === this.near || Math.min(place, lines.length - 1 - place) < TIP_LINES / 2);
+    const entry = (line) => el("p", { class: line.name === this.near && "near" }, el("i", { style: { background: line.colour } }), el("span", {}, line.name), value(line.values[row], this.series()));
+    this.tip.replaceChildren(el("b", {}, `Round ${this.rounds()[row]}`), ...listed.map(entry), listed.length < lines.length ? `and ${lines.length - listed.length} between them` : "");
+    const x = this.plot.over.offsetLeft + this.plot.cursor.left;
+    const fitsRight = x + 12 + this.tip.offsetWidth < this.frame.clientWidth;
+    this.tip.style.left = `${fitsRight ? x + 12 : Math.max(x - 12 - this.tip.offsetWidth, 0)}px`;
   }
 
   key(event) {

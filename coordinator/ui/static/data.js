@@ -8,14 +8,18 @@ export class Refused extends Error {
 }
 
 /** Return the server's JSON. Keys with several values are repeated. Throws Refused with one sentence. */
-export async function ask(name, query = {}) {
+export async function ask(name, query = {}, request = {}) {
   const words = new URLSearchParams();
   for (const [key, value] of Object.entries(query)) for (const item of [value].flat()) words.append(key, item);
-  const answer = await fetch(`/api/${name}?${words}`);
+  const answer = await fetch(`/api/${name}?${words}`, request);
   const body = await answer.json();
   if (!answer.ok) throw new Refused(answer.status, body.error ?? `the server answered ${answer.status}`);
   return body;
 }
+
+/** Change something. With the page's referrer policy, some browsers would send the origin `null`. */
+export const send = (name, query, content) =>
+  ask(name, query, { method: "POST", referrerPolicy: "same-origin", headers: { "Content-Type": "application/json" }, body: JSON.stringify(content) });
 
 /** Follow changes of everything, and of some trainings. A hidden page closes its stream: browsers allow six. */
 export class Changes {

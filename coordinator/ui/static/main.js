@@ -1,11 +1,12 @@
 // Chooses the page by the address, and keeps it current.
 
 import { ClustersPage } from "./clusters.js";
+import { ComparePage } from "./compare.js";
 import { Changes, Refused } from "./data.js";
 import { el, show } from "./dom.js";
 import { ServicesPage } from "./services.js";
 import { TrainingPage } from "./training.js";
-import { ComparePage, TrainingsPage } from "./trainings.js";
+import { TrainingsPage } from "./trainings.js";
 
 const PAGES = { training: TrainingPage, compare: ComparePage, clusters: ClustersPage, services: ServicesPage };
 const SILENT_MILLISECONDS = 1500;

@@ -1,10 +1,13 @@
 // One training: what came out, whom it waits for, and what each cluster did in each round.
 
+import { classesCard } from "./classes.js";
 import { Curves, colour } from "./curves.js";
 import { Outcomes, Series, ask } from "./data.js";
 import { el, show } from "./dom.js";
 import { failureCards } from "./failures.js";
+import { filesCard } from "./files.js";
 import { roundLists, seriesButtons } from "./metrics.js";
+import { editNotes, tagsOf, titleOf } from "./notes.js";
 import { changeSentences, ends, resultOf } from "./progress.js";
 import { Timeline } from "./timeline.js";
 import * as words from "./words.js";
@@ -55,12 +58,23 @@ export class TrainingPage {
     const { rounds } = this.shown;
     if (rounds.length) this.zoom.extend(Math.min(rounds[0], this.outcomes.rounds[0] ?? Infinity), rounds.at(-1));
     if (changed || this.round === null) await this.read(this.round ?? this.outcomes.rounds.at(-1) ?? rounds.at(-1));
+    await this.readClasses();
+    if (this.training.place && this.training.isOver) await this.readFiles();
     if (this.process) await this.readLog();
     this.draw();
   }
 
   async read(round) {
     this.record = round === undefined ? null : await ask("round", { key: this.key, round }).catch(() => null);
+  }
+
+  /** Those of the chosen round, or else of the kept model. */
+  async readClasses() {
+    this.classes = await ask("classes", { key: this.key, round: this.round ?? [], cluster: this.cluster }).catch(() => undefined);
+  }
+
+  async readFiles() {
+    this.saved = await ask("app-files", { key: this.key }).catch((error) => ({ note: error.message }));
   }
 
   async readLog() {
@@ -90,17 +104,25 @@ export class TrainingPage {
       this.draw();
       document.getElementById("log")?.scrollIntoView({ block: "nearest" });
     } else if (action === "download") await this.download(name);
+    else if (action === "notes") editNotes(this.training);
+    else if (action === "files") {
+      this.saved = { note: "Fetching the model…" };
+      this.draw();
+      await this.readFiles();
+      this.draw();
+    }
   }
 
-  pick(name) {
+  async pick(name) {
     if (name && !(name in this.shown.clusters) && !this.training.memberships.some((membership) => membership.name === name)) return;
     this.cluster = this.cluster === name ? "" : name;
+    if (this.classes?.note) await this.readClasses();
     this.draw();
   }
 
   async open(round) {
     this.round = round;
-    await this.read(round);
+    await Promise.all([this.read(round), this.readClasses()]);
     this.draw();
   }
 
@@ -163,7 +185,7 @@ export class TrainingPage {
 
   draw() {
     const { training } = this;
-    document.title = `${training.name || training.place}: ${training.phase}`;
+    document.title = `${titleOf(training)}: ${training.phase}`;
     const hasRounds = this.training.series.length > 0;
     show(
       this.place,
@@ -176,6 +198,8 @@ export class TrainingPage {
         hasRounds ? this.curveCard() : this.startCard(),
         this.clustersCard(),
       ),
+      classesCard(this.classes),
+      filesCard(training, this.saved),
       hasRounds && this.outcomes.rounds.length && Object.keys(this.outcomes.clusters).length ? this.roundsCard() : el("section", { hidden: true }),
       this.logCard(),
       this.settingsCard(),
@@ -208,11 +232,13 @@ export class TrainingPage {
     return el(
       "div",
       { class: "heading" },
-      el("h1", {}, training.name || training.place, " ", state(training.phase)),
+      el("h1", {}, titleOf(training), " ", state(training.phase)),
       el("p", { class: "sentence", id: "sentence" }, training.message),
       training.diverged && el("p", { class: "sentence" }, training.diverged),
       training.share < 1 && el("p", { class: "note" }, `Reading the history: ${Math.round(training.share * 100)} %`),
       el("p", { class: "facts" }, facts.filter(Boolean).join(" · ")),
+      training.notes && el("p", {}, el("button", { class: "link", "data-do": "notes" }, "Edit name, tags and note"), tagsOf(training)),
+      training.notes?.note && el("p", { class: "written" }, training.notes.note),
     );
   }
 

@@ -16,8 +16,8 @@ export function seriesName(series) {
   return series.slice(cut + 1) + (PHASES[series.slice(0, cut)] ?? "");
 }
 
-/** Whether a metric is that of a numbered class, such as `recall_3`. */
-export const isOfClass = (series) => /[-_./ ]\d+(?![a-z\d])/i.test(series);
+/** Whether a metric is that of a class, such as `recall_3` or `recall/cat`. */
+export const isOfClass = (series) => /[-_./ ]\d+(?![a-z\d])|\/(?!(val|test|eval|train)\/).*\//i.test(series);
 
 /** Whether a smaller value is better. */
 export const isFalling = (series) => FALLING.test(series);
@@ -90,7 +90,7 @@ export function outcome(reason) {
 /** A class for the colour of a state of a training or of a cluster in it. */
 export function tone(state) {
   if (["Completed", "Reported", "Ready"].includes(state)) return "good";
-  if (["Running", "Training", "Preparing", "Selected", "Reconciling"].includes(state)) return "busy";
+  if (["Running", "Training", "Preparing", "Selected", "Starting", "Reconciling"].includes(state)) return "busy";
   if (["Failed", "Refused", "TimedOut", "Lost", "Stalled"].includes(state)) return "bad";
   if (["Waiting", "Interrupted", "Left"].includes(state)) return "warn";
   return "idle";
