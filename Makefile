@@ -51,7 +51,7 @@ test-fast:  ## run the unit, contract, golden and loopback tests (about two minu
 	@echo "Skipped: the tests that start processes, API servers or clusters. To include them: make test"
 
 test-torch:  ## run the tests that need torch, in a separate environment (about 6 GB)
-	@$(ENVIRONMENT) .venv-torch torch lora
+	@$(ENVIRONMENT) .venv-torch torch lora xgboost
 	.venv-torch/bin/python -m pytest -m "torch and not cluster" $(ARGS) tests
 
 lint:  ## check style, types, import rules and generated files

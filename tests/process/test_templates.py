@@ -1,0 +1,78 @@
+"""The templates of `hanse new` train on tables that they have never seen, without a change of their code."""
+
+from __future__ import annotations
+
+import json
+import random
+import subprocess
+import sys
+from pathlib import Path
+
+import arro3.core
+import arro3.io
+import pytest
+from typer import testing
+
+from coordinator.cli import hanse
+from tests.process import running
+
+pytestmark = [pytest.mark.torch, pytest.mark.process]
+
+ASK = """
+import pathlib, sys
+from federation import stored_models
+from federation.serving import protocol, server
+model = server.load(stored_models.open_model(pathlib.Path(sys.argv[1])), pathlib.Path("study/app"))
+request = model.predictor.read(protocol.Body(sys.argv[2].encode()))
+print(protocol.write("m", "1", request, model.predictor(request.inputs)).data.decode())
+"""
+FRUITS = {"apple": (150, "Red"), "lemon": (150, "yellow"), "melon": (900, "yellow")}
+
+
+def write_table(path: Path, kinds: list[str]) -> None:
+    """Write 60 rows, as Parquet or as a German spreadsheet saves them."""
+    generator, rows = random.Random(path.name), []
+    for number in range(60):
+        kind = kinds[number % len(kinds)]
+        grams = None if number == 7 else round(generator.gauss(FRUITS[kind][0], 20), 1)
+        rows.append((f"picker{number}", grams, FRUITS[kind][1], kind))
+    header = ("Picker", "Grams", "Colour", "Fruit")
+    path.parent.mkdir(exist_ok=True)
+    if path.suffix == ".parquet":
+        text, real = arro3.core.DataType.string(), arro3.core.DataType.float64()
+        columns = zip(header, zip(*rows, strict=True), strict=True)
+        arrays = {
+            name: arro3.core.Array(list(values), real if name == "Grams" else text)
+            for name, values in columns
+        }
+        arro3.io.write_parquet(arro3.core.Table.from_pydict(arrays), path)
+    else:
+        lines = (";".join(str(value or "").replace(".", ",") for value in row) for row in (header, *rows))
+        path.write_text("\r\n".join(lines), "utf-8-sig")
+
+
+@pytest.mark.parametrize("template", ["sklearn", "torch", "xgboost"])
+def test_a_template_learns_other_tables(tmp_path: Path, template: str) -> None:
+    """One edge has two files, and another lacks a class. The hub has a test set."""
+    study = tmp_path / "study"
+    assert testing.CliRunner().invoke(hanse.app, ["new", str(study), "--template", template]).exit_code == 0
+    for example in study.rglob("data.csv"):
+        example.unlink()
+    for name in ("north/data/may.csv", "north/data/june.csv", "south/data/all.parquet", "../test/hub.csv"):
+        write_table(study / "edges" / name, list(FRUITS))
+    write_table(study / "edges/west/data/west.csv", ["lemon", "melon"])
+
+    run = running.simulate(
+        tmp_path, study, "--set", "spec.server.data.path=test", module="coordinator.cli.main"
+    )
+
+    assert run.process.returncode == 0, run.diagnostics()
+    results = Path(run.report["results"])
+    card = json.loads((results / "card.json").read_text())
+    assert card["examples"] == {"north": 96, "south": 48, "west": 48}
+    on_hub = card["kept_metrics"]["ServerEvaluate"]["metrics"]
+    assert (on_hub["confusion/melon/melon"], on_hub["recall/apple"]) == (20, 1)
+    assert b"picker" not in (results / "model.safetensors").read_bytes()
+    rows = json.dumps([{"grams": grams, "colour": colour} for grams, colour in FRUITS.values()])
+    answer = subprocess.check_output([sys.executable, "-c", ASK, results, rows], cwd=tmp_path)
+    assert [row["fruit"] for row in json.loads(answer)] == list(FRUITS)
