@@ -18,9 +18,10 @@ from coordinator.cli.common import kube_api
 from coordinator.ui import hub, run_directories, server, source
 from federation.api import service
 from federation.kube import client
-from federation.serving import request_metrics
+from federation.serving import predictors, request_metrics
+from federation.serving import server as model_server
 from federation.telemetry import round_history
-from simulations.local import results
+from simulations.local import results, run_notes
 from tests.fakes import api_server, awkward_runs, browser, histories
 
 pytestmark = [pytest.mark.slow]
@@ -299,3 +300,99 @@ async def test_models_in_service(tmp_path: Path, tab: async_api.Page) -> None:
             await tab.close()
         finally:
             await page.stop()
+
+
+async def test_only_the_page_changes_notes_and_only_saved_files_are_served(tmp_path: Path) -> None:
+    run = tmp_path / "run"
+    histories.end(run, 3)
+    run_notes.change(run, lambda _: run_notes.Notes(note="stays"))
+    (run / "files").mkdir()
+    (run / "files/page.html").write_text(NASTY)
+    (run / "files/link.txt").symlink_to(run / "card.json")
+    key = {"key": run_directories.key_of(run)}
+    async with (
+        serving(tmp_path) as page,
+        aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as session,
+    ):
+        origin = page.address().partition("/?")[0]
+        own = {"Origin": origin, "Content-Type": "application/json"}
+
+        async def post(body: str, headers: dict[str, str]) -> int:
+            async with session.post(f"{origin}/api/notes", params=key, data=body, headers=headers) as answer:
+                return answer.status
+
+        assert await post('{"name": "a"}', own) == 401
+        (await session.get(page.address())).close()
+        assert await post('{"name": "b"}', own) == 200
+        for change in ({"Origin": "http://other.example"}, {"Origin": ""}, {"Content-Type": "text/plain"}):
+            assert await post('{"name": "c"}', own | change) == 403
+        for body in ("{", "[]", '{"name": 1}', '{"tags": "a"}', '{"size": 1}'):
+            assert await post(body, own) == 400
+        assert run_notes.read(run) == run_notes.Notes("b", "stays")
+
+        for name, status in (("../card.json", 404), ("link.txt", 404), ("page.html", 200)):
+            async with session.get(f"{origin}/api/app-file", params={**key, "name": name}) as answer:
+                assert answer.status == status
+        assert answer.content_type == "application/octet-stream"
+        assert answer.headers["Content-Security-Policy"].startswith("sandbox;")
+
+
+async def test_runs_are_sorted_filtered_named_and_compared(tmp_path: Path, tab: async_api.Page) -> None:
+    for name, rate, accuracy in (("a", 0.01, "0.7"), ("b", 1e-5, "0.9"), ("c", 0.5, "0.8")):
+        metrics = [{"round": 1, "phase": "Evaluate", "values": {"accuracy": accuracy}}]
+        histories.status(tmp_path / name, phase="Completed", learning_rate=rate, metrics=metrics)
+    async with serving(tmp_path, tab) as page:
+        await tab.goto(page.address())
+        rates = tab.locator('td[data-label="learning-rate"]')
+        await tab.get_by_role("button", name="learning-rate").click()
+        await expect(rates).to_have_text(["1e-05", "0.01", "0.5"])
+        await tab.get_by_role("button", name="accuracy").click()
+        await expect(rates).to_have_text(["1e-05", "0.5", "0.01"])
+        await tab.get_by_role("button", name="Edit").first.click()
+        await tab.get_by_role("textbox", name="Tags").fill("for the paper")
+        await tab.get_by_role("textbox", name="Name").fill(NASTY)
+        await tab.keyboard.press("Enter")
+        await expect(tab.get_by_role("dialog")).to_have_count(0)
+        await tab.get_by_role("searchbox").fill('tag="for the paper"')
+        await expect(tab.locator("tbody a")).to_have_text([NASTY])
+        await tab.get_by_role("searchbox").fill("accuracy > 0.75 learning-rate<1")
+        await tab.get_by_role("link", name="Show all 2 side by side").click()
+        await expect(tab.locator("#all-metrics tbody td")).to_have_text(["0.900", "0.800"])
+
+
+@pytest.mark.full
+async def test_classes_files_and_values_under_the_cursor(tmp_path: Path, tab: async_api.Page) -> None:
+    run = tmp_path / "run"
+    histories.end(run, 4, kept_round=3)
+    histories.append(run, histories.without_the_weakest())
+    (run / "files").mkdir()
+    script = "<script>console.error('it ran')</script>"
+    (run / "files/roc.svg").write_text(f'<svg xmlns="http://www.w3.org/2000/svg" width="9">{script}</svg>')
+    (run / "files/table.csv").write_text(f"a;b\n1,5;{script}\n")
+    async with serving(tmp_path, tab) as page:
+        await tab.goto(page.address(run_directories.key_of(run)))
+        await expect(tab.locator("#classes h2")).to_contain_text("round 3")
+        await expect(tab.locator("#classes td")).to_have_text(["0.125", "0.875"])
+        await expect(tab.locator("#files td")).to_have_text(["1,5", script])
+        await expect(tab.locator("#files img")).to_have_js_property("naturalWidth", 9)
+        await tab.locator(".u-over").hover(position={"x": 2, "y": 20})
+        values = ["budapest0.800", "cleveland0.600", "all clusters0.500", "zurich0.250"]
+        await expect(tab.get_by_role("tooltip").locator("p")).to_contain_text(values)
+
+
+@pytest.mark.full
+async def test_a_form_asks_a_model(tab: async_api.Page) -> None:
+    def predict(inputs: dict) -> dict:
+        return {"months": inputs["age"] * 12, "echo": inputs["sex"]}
+
+    vars(predict).update(inputs={"age": "FP64", "sex": "BYTES"}, choices={"sex": ["male", NASTY]})
+    model = model_server.Model("m", "1", "00", predictors.Predictor(predict, "app:load"))
+    served = model_server.ModelServer(model, has_form=True)
+    try:
+        await tab.goto(f"http://{await served.start('127.0.0.1', 0)}")
+        await tab.get_by_label("age").fill("1.5")
+        await tab.get_by_label("sex").select_option(NASTY)
+        await tab.get_by_role("button").click()
+        await expect(tab.locator("dd")).to_have_text(["18", NASTY])
+    finally:
+        await served.stop()
