@@ -16,7 +16,7 @@ from coordinator.cli.dataset import datasets
 from coordinator.cli.edge import approvals, audit, gate, join, leave, policies
 from coordinator.cli.experiment import run_commands
 from coordinator.cli.membership import join_tokens, memberships
-from coordinator.cli.model import models, serve
+from coordinator.cli.model import models, report, serve
 from coordinator.cli.simulation import checkpoint_commands, doctor, lab, new, simulate
 from coordinator.cli.training import apply, apps, assistant, journal, logs, tracking, trainings, ui, watch
 from federation import release
@@ -32,6 +32,7 @@ app.command("simulate")(simulate.simulate)
 app.add_typer(run_commands.app)
 app.add_typer(checkpoint_commands.app)
 app.command("serve", connects=True)(serve.serve)
+app.command("report", connects=True)(report.report)
 app.command("track")(tracking.track)
 app.command("ui", connects=True)(ui.ui)
 app.command("logs", connects=True)(logs.show)
