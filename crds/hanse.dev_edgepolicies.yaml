@@ -434,10 +434,11 @@ spec:
                     x-kubernetes-validations:
                       - fieldPath: .serve
                         message: a rule that denies trainings allows no service; leave serve out
-                        rule: '!has(self.serve) || self.serve == ''Deny'' || self.effect == ''Allow'''
+                        rule: '!has(self.serve) || self.serve == ''Deny'' || !has(self.effect) || self.effect ==
+                          ''Allow'''
                       - fieldPath: .release
                         message: a rule that denies trainings releases nothing; leave release out
-                        rule: '!has(self.release) || self.effect == ''Allow'''
+                        rule: '!has(self.release) || !has(self.effect) || self.effect == ''Allow'''
                   maxItems: 64
                   type: array
                   x-kubernetes-list-map-keys:

@@ -176,12 +176,12 @@ class PolicyRule(Model):
 
     CEL = (
         Rule(
-            "!has(self.serve) || self.serve == 'Deny' || self.effect == 'Allow'",
+            "!has(self.serve) || self.serve == 'Deny' || !has(self.effect) || self.effect == 'Allow'",
             "a rule that denies trainings allows no service; leave serve out",
             ".serve",
         ),
         Rule(
-            "!has(self.release) || self.effect == 'Allow'",
+            "!has(self.release) || !has(self.effect) || self.effect == 'Allow'",
             "a rule that denies trainings releases nothing; leave release out",
             ".release",
         ),
