@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import enum
 import importlib.util
+import json
 import random
 from pathlib import Path
 
@@ -16,9 +17,9 @@ _SOURCES = Path(simulations.__file__).parent / "templates"
 _READER = Path(comparison.__file__).parent / "dataset_statistics"
 _READER_FILES = ("notation.py", "table_files.py", "table_formats.py", "tables.py")
 
-RUN_CONFIG = """
-      label: ""  # the column to predict (default: the last one)
-      ignore: ""  # columns that the model must not see, separated by commas"""
+_RUN_CONFIG = """
+      label: {label}  # the column to predict (default: the last one)
+      ignore: {ignore}  # columns that the model must not see, separated by commas"""
 _TEST_SET = """\
   # server:
   #   data:
@@ -50,6 +51,11 @@ class Template(enum.StrEnum):
         """What pip has to install; empty if the library is there."""
         package = "scikit-learn" if self is Template.SKLEARN else self.value
         return "" if importlib.util.find_spec(self.value) else package
+
+
+def run_config(label: str = "", ignore: str = "") -> str:
+    """Return the lines below spec.app.runConfig."""
+    return _RUN_CONFIG.format(label=json.dumps(label), ignore=json.dumps(ignore))
 
 
 def add_reader(app: Path) -> None:
