@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Protocol
 
-from rich.console import Console
+from rich.console import Console, RenderableType
 from rich.live import Live
 from rich.text import Text
 
@@ -120,15 +120,26 @@ class Lines(View):
             self.start(_long_wait(self._status, seconds, cause, line))
 
 
-class LiveTable(View):
-    """A table that is redrawn in place, for terminals."""
+class Screen(Protocol):
+    """A place whose content is replaced: the last lines of a terminal, or the output of a notebook's cell."""
 
-    def __init__(self, console: Console, *, starts_edges: bool = True) -> None:
-        """Start drawing. starts_edges: see `for_console`."""
+    def update(self, renderable: RenderableType) -> None: ...
+
+    def stop(self) -> None: ...
+
+
+class LiveTable(View):
+    """A table that is redrawn in place."""
+
+    def __init__(self, console: Console, *, starts_edges: bool = True, screen: Screen | None = None) -> None:
+        """Start drawing on the screen (default: the console's terminal). starts_edges: see `for_console`."""
         self._arrivals = _Arrivals(starts_edges)
         self._status: Mapping[str, Any] = {}
-        self._live = Live(Text("starting"), console=console, refresh_per_second=10, transient=False)
-        self._live.start()
+        self._console = console
+        if screen is None:
+            screen = Live(Text("starting"), console=console, refresh_per_second=10, transient=False)
+            screen.start()
+        self._live = screen
 
     def start(self, text: str) -> None:
         """Show a step of the start until the first status arrives."""
@@ -144,7 +155,7 @@ class LiveTable(View):
 
     def note(self, text: str) -> None:
         """Print a note above the table, where it remains."""
-        self._live.console.print(text, highlight=False, markup=False)
+        self._console.print(text, highlight=False, markup=False)
 
     def close(self) -> None:
         """Leave the last table on the screen."""

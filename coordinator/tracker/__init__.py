@@ -4,6 +4,7 @@
 2. `mlflow_records`: what MLflow receives, pure.
 3. `mlflow_client`: MLflow's HTTP interface.
 4. `export`: sends what the tracker does not have yet. It can be repeated at any time.
+   `wandb_export` does the same for Weights & Biases, for simulations.
 
 `hanse simulate --track` and `hanse track` call `export`. On a cluster, the hub runs `__main__` as a Job now
 and then, so that a tracker that is down costs the training nothing.

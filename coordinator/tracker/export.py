@@ -28,7 +28,7 @@ _STATUSES: Final = {
 _METRICS_PER_REQUEST: Final = mlflow_client.MAXIMUM_ENTRIES - 1
 """One entry is the tag with the last complete round."""
 
-_CARRIED: Final = (stored_models.MODEL, stored_models.CARD, stored_models.APP)
+MODEL_FILES: Final = (stored_models.MODEL, stored_models.CARD, stored_models.APP)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -93,15 +93,14 @@ async def export(
             "hanse.dataset": training.dataset,
         }
         tags = own | mlflow_records.tags(configuration)
-        name = training.name.partition("/")[2]
+        name = training.run_name or training.name.partition("/")[2]
         run = await client.create_run(experiment, name, training.started_at or time.time(), tags)
-    await _log_parameters(client, run, configuration)
+    await _log_parameters(client, run, mlflow_records.settings(configuration, training.model_settings))
+    await _log_notes(client, run, training)
     last = await _log_rounds(client, run, training, directory)
     version, note = "", ""
     if training.ended_at is not None:
         version, note = await _log_model(client, target, run, training, directory)
-        if training.message:
-            await client.log(run, tags={"mlflow.note.content": training.message[:5000]})
         await client.end_run(run, _STATUSES.get(training.phase, "FINISHED"), training.ended_at)  # type: ignore[call-overload]
     url = f"{client.url}/#/experiments/{run.experiment}/runs/{run.id}"
     log.info("training logged in MLflow", uri=url, round=last)
@@ -109,14 +108,24 @@ async def export(
 
 
 async def _log_parameters(
-    client: mlflow_client.Client, run: mlflow_client.Run, configuration: Mapping[str, Any]
+    client: mlflow_client.Client, run: mlflow_client.Run, settings: Mapping[str, Any]
 ) -> None:
     """Log the parameters that the run lacks. MLflow never changes one."""
-    parameters = mlflow_records.parameters(configuration)
+    parameters = mlflow_records.parameters(settings)
     missing = sorted(parameters.keys() - run.parameters)
     for start in range(0, len(missing), mlflow_client.MAXIMUM_PARAMETERS):
         names = missing[start : start + mlflow_client.MAXIMUM_PARAMETERS]
         await client.log(run, parameters={name: parameters[name] for name in names})
+
+
+async def _log_notes(
+    client: mlflow_client.Client, run: mlflow_client.Run, training: run_files.Training
+) -> None:
+    """Log the name, the note and the tags where they differ. Without a note, it says how the run ended."""
+    tags = mlflow_records.note_tags(training.run_name, training.note or training.message, training.tags)
+    tags.setdefault(mlflow_records.USER_TAGS, "")
+    if changed := {key: value for key, value in tags.items() if run.tags.get(key, "") != value}:
+        await client.log(run, tags=changed)
 
 
 async def _log_rounds(
@@ -167,7 +176,7 @@ async def _log_model(
 ) -> tuple[str, str]:
     """Upload the model and register it. Return its version, and a sentence about what was not possible."""
     card = run_files.card(directory)
-    files = [name for name in _CARRIED if (directory / name).is_file()]
+    files = [name for name in MODEL_FILES if (directory / name).is_file()]
     if stored_models.MODEL not in files or not card:
         return "", ""
     if not run.artifacts.startswith("mlflow-artifacts:"):
@@ -175,9 +184,9 @@ async def _log_model(
             f"MLflow keeps files at {run.artifacts.partition('?')[0]}, where Hanse does not write, so the "
             "model is not logged; start the server with --serve-artifacts and name another experiment"
         )
-    note = ""
+    note, project = "", run_files.project(directory)
     try:
-        declared = mlflow_records.signature(run_files.project(directory))
+        declared = mlflow_records.signature(project)
     except mlflow_records.SignatureInvalid as error:
         declared, note = None, f"the model has no signature: {error}"
     place = mlflow_records.MODEL_DIRECTORY
@@ -185,7 +194,14 @@ async def _log_model(
         for name in files:
             await client.upload(run, f"{place}/{name}", directory / name)
         await client.upload(run, f"{place}/README.md", mlflow_records.read_me(card))
-        described = mlflow_records.ml_model(run.id, card, files, declared, training.ended_at or 0.0)
+        if is_pyfunc := mlflow_records.has_predictor(project):
+            for name, content in mlflow_records.environment_files(
+                project, card.get("configuration") or {}
+            ).items():
+                await client.upload(run, f"{place}/{name}", content)
+        described = mlflow_records.ml_model(
+            run.id, card, files, declared, training.ended_at or 0.0, is_pyfunc=is_pyfunc
+        )
         await client.upload(run, f"{place}/MLmodel", described)
         await client.log(run, tags={mlflow_records.MODEL_TAG: str(card.get("sha256"))})
     description = f"Round {card.get('round')} of {training.name}."

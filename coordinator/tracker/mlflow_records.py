@@ -22,6 +22,8 @@ ROUNDS_TAG: Final = "hanse.rounds"
 """The tag with the number of the last round whose metrics are complete."""
 MODEL_TAG: Final = "hanse.model"
 """The tag with the SHA-256 of the model that was uploaded."""
+USER_TAGS: Final = "hanse.tags"
+"""The tag with the tags of a simulation, separated by commas."""
 
 MODEL_DIRECTORY: Final = "model"
 """The folder of the model below the run's files."""
@@ -30,6 +32,8 @@ MAXIMUM_NAME_CHARACTERS: Final = 250
 MAXIMUM_VALUE_CHARACTERS: Final = 5000
 """Older servers reject longer tags, newer ones cut parameters at 6,000 characters."""
 
+_ENVIRONMENT: Final = "python_env.yaml"
+_REQUIREMENT: Final = re.compile(r"\w(?!.* -)[^@/\\\r\n]*")
 _PHASES: Final = {"ServerEvaluate": "server-evaluate"}
 _FORBIDDEN: Final = re.compile(r"[^A-Za-z0-9_\-. :/]")
 
@@ -52,11 +56,8 @@ def name_of(text: str) -> str:
     return "/".join(parts)[:MAXIMUM_NAME_CHARACTERS].strip("/") or "_"
 
 
-def metrics(record: round_history.Round, default_time: float) -> list[dict[str, Any]]:
-    """Return the metrics of a round.
-
-    default_time: Unix seconds, for a round without a time. Sending the same values again changes nothing.
-    """
+def values_of(record: round_history.Round) -> dict[str, float]:
+    """Return the numbers of a round by name, overall and for each cluster."""
     by_key: dict[str, float] = {}
     received = sent = 0
     for phase_name, phase in record.phases.items():
@@ -72,22 +73,69 @@ def metrics(record: round_history.Round, default_time: float) -> list[dict[str, 
         by_key["round/seconds"] = record.seconds
     if received or sent:
         by_key |= {"round/bytes_received": received, "round/bytes_sent": sent}
+    return by_key
+
+
+def metrics(record: round_history.Round, default_time: float) -> list[dict[str, Any]]:
+    """Return the metrics of a round.
+
+    default_time: Unix seconds, for a round without a time. Sending the same values again changes nothing.
+    """
     moment = int(
         ((record.started_at + (record.seconds or 0.0)) if record.started_at else default_time) * 1000
     )
     return [
         {"key": name_of(name), "value": _number(value), "timestamp": moment, "step": record.round}
-        for name, value in by_key.items()
+        for name, value in values_of(record).items()
     ]
 
 
-def parameters(configuration: Mapping[str, Any]) -> dict[str, str]:
-    """Return the parameters of a run from its record (federation/apps/run_record.py)."""
-    values = dict(configuration.get("runConfig") or {})
+def settings(configuration: Mapping[str, Any], model_settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the settings of a run from its record (federation/apps/run_record.py) and spec.model."""
+    values = {f"spec.{name}": value for name, value in model_settings.items()}
+    values |= configuration.get("runConfig") or {}
     if strategy := configuration.get("strategy"):
         values |= {"strategy": strategy["name"], "strategy.rounds": strategy["rounds"]}
         values |= {f"strategy.{name}": value for name, value in strategy.get("parameters", {}).items()}
+    return values
+
+
+def parameters(values: Mapping[str, Any]) -> dict[str, str]:
     return {name_of(name): _text(value) for name, value in values.items()}
+
+
+def note_tags(name: str, note: str, user_tags: Sequence[str]) -> dict[str, str]:
+    """Return the tags for a run's name, note and tags. Empty texts leave what MLflow has."""
+    values = {"mlflow.runName": name, "mlflow.note.content": note, USER_TAGS: ", ".join(user_tags)}
+    return {key: _text(value) for key, value in values.items() if value}
+
+
+def has_predictor(project: Mapping[str, Any]) -> bool:
+    return isinstance(_entry(project, "tool", "hanse", "predictor"), str)
+
+
+def environment_files(project: Mapping[str, Any], configuration: Mapping[str, Any]) -> dict[str, bytes]:
+    """Return the files from which MLflow builds an environment for a pyfunc model, by name."""
+    versions, dependencies = configuration.get("versions") or {}, _entry(project, "project", "dependencies")
+    requirements = [f"hanse=={versions['hanse']}" if "hanse" in versions else "hanse", "mlflow"]
+    for dependency in dependencies if isinstance(dependencies, list) else ():
+        if _REQUIREMENT.fullmatch(str(dependency)):  # pip would also take options and URLs
+            requirements.append(str(dependency))
+    python = {
+        "python": versions.get("python", "3.11"),
+        "build_dependencies": ["pip"],
+        "dependencies": ["-r requirements.txt"],
+    }
+    return {
+        "requirements.txt": "".join(f"{line}\n" for line in requirements).encode(),
+        _ENVIRONMENT: yaml.safe_dump(python).encode(),
+    }
+
+
+def _entry(table: Any, *keys: str) -> Any:
+    for key in keys:
+        table = table.get(key) if isinstance(table, Mapping) else None
+    return table
 
 
 def tags(configuration: Mapping[str, Any]) -> dict[str, str]:
@@ -109,9 +157,7 @@ def signature(project: Mapping[str, Any]) -> dict[str, Any] | None:
 
     Raises: SignatureInvalid.
     """
-    declared: Any = project
-    for key in ("tool", "hanse", "signature"):
-        declared = declared.get(key) if isinstance(declared, Mapping) else None
+    declared = _entry(project, "tool", "hanse", "signature")
     if declared is None:
         return None
     if not isinstance(declared, Mapping) or not declared.get("inputs"):
@@ -124,7 +170,13 @@ def signature(project: Mapping[str, Any]) -> dict[str, Any] | None:
 
 
 def ml_model(
-    run_id: str, card: Mapping[str, Any], files: Sequence[str], declared: Mapping[str, Any] | None, at: float
+    run_id: str,
+    card: Mapping[str, Any],
+    files: Sequence[str],
+    declared: Mapping[str, Any] | None,
+    at: float,
+    *,
+    is_pyfunc: bool = False,
 ) -> bytes:
     """Return the file `MLmodel`, which describes the folder of a model. at: Unix seconds."""
     created = dt.datetime.fromtimestamp(at, dt.UTC).strftime("%Y-%m-%d %H:%M:%S.%f")
@@ -140,6 +192,12 @@ def ml_model(
         "run_id": run_id,
         "utc_time_created": created,
     }
+    if is_pyfunc:
+        document["flavors"]["python_function"] = {
+            "loader_module": "hanse.pyfunc",
+            "env": {"virtualenv": _ENVIRONMENT},
+            "python_version": _entry(card, "configuration", "versions", "python") or "3.11",
+        }
     if declared:
         document["signature"] = {"params": None, **declared}
     return yaml.safe_dump(document, sort_keys=True).encode()

@@ -13,6 +13,7 @@ import dataclasses
 import datetime as dt
 import json
 import pathlib
+import re
 import tomllib
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
@@ -23,6 +24,7 @@ from federation.apps import errors as app_errors
 from federation.telemetry import round_history
 
 _REPORT: Final = "report.json"
+_URL_SECRETS: Final = re.compile(r"(?<=//)[^/]*@|\?.*")
 _START: Final = b'{"round":'
 
 
@@ -35,6 +37,8 @@ class Training:
     phase: as in its status.
     message: why it has ended; empty before.
     ended_at: Unix seconds; None before its end.
+    model_settings: see `model_settings`.
+    run_name, note, tags: what the user has written about a simulation.
     """
 
     uid: str
@@ -44,6 +48,10 @@ class Training:
     message: str = ""
     ended_at: float | None = None
     dataset: str = ""
+    model_settings: Mapping[str, Any] = dataclasses.field(default_factory=dict)
+    run_name: str = ""
+    note: str = ""
+    tags: tuple[str, ...] = ()
 
 
 def training_of(resource: Mapping[str, Any]) -> Training:
@@ -59,7 +67,21 @@ def training_of(resource: Mapping[str, Any]) -> Training:
         message=training_status.explanation(status)["message"] if training_status.has_ended(status) else "",
         ended_at=_seconds(ended) if ended else None,
         dataset=str((resource.get("spec") or {}).get("dataset", "")),
+        model_settings=model_settings((resource.get("spec") or {}).get("model") or {}),
     )
+
+
+def model_settings(fields: Mapping[str, Any], prefix: str = "model") -> dict[str, Any]:
+    """Return spec.model by paths such as `model.keep.metric`, without what gives access to a store."""
+    settings: dict[str, Any] = {}
+    for name, value in fields.items():
+        if value is None or name in ("credentials", "endpoint"):
+            continue
+        if isinstance(value, Mapping):
+            settings |= model_settings(value, f"{prefix}.{name}")
+        else:
+            settings[f"{prefix}.{name}"] = _URL_SECRETS.sub("", value) if name in ("url", "store") else value
+    return settings
 
 
 def rounds(directory: pathlib.Path, after: int) -> Iterator[round_history.Round]:

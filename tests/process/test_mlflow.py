@@ -6,14 +6,16 @@ import json
 import math
 import os
 import subprocess
+import sysconfig
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+import hanse
 from coordinator.tracker import export, mlflow_client, run_files
 from federation.telemetry import round_history
-from tests.fakes import controlplane
+from tests.fakes import controlplane, finished_runs
 from tests.process import federations, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
@@ -39,6 +41,18 @@ print(json.dumps({
     "run": version.run_id,
     "inputs": info.signature.inputs.to_dict(),
 }))
+"""
+
+PREDICT = """
+import json, sys
+url, *hanse_and_dependencies = sys.argv[1:]
+sys.path += hanse_and_dependencies
+import mlflow, pandas
+mlflow.set_tracking_uri(url)
+model = mlflow.pyfunc.load_model("models:/lab.study/1")
+patients = pandas.DataFrame({"age": 63, "sex": 1, "cp": 4, "chol": [None, 400], "ward": "A"}, ["a", "b"])
+name = mlflow.get_run(model.metadata.run_id).info.run_name
+print(json.dumps([name, model.predict(patients)["risk"].to_dict()]))
 """
 
 
@@ -111,6 +125,24 @@ def test_a_simulation_is_a_run_with_a_registered_model(url: str, tmp_path: Path)
     assert "model/model.safetensors" in tracked["files"]
     assert tracked["run"] == name
     assert [tensor["name"] for tensor in tracked["inputs"]] == ["age", "scan"]
+
+
+def test_mlflow_loads_the_model_of_a_renamed_run(
+    url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    finished_runs.write("a", {}, {"auc": 0.8})
+    for name in ("draft", "final"):
+        hanse.run("a").edit(name=name)
+        assert running.complete(tmp_path, "track", "a", "--to", url).process.returncode == 0
+
+    command = [PROGRAMS / "python", "-c", PREDICT, url, running.ROOT, sysconfig.get_path("purelib")]
+    read = subprocess.run(command, env={**os.environ, **SETTINGS}, capture_output=True, text=True)
+
+    assert read.returncode == 0, read.stderr
+    name, risks = json.loads(read.stdout.splitlines()[-1])
+    assert name == "final"
+    assert 0 < risks["a"] != risks["b"] < 1
 
 
 async def test_numbers_that_json_lacks_and_many_clusters(url: str, tmp_path: Path) -> None:

@@ -17,7 +17,7 @@ from tests.process import running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
 
-PACKAGES = {"coordinator", "crds", "edge_agent", "federation", "manifests", "simulations"}
+PACKAGES = {"coordinator", "crds", "edge_agent", "federation", "hanse", "manifests", "simulations"}
 
 
 @pytest.fixture(scope="module")
@@ -40,7 +40,13 @@ def test_it_contains_only_what_users_run(wheel: Path) -> None:
     assert {name.partition("/")[0] for name in names if ".dist-info/" not in name} == PACKAGES
     parts = {part for name in names for part in Path(name).parts}
     assert not {"tests", "bench", "chaos", "conftest.py", "make_data.py"} & parts
-    assert {"hanse.proto", "page.html", "hanse.dev_federatedtrainings.yaml", "cleveland.csv"} <= parts
+    assert {
+        "tour.ipynb",
+        "hanse.proto",
+        "page.html",
+        "hanse.dev_federatedtrainings.yaml",
+        "cleveland.csv",
+    } <= parts
 
 
 @pytest.mark.promise("Hanse installed from a wheel runs the example in any directory")

@@ -36,7 +36,7 @@ SOURCES = {
     "find-links": "UV_FIND_LINKS",
     "cert": "SSL_CERT_FILE",
 }
-PACKAGES = ("coordinator", "edge_agent", "federation", "simulations")
+PACKAGES = ("coordinator", "edge_agent", "federation", "hanse", "simulations")
 PIP = ("-m", "pip", "install", "--quiet", "--disable-pip-version-check")
 
 

@@ -40,7 +40,7 @@ def _values(text: str) -> list[str]:
     sequence = f"[{text}]"
     try:
         node = yaml.compose(sequence, yaml.SafeLoader)
-    except (RecursionError, yaml.YAMLError):
+    except (OverflowError, RecursionError, ValueError, yaml.YAMLError):
         return []
     if not isinstance(node, yaml.SequenceNode):
         return []

@@ -9,6 +9,7 @@ from typing import Any
 
 from coordinator.cli.common import output, runs
 from coordinator.cli.model import model_cards
+from coordinator.cli.training import watch
 from federation import training_status
 from federation.telemetry import app_metrics
 from simulations.local import earlier_runs, results, run_notes
@@ -82,6 +83,12 @@ def of_training(resource: Mapping[str, Any]) -> Record:
         metrics=_metrics(status.get("metrics") or (), main),
         settings=dict(model_cards.flat({**(spec.get("app") or {}).get("runConfig", {}), "spec": fields})),
     )
+
+
+def of_hub(namespace: str, *, everywhere: bool = False) -> list[Record]:
+    """Return a hub's trainings, oldest first. Raises: Refused, KubernetesError."""
+    _, resources = watch.listed(namespace, everywhere)
+    return sorted(map(of_training, resources), key=lambda record: record.created_at)
 
 
 def of_directory(directory: Path) -> Record:

@@ -13,7 +13,6 @@ import typer
 from coordinator.cli.common import groups, output, runs, tables, times
 from coordinator.cli.experiment import records, selection
 from coordinator.cli.model import models
-from coordinator.cli.training import watch
 from simulations.local import earlier_runs, run_notes
 
 _NARROW_SETTINGS = 5
@@ -68,7 +67,7 @@ def show(
     Example: `hanse runs list --where 'learning-rate<0.5' --sort auc`
     """
     if namespace or output.cluster_options():
-        all_runs = [records.of_training(resource) for resource in watch.listed(namespace, False)[1]]
+        all_runs = records.of_hub(namespace)
         if_empty = f"there is no training; start one with: {output.command('apply', 'FILE')}"
     else:
         all_runs = records.of_simulations()

@@ -127,19 +127,22 @@ def setting_columns(records: Sequence[Record], names: Sequence[str]) -> list[str
 def value_of(record: Record, column: str) -> Any:
     """Return a run's value in a column; None if it is missing or NaN."""
     value = record.settings.get(column.removeprefix(grid.RUN_CONFIG))
-    value = facts(record).get(column, record.metrics.get(column.removeprefix(f"{record.phase}."), value))
+    value = facts(record).get(column, record.metrics.get(column, value))
     return None if isinstance(value, float) and math.isnan(value) else value
 
 
 def cell(record: Record, column: str) -> str:
     """Return a value for people. Metrics are rounded and settings are not."""
     value = value_of(record, column)
-    is_exact = isinstance(value, float) and column.removeprefix(f"{record.phase}.") not in record.metrics
+    is_exact = isinstance(value, float) and column not in record.metrics
     return repr(value) if is_exact else model_cards.shown(value)
 
 
 def _column(typed: str, records: Sequence[Record], option: str) -> str:
     name = typed.strip()
+    for record in records:  # as `hanse runs compare` names them
+        if (metric := name.removeprefix(f"{record.phase}.")) in record.metrics:
+            return metric
     if not records or any(value_of(record, name) is not None for record in records):
         return name
     columns = {

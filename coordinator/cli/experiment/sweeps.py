@@ -81,7 +81,7 @@ class Sweep:
         with (
             local_run.environment_of(self._request),
             scratch.directory("sweep") as directory,
-            processes.fork_server(directory, "coordinator.hub.app", extra=threads) as server,
+            processes.fork_server(directory, f"{__package__}.preload", extra=threads) as server,
         ):
             self._check(directory)  # the server imports meanwhile
             for simulation in (trial.simulation for trial in self.trials):
@@ -94,7 +94,7 @@ class Sweep:
             self._track(self._request.track)
 
     def _check(self, directory: Path) -> None:
-        for trial in self.trials:
+        for trial in reversed(self.trials):  # the slow check comes last
             is_first = trial is self.trials[0]
             with scenario.unpacked(trial.simulation.plan, directory) as plan:
                 preflight.check(plan, results=trial.simulation.directory, port=0, imports_app=is_first)

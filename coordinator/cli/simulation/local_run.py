@@ -134,7 +134,7 @@ def planned(
 ) -> LocalRun:
     """Apply the options to the manifests (default: read them). Raises: SimulationError, ManifestError."""
     plan = scenario.with_settings(manifests or scenario.read(Path(request.directory)), request.settings)
-    plan = scenario.with_edges(plan, request.edges) if request.edges else plan
+    plan = plan if request.edges is None else scenario.with_edges(plan, request.edges)
     if resumed:
         plan = resuming.with_first_model(plan, resumed)
     elif not on_clusters:

@@ -258,7 +258,7 @@ def _sum_up(
         continuation=continuation,
     )
     if request.track:
-        tracking.show(tracking.finish(simulation.directory, request.track))
+        typer.echo(tracking.sentence(tracking.finish(simulation.directory, request.track)))
     summary.draw(console, outcome, simulation.directory)  # last, because it takes a second
 
 

@@ -73,7 +73,7 @@ def show(
     console.print(f"{outcome.training}: {outcome.state}", style=style, highlight=False, markup=False)
     if outcome.message:
         console.print(outcome.message.partition("\n")[0], highlight=False, markup=False)
-    for line in _problems(outcome):
+    for line in problems(outcome):
         console.print(line, highlight=False, markup=False, emoji=False, soft_wrap=True)
     series = curves(outcome)
     if drawn := app_metrics.main(series, _deciding(outcome)):
@@ -96,7 +96,7 @@ def show(
         console.print(line, highlight=False, markup=False, soft_wrap=True)
 
 
-def _problems(outcome: results.Outcome) -> Iterator[str]:
+def problems(outcome: results.Outcome) -> Iterator[str]:
     """Yield why clusters did not take part, and then each failure with the lines of the app."""
     clusters_by_text: dict[str, list[str]] = {}
     for cluster in outcome.clusters:

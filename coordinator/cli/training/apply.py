@@ -81,29 +81,10 @@ def apply(
     """
     if bool(file) == bool(filename):
         output.refuse("name one manifest, as in `hanse apply training.yaml`")
-    path = Path(file or filename)
-    objects: list[client.Object] = []
-    for resource in read(path, settings or []):
-        document = resource.manifest(defaults=False)
-        if namespace:
-            document["metadata"]["namespace"] = namespace
-        objects += apps.for_cluster(document, _file(path).parent, signature_paths or ())
-    trainings = [manifest for manifest in objects if manifest["kind"] == watch.KIND]
-    names = [f"{training['metadata']['namespace']}/{training['metadata']['name']}" for training in trainings]
-
-    async def work(api: client.Client) -> None:
-        if dry_run is DryRun.SERVER:
-            for manifest in objects:
-                await _apply(api, manifest, dry_run=True)
-            return
-        await create_namespaces(api, objects)
-        for manifest in trainings:  # one that is refused shall not have changed its app
-            await _apply(api, manifest, dry_run=True)
-        for manifest in objects:
-            await _apply(api, manifest)
-
+    objects = packed(Path(file or filename), settings or [], namespace, signature_paths or ())
+    names = training_names(objects)
     if dry_run is not DryRun.CLIENT:
-        kube_api.run(work)
+        kube_api.run(lambda api: send(api, objects, dry_run=dry_run is DryRun.SERVER))
     if dry_run is not DryRun.NONE:
         lines = (
             f"{manifest['kind']} {manifest['metadata']['name']} would be applied" for manifest in objects
@@ -119,6 +100,36 @@ def apply(
         f"{name} is applied; follow it with: {next_}" for name, next_ in zip(names, nexts, strict=True)
     )
     output.result(form, text, {"applied": names})
+
+
+def packed(
+    place: Path, settings: Sequence[str], namespace: str, signatures: Sequence[Path]
+) -> list[client.Object]:
+    """Return the objects of a manifest with its packed app. Raises: ManifestError, AppError."""
+    objects: list[client.Object] = []
+    for resource in read(place, settings):
+        document = resource.manifest(defaults=False)
+        if namespace:
+            document["metadata"]["namespace"] = namespace
+        objects += apps.for_cluster(document, _file(place).parent, signatures)
+    return objects
+
+
+def training_names(objects: Sequence[client.Object]) -> list[str]:
+    """Return NAMESPACE/NAME of each training."""
+    trainings = [manifest["metadata"] for manifest in objects if manifest["kind"] == watch.KIND]
+    return [f"{metadata['namespace']}/{metadata['name']}" for metadata in trainings]
+
+
+async def send(api: client.Client, objects: Sequence[client.Object], *, dry_run: bool = False) -> None:
+    """Apply the objects. Raises: Refused, KubernetesError."""
+    if not dry_run:
+        await create_namespaces(api, objects)
+        for manifest in objects:
+            if manifest["kind"] == watch.KIND:  # one that is refused shall not have changed its app
+                await _apply(api, manifest, dry_run=True)
+    for manifest in objects:
+        await _apply(api, manifest, dry_run=dry_run)
 
 
 def read(place: Path, settings: Sequence[str]) -> list[meta.Resource | api_manifests.ConfigMap]:

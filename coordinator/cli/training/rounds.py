@@ -55,10 +55,7 @@ def show(
 
     Examples: `hanse trainings rounds cardiology/hospitals`, `hanse trainings rounds hanse-runs/RUN -o csv`
     """
-    source = runs.find(training, namespace, in_context=True)
-    rounds, gap = (
-        _of_run(source) if isinstance(source, Path) else kube_api.run(lambda api: _of_hub(api, source))
-    )
+    rounds, gap = read(runs.find(training, namespace, in_context=True))
     if form is Output.CSV:
         typer.echo(to_csv(rounds), nl=False)
     elif form in (Output.JSON, Output.YAML):
@@ -75,8 +72,12 @@ def show(
         output.note(tables.plain(f"round {incomplete[-1].round}: {incomplete[-1].left_out}"))
 
 
+def read(source: Path | str) -> tuple[list[round_history.Round], str]:
+    """Return the rounds of what `runs.find` returns, and a sentence about what they lack, if anything."""
+    return _of_run(source) if isinstance(source, Path) else kube_api.run(lambda api: _of_hub(api, source))
+
+
 def _of_run(directory: Path) -> tuple[list[round_history.Round], str]:
-    """Return the rounds, and a sentence about what they lack; empty if they are complete."""
     file = directory / round_history.FILE
     if file.exists():
         with file.open(encoding="utf-8", errors="replace") as lines:
@@ -94,7 +95,7 @@ def _of_run(directory: Path) -> tuple[list[round_history.Round], str]:
 
 
 async def _of_hub(api: client.Client, training: str) -> tuple[list[round_history.Round], str]:
-    """Like `_of_run`. Raises: Refused, KubernetesError."""
+    """Raises: Refused, KubernetesError."""
     status = (await watch.find(api, training)).get("status") or {}
     rounds = await stored.read(api, *kube_api.namespaced(training))
     finished = _finished(status.get("phase"), (status.get("round") or {}).get("current"))

@@ -1,9 +1,10 @@
-"""Logs simulations in MLflow: `hanse simulate --track` while they run, and `hanse track` afterwards."""
+"""Logs simulations in a tracker: `hanse simulate --track` while they run, and `hanse track` afterwards."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import dataclasses
 import json
 import os
 import re
@@ -16,9 +17,9 @@ from typing import Annotated, Any
 import typer
 
 from coordinator.cli.common import event_loop, output, runs
-from coordinator.tracker import export, mlflow_client, run_files
+from coordinator.tracker import export, mlflow_client, run_files, wandb_export
 from federation.api.training import TRACKER_PATTERN
-from simulations.local import earlier_runs, live_status, scenario
+from simulations.local import earlier_runs, live_status, run_notes, scenario
 from simulations.local.results import REPORT_FILE
 
 FILE = "tracking.json"
@@ -37,7 +38,8 @@ Url = Annotated[
         "--track",
         metavar="URL",
         help="Log the run in this MLflow server, with the credentials in MLFLOW_TRACKING_USERNAME and "
-        "MLFLOW_TRACKING_PASSWORD, or MLFLOW_TRACKING_TOKEN.",
+        "MLFLOW_TRACKING_PASSWORD, or MLFLOW_TRACKING_TOKEN. wandb://ENTITY/PROJECT logs it in "
+        "Weights & Biases after its end.",
     ),
 ]
 
@@ -46,11 +48,11 @@ def track(
     name: Annotated[str, typer.Argument(metavar="RUN", help=f"{runs.SIMULATION}.")],
     to: Annotated[
         str,
-        typer.Option(metavar="URL", help="The MLflow server (default: the one of `hanse simulate --track`)."),
+        typer.Option(metavar="URL", help="As for `hanse simulate --track` (default: the run's tracker)."),
     ] = "",
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Log a finished simulation in MLflow. Sends only what is missing there.
+    """Log a finished simulation in MLflow or Weights & Biases. Sends only what is missing there.
 
     Example: `hanse track hanse-runs/hospitals-20261222-100000-1 --to http://127.0.0.1:5000`
     """
@@ -78,12 +80,19 @@ def check(url: str, option: str) -> None:
             f"{option}: put no password into the URL; set {mlflow_client.USERNAME} and "
             f"{mlflow_client.PASSWORD} instead"
         )
-    if not re.match(TRACKER_PATTERN, url):
+    if url.startswith(wandb_export.SCHEME):
+        try:
+            wandb_export.target(url)
+        except wandb_export.ExportFailed as error:
+            output.refuse(f"{option} {url}: {error}")
+    elif not re.match(TRACKER_PATTERN, url):
         output.refuse(f"{option} {url}: want a URL such as http://127.0.0.1:5000")
 
 
 async def follow(results: Path, url: str, plan: scenario.Scenario) -> None:
     """Log a running simulation until this is cancelled. Failures are ignored, because `finish` follows."""
+    if url.startswith(wandb_export.SCHEME):  # its package would block the event loop
+        return
     configuration = scenario.configuration(plan)
     while True:
         began = time.monotonic()
@@ -105,18 +114,21 @@ def finish(results: Path, url: str) -> dict[str, str]:
         options = ["--to", shlex.quote(url)]
     configuration = earlier_runs.read_json(results / REPORT_FILE).get("configuration") or {}
     try:
-        logged = event_loop.run(_export(results, url, configuration))
+        if url.startswith(wandb_export.SCHEME):
+            logged = wandb_export.send(url, _training(results), results, configuration)
+        else:
+            logged = event_loop.run(_export(results, url, configuration))
     except asyncio.CancelledError:
         raise KeyboardInterrupt from None
-    except (mlflow_client.TrackerFailed, OSError) as error:
+    except (mlflow_client.TrackerFailed, wandb_export.ExportFailed, OSError) as error:
         again = output.command("track", shlex.quote(earlier_runs.shown(results)), *options)
         return {"url": "", "message": f"{str(error).rstrip('.')}. To log the run later: {again}"}
     return {"url": logged.url, "message": logged.note}
 
 
-def show(result: dict[str, str]) -> None:
-    """Print what `finish` has returned, below the summary of a run."""
-    typer.echo(f"{'tracked':<13}{_text(result)}" if result["url"] else f"not tracked: {result['message']}")
+def sentence(result: dict[str, str]) -> str:
+    """Return the line for a result of `finish`, below the summary of a run."""
+    return f"{'tracked':<13}{_text(result)}" if result["url"] else f"not tracked: {result['message']}"
 
 
 def _text(result: dict[str, str]) -> str:
@@ -127,10 +139,15 @@ async def _export(results: Path, url: str, configuration: Mapping[str, Any]) -> 
     """Raises: TrackerFailed, OSError."""
     resource = earlier_runs.training_of(results)
     named = ((resource.get("spec") or {}).get("tracking") or {}).get("mlflow") or {}
-    training = run_files.training_of(resource)
+    training = _training(results)
     target = export.Target.of(training.name, named.get("experiment"), named.get("registeredModel"))
     async with mlflow_client.connect(url, _credentials()) as client:
         return await export.export(client, target, training, results, configuration)
+
+
+def _training(results: Path) -> run_files.Training:
+    notes, training = run_notes.read(results), run_files.training_of(earlier_runs.training_of(results))
+    return dataclasses.replace(training, run_name=notes.name, note=notes.note, tags=notes.tags)
 
 
 def _credentials() -> dict[str, str]:

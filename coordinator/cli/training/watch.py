@@ -56,9 +56,17 @@ async def followed(
     api: client.Client, training: str, timeout: float | None, console: Console
 ) -> dict[str, Any]:
     """Show a training (NAMESPACE/NAME) until it ends. Return its last status. Raises: Refused."""
-    namespace, name = kube_api.namespaced(training)
     is_quiet = output.is_set(output.QUIET)
     display = view.Silent() if is_quiet else view.for_console(console, starts_edges=False)
+    with contextlib.closing(display):
+        return await shown_in(display, api, training, timeout)
+
+
+async def shown_in(
+    display: view.View, api: client.Client, training: str, timeout: float | None
+) -> dict[str, Any]:
+    """Like `followed`, in a view that the caller closes."""
+    namespace, name = kube_api.namespaced(training)
     last: dict[str, Any] = {}
     try:
         async with asyncio.timeout(timeout):
@@ -74,8 +82,6 @@ async def followed(
             f"{training} is still {phase} after {timeout:g} s" + (f": {why}" if why else ""),
             output.FAILED,
         ) from error
-    finally:
-        display.close()
     raise output.Refused(f"{training} was deleted", output.FAILED)
 
 

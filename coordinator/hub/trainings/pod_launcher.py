@@ -270,7 +270,7 @@ class PodLauncher:
             credentials=None if mlflow.credentials is None else pathlib.Path(TRACKER_CREDENTIALS),
             training={
                 "metadata": {"name": training.name, "namespace": training.namespace, "uid": training.uid},
-                "spec": {"dataset": training.spec.dataset},
+                "spec": {"dataset": training.spec.dataset, "model": training.spec.model.manifest()},
                 "status": {key: value for key, value in training.status.items() if key not in _NOT_TRACKED},
             },
             configuration=run_record.describe(

@@ -1,0 +1,79 @@
+"""Logs a simulation in Weights & Biases, with its own package, its login and the names that MLflow gets.
+
+The run's id is the training's uid, and its summary has the last round. A repeated export continues there.
+"""
+
+from __future__ import annotations
+
+import importlib
+import importlib.util
+import pathlib
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+from coordinator.tracker import export, mlflow_records, run_files
+
+SCHEME: Final = "wandb://"
+
+_ADDRESS: Final = re.compile(rf"{SCHEME}(?:([\w.-]+)/)?([\w. -]{{1,128}})/?")
+_TAG_CHARACTERS: Final = 64
+
+
+class ExportFailed(Exception):
+    """The text is one sentence."""
+
+
+def target(url: str) -> tuple[str | None, str]:
+    """Return entity and project. Raises: ExportFailed, also if the package is missing."""
+    match = _ADDRESS.fullmatch(url)
+    if match is None:
+        raise ExportFailed(f"want {SCHEME}PROJECT or {SCHEME}ENTITY/PROJECT")
+    package = importlib.util.find_spec("wandb")
+    if package is None or package.origin is None:  # its directory of runs has the same name
+        raise ExportFailed("this needs the package wandb; run `pip install wandb`, and then `wandb login`")
+    return match[1], match[2]
+
+
+def send(
+    url: str, training: run_files.Training, directory: pathlib.Path, configuration: Mapping[str, Any]
+) -> export.Logged:
+    """Log settings, metrics and the model. directory: see `run_files`. Raises: ExportFailed, OSError."""
+    entity, project = target(url)
+    wandb = importlib.import_module("wandb")
+    try:
+        with (
+            wandb.init(
+                entity=entity,
+                project=project,
+                id=training.uid,
+                resume="allow",
+                reinit="create_new",  # a notebook may have a run of its own
+                name=training.run_name or training.name.partition("/")[2],
+                notes=training.note or training.message,
+                tags=[tag[:_TAG_CHARACTERS] for tag in training.tags],
+                config=mlflow_records.settings(configuration, training.model_settings),
+                # Nothing about this machine is sent: no output, code, packages or load.
+                settings={
+                    "silent": True,
+                    "console": "off",
+                    "disable_git": True,
+                    "save_code": False,
+                    "x_disable_meta": True,
+                    "x_disable_stats": True,
+                    "x_save_requirements": False,
+                },
+            ) as run
+        ):
+            for record in run_files.rounds(directory, int(run.summary.get("round", -1))):
+                run.log(mlflow_records.values_of(record) | {"round": record.round}, step=record.round)
+            if files := [directory / name for name in export.MODEL_FILES if (directory / name).is_file()]:
+                artifact = wandb.Artifact(training.name.replace("/", "."), type="model")
+                for file in files:
+                    artifact.add_file(str(file))
+                run.log_artifact(artifact)
+            address = str(pathlib.Path(run.dir).parent) if run.offline else run.url
+            run.finish(exit_code=int(training.phase == "Failed"))
+            return export.Logged(address)
+    except (wandb.Error, ValueError) as error:
+        raise ExportFailed(f"Weights & Biases: {' '.join(str(error).split())[:300]}") from error

@@ -1,0 +1,58 @@
+"""Hanse for notebooks and scripts. The functions do what the commands of the same name do.
+
+    run = hanse.simulate("study", rounds=20)
+    run.rounds().to_pandas()
+    best = hanse.sweep("study", {"learning-rate": [0.1, 0.3]}).best()
+    hanse.runs(where="auc>0.8", sort="auc")
+    hanse.Hub("hub.yaml").apply("study")
+
+Each function blocks until it is done, also in Jupyter. It raises `Error` with the sentence that the command
+prints. KeyboardInterrupt ends all its processes. Only the names in `__all__` are a stable interface.
+"""
+
+from __future__ import annotations
+
+import importlib
+from typing import TYPE_CHECKING
+
+from hanse.errors import Error, TrainingFailed
+
+__all__ = [
+    "Error",
+    "Hub",
+    "Run",
+    "Runs",
+    "Table",
+    "TrainingFailed",
+    "new",
+    "run",
+    "runs",
+    "simulate",
+    "sweep",
+]
+
+_MODULES = {
+    "Hub": "hubs",
+    "Table": "tables",
+    **dict.fromkeys(("Run", "Runs"), "results"),
+    **dict.fromkeys(("new", "run", "runs", "simulate", "sweep"), "local"),
+}
+"""The module of each name. It is imported at the first use, because that takes a second."""
+
+if TYPE_CHECKING:
+    from hanse.hubs import Hub
+    from hanse.local import new, run, runs, simulate, sweep
+    from hanse.results import Run, Runs
+    from hanse.tables import Table
+else:
+
+    def __getattr__(name: str) -> object:
+        if name == "__version__":
+            return importlib.import_module("federation.release").version()
+        if name not in _MODULES:
+            raise AttributeError(f"module 'hanse' has no attribute {name!r}")
+        return getattr(importlib.import_module(f"hanse.{_MODULES[name]}"), name)
+
+
+def __dir__() -> list[str]:
+    return __all__

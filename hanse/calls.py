@@ -1,0 +1,140 @@
+"""Lets a function use the code of the commands: their options, their settings, and errors as exceptions."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import dataclasses
+import itertools
+import json
+import os
+import threading
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+from typing import Protocol, runtime_checkable
+
+import click
+import structlog
+
+from coordinator.cli.common import diagnostics, groups, output, times
+from coordinator.cli.experiment import grid
+from federation.api.training import FederatedTraining
+from hanse import errors
+
+PathLike = str | os.PathLike[str]
+Texts = str | Iterable[str]
+"""One text or several."""
+
+_ROUNDS = "num-server-rounds"
+
+
+@runtime_checkable
+class DataFrame(Protocol):
+    """What Hanse uses of a pandas.DataFrame."""
+
+    def to_csv(self, path: Path, /, *, index: bool) -> object: ...
+
+
+@dataclasses.dataclass(frozen=True)
+class Connection:
+    """The options that choose a hub."""
+
+    kubeconfig: Path | None
+    context: str | None
+    hub_namespace: str
+
+
+class _Logging:
+    """While any call runs, structlog prints only warnings, unless the caller has configured it."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._calls = 0
+        self._is_ours = False
+
+    def __enter__(self) -> None:
+        with self._lock:
+            self._calls += 1
+            if not structlog.is_configured():
+                self._is_ours = True
+                diagnostics.to_stderr()
+
+    def __exit__(self, *_: object) -> None:
+        with self._lock:
+            self._calls -= 1
+            if self._is_ours and not self._calls:
+                self._is_ours = False
+                structlog.reset_defaults()
+
+
+_LOGGING = _Logging()
+
+
+@contextlib.contextmanager
+def as_command(connection: Connection | None = None, *, quiet: bool = False) -> Iterator[None]:
+    """Run a block like the body of a command. Raises: Error, KeyboardInterrupt."""
+    context = click.Context(click.Command("hanse"), info_name="hanse")
+    context.meta.update({output.LIBRARY: True, output.QUIET: quiet})
+    if connection:
+        context.meta.update({output.KUBECONFIG: connection.kubeconfig, output.CONTEXT: connection.context})
+    try:
+        with _LOGGING, context, groups.refusals(context):
+            yield
+    except asyncio.CancelledError:
+        raise KeyboardInterrupt from None
+    except output.Refused as error:
+        kind = KeyboardInterrupt if error.code == output.INTERRUPTED else errors.Error
+        raise kind(output.sentence(str(error))) from None
+
+
+def path(typed: PathLike) -> Path:
+    """Expand `~`, as a shell does for a command."""
+    return Path(os.path.expanduser(typed))  # noqa: PTH111  # Path's method raises for an unknown user
+
+
+def texts(typed: Texts) -> list[str]:
+    return [typed] if isinstance(typed, str) else list(typed)
+
+
+def seconds(timeout: float | str | None) -> float | None:
+    """Read a number of seconds, or a text such as `10m`. Raises: Refused."""
+    try:
+        return None if timeout is None else times.DURATION.convert(timeout, None, None)
+    except click.BadParameter as error:
+        raise output.Refused(f"timeout: {error.message}") from error
+
+
+def settings(values: Mapping[str, object] | None) -> list[str]:
+    """Return the options `--set` for values by name. Raises: Refused."""
+    return [f"{grid.path_of(name)}={yaml_value(name, value)}" for name, value in (values or {}).items()]
+
+
+def rounds_setting(training: FederatedTraining, rounds: int) -> str:
+    """Return the option `--set` for the number of rounds."""
+    if rounds < 1:
+        raise output.Refused(f"rounds is {rounds}; want at least 1")
+    field = "spec.strategy.rounds" if training.spec.strategy else grid.path_of(_ROUNDS)
+    return f"{field}={yaml_value('rounds', rounds)}"
+
+
+def yaml_values(name: str, values: object) -> list[str]:
+    """Return the values of one setting of a sweep. Raises: Refused."""
+    if isinstance(values, str | Mapping) or not isinstance(values, Iterable):
+        raise output.Refused(f"{name} is {values!r:.80}; want a list of values, such as [0.1, 0.3]")
+    first_values = list(itertools.islice(values, grid.MAX_RUNS + 1))
+    if len(first_values) > grid.MAX_RUNS:
+        raise output.Refused(f"{name} has too many values; a sweep has 1 to {grid.MAX_RUNS:,} runs")
+    return [yaml_value(name, value) for value in first_values]
+
+
+def yaml_value(name: str, value: object) -> str:
+    """Return a value as `--set` reads it. numpy's values and paths are accepted. Raises: Refused."""
+    try:
+        return json.dumps(
+            value,
+            ensure_ascii=False,
+            allow_nan=False,
+            default=lambda item: os.fspath(item) if isinstance(item, os.PathLike) else item.tolist(),
+        )
+    except (AttributeError, TypeError, ValueError) as error:
+        raise output.Refused(f"{name} is {value!r:.80}; want a finite number, a text or a boolean") from error

@@ -1,0 +1,208 @@
+"""The functions for federations on this machine."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import Literal
+
+from coordinator.cli.common import event_loop, output
+from coordinator.cli.common import runs as run_finder
+from coordinator.cli.experiment import records, selection, sweep_summary, sweeps
+from coordinator.cli.simulation import local_run, resuming, summary, templates
+from coordinator.cli.simulation import new as new_command
+from coordinator.cli.simulation import simulate as simulate_command
+from coordinator.cli.training import tracking
+from coordinator.display import view
+from federation import scratch
+from hanse import calls, errors, progress
+from hanse.results import Run, Runs
+from simulations.local import checkpoints, earlier_runs, results, run_notes, scenario
+from simulations.partitions import schemes
+
+
+def new(
+    directory: calls.PathLike,
+    *,
+    template: Literal["sklearn", "torch", "xgboost"] | None = None,
+    app: calls.PathLike | None = None,
+    partition: calls.PathLike | calls.DataFrame | None = None,
+    edges: int | None = None,
+    by: str = "",
+    dirichlet: float | None = None,
+    label: str = "",
+    seed: int = 0,
+) -> Path:
+    """Create a federation in a new directory, and return that directory.
+
+    template, app: a classifier for tables, or a copy of your Flower app (default: a small example, and with
+        `partition` the template sklearn).
+    partition: a CSV or Parquet file, or the columns of a pandas.DataFrame, to divide evenly among `edges`.
+    by: a column whose values become the edges. With `edges`, rows with the same value stay together.
+    dirichlet: alpha of a distribution that divides each class of `label` unevenly; 0.5 is usual.
+    """
+    with calls.as_command(), scratch.directory("table") as temporary:
+        if template is not None and template not in list(templates.Template):
+            raise output.Refused(
+                f"there is no template {template}; there are {', '.join(templates.Template)}"
+            )
+        if isinstance(partition, calls.DataFrame):
+            partition.to_csv(temporary / "table.csv", index=False)
+            partition = temporary / "table.csv"
+        new_command.create(
+            calls.path(directory),
+            None if app is None else calls.path(app),
+            templates.Template(template) if template else None,
+            None if partition is None else calls.path(partition),
+            schemes.Scheme(edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed),
+        )
+    return calls.path(directory)
+
+
+def simulate(
+    directory: calls.PathLike | None = None,
+    *,
+    rounds: int | None = None,
+    settings: Mapping[str, object] | None = None,
+    edges: int | None = None,
+    name: str = "",
+    note: str = "",
+    tags: calls.Texts = (),
+    timeout: float | str | None = None,
+    resume: bool = False,
+    track: str | None = None,
+    offline: bool = False,
+    quiet: bool = False,
+) -> Run:
+    """Run a whole federation on this machine, and show its progress.
+
+    directory: its manifests (default: this directory if it has a training.yaml, else an example).
+    rounds: sets spec.strategy.rounds, or without a strategy the app's num-server-rounds.
+    settings: such as {"learning-rate": 0.1, "spec.clusters.minimum": 2}.
+    timeout: seconds, or a text such as "10m".
+    resume: continue the latest unfinished run of `directory`, which may also name a run.
+    track: the URL of an MLflow server, or wandb://ENTITY/PROJECT.
+
+    Raises: Error; TrainingFailed unless it completes; KeyboardInterrupt after it has stored the last model.
+    """
+    with calls.as_command(quiet=quiet):
+        notes = run_notes.checked(name, note, calls.texts(tags))
+        place = None if directory is None else calls.path(directory)
+        earlier, resumed = resuming.find(place) if resume else (None, None)
+        if earlier and resumed:
+            request = _request(resumed.federation(earlier), rounds, settings, edges, track, offline)
+            request = resuming.repeated(earlier, resumed, request)
+        else:
+            request = _request(place, rounds, settings, edges, track, offline)
+        simulation = local_run.planned(
+            request, notes, keep=earlier, timeout=calls.seconds(timeout), resumed=resumed
+        )
+        with local_run.environment_of(request), simulation.prepared():
+            outcome = event_loop.run(simulation.train(progress.of_training()))
+            simulation.record(outcome)
+            if request.track:
+                output.note(tracking.sentence(tracking.finish(simulation.directory, request.track)))
+            summary.draw(progress.console(), outcome, simulation.directory)
+        return _completed(outcome, simulation.directory)
+
+
+def _completed(outcome: results.Outcome, directory: Path) -> Run:
+    finished = Run(records.of_directory(directory))
+    if outcome.succeeded:
+        return finished
+    continuation = [f"to continue: hanse.simulate({str(directory)!r}, resume=True)"]
+    next_steps = continuation if checkpoints.of_run(directory) else []
+    if outcome.state == results.INTERRUPTED:
+        raise KeyboardInterrupt("; ".join([f"interrupted in round {outcome.rounds}", *next_steps]))
+    cause = outcome.message.partition("\n")[0]
+    lines = [f"{outcome.training}: {outcome.state}: {cause}", *summary.problems(outcome), *next_steps]
+    raise errors.TrainingFailed("\n".join(lines), finished)
+
+
+def sweep(
+    directory: calls.PathLike | None,
+    values: Mapping[str, Iterable[object]],
+    *,
+    rounds: int | None = None,
+    settings: Mapping[str, object] | None = None,
+    edges: int | None = None,
+    parallel: int | None = None,
+    name: str = "",
+    note: str = "",
+    tags: calls.Texts = (),
+    timeout: float | str | None = None,
+    track: str | None = None,
+    offline: bool = False,
+    quiet: bool = False,
+) -> Runs:
+    """Simulate all combinations of values. Return the runs, the best first and failed ones last.
+
+    values: such as {"learning-rate": [0.1, 0.3], "local-steps": [1, 5]}.
+    parallel: the runs at a time (default: by the cores).
+    The other arguments are those of `simulate`, for each run.
+
+    Raises: Error; TrainingFailed if no run completes.
+    """
+    with calls.as_command(quiet=quiet):
+        place = None if directory is None else calls.path(directory)
+        experiment = sweeps.Sweep(
+            _request(place, rounds, settings, edges, track, offline),
+            {setting: calls.yaml_values(setting, choices) for setting, choices in values.items()},
+            run_notes.checked(name, note, calls.texts(tags)),
+            calls.seconds(timeout),
+        )
+        experiment.run(parallel, view.Lines(progress.console()))
+        if experiment.is_interrupted:
+            raise sweep_summary.interruption(experiment)
+        ranking = experiment.ranking
+        problems = [f"{label}: {output.sentence(text)}" for label, text in sweep_summary.problems(ranking)]
+        if ranking[0].state != "Completed":
+            raise errors.TrainingFailed("\n".join(problems), Run(ranking[0]))
+        for problem in problems:
+            output.note(problem)
+        return Runs(map(Run, ranking), experiment.draw())
+
+
+def runs(*, where: calls.Texts = (), tags: calls.Texts = (), sort: str = "", reverse: bool = False) -> Runs:
+    """Return the simulations below hanse-runs/, oldest first.
+
+    where: conditions on metrics and settings, such as "auc>0.8".
+    sort: a metric (best first) or a setting (smallest first).
+    """
+    with calls.as_command():
+        matching = selection.select(
+            records.of_simulations(),
+            where=calls.texts(where),
+            tags=calls.texts(tags),
+            sort=sort,
+            reverse=reverse,
+        )
+        return Runs(map(Run, matching))
+
+
+def run(name: calls.PathLike | None = None) -> Run:
+    """Return an earlier simulation by its name, its directory or its training (default: the latest)."""
+    with calls.as_command(quiet=True):
+        directory = run_finder.latest() if name is None else run_finder.simulation(os.path.expanduser(name))  # noqa: PTH111
+        if not earlier_runs.is_run(directory):
+            raise output.Refused(f"{directory} is no run; hanse.runs() lists them")
+        return Run(records.of_directory(directory))
+
+
+def _request(
+    place: Path | None,
+    rounds: int | None,
+    settings: Mapping[str, object] | None,
+    edges: int | None,
+    track: str | None,
+    offline: bool,
+) -> checkpoints.Request:
+    directory, options = simulate_command.federation(place), calls.settings(settings)
+    if rounds is not None:
+        options.append(
+            calls.rounds_setting(scenario.with_settings(scenario.read(directory), options).training, rounds)
+        )
+    return checkpoints.Request(
+        directory=str(directory), settings=tuple(options), edges=edges, offline=offline, track=track
+    )

@@ -1,0 +1,185 @@
+"""Runs with their metrics, rounds and models. The same for simulations and for the trainings of a hub."""
+
+from __future__ import annotations
+
+import base64
+import dataclasses
+from collections.abc import Iterable, Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from coordinator.cli.common import kube_api, output
+from coordinator.cli.experiment import records, run_commands, selection
+from coordinator.cli.model import downloads
+from coordinator.cli.training import rounds
+from federation import scratch, stored_models
+from federation.kube import client
+from federation.telemetry import app_metrics, round_history
+from hanse import calls
+from hanse.tables import Table
+
+
+class Run:
+    """A simulation or a training on a hub. Its properties are from the time at which it was read."""
+
+    def __init__(self, record: records.Record, hub: calls.Connection | None = None) -> None:
+        self._record = record
+        self._hub = hub
+
+    @property
+    def id(self) -> str:
+        """What commands accept: the name of a simulation's directory, or NAMESPACE/NAME on a hub."""
+        return self._record.run
+
+    @property
+    def directory(self) -> Path | None:
+        """The results of a simulation."""
+        return self._record.directory
+
+    @property
+    def name(self) -> str:
+        return self._record.notes.name
+
+    @property
+    def note(self) -> str:
+        return self._record.notes.note
+
+    @property
+    def tags(self) -> tuple[str, ...]:
+        return self._record.notes.tags
+
+    @property
+    def state(self) -> str:
+        """The phase, such as Completed or Failed; for a simulation also Interrupted or TimedOut."""
+        return self._record.state
+
+    @property
+    def message(self) -> str:
+        return self._record.message
+
+    @property
+    def metrics(self) -> Mapping[str, float]:
+        """The evaluation of the model's round. Metrics of other phases have names such as `Train.loss`."""
+        return self._record.metrics
+
+    @property
+    def settings(self) -> Mapping[str, Any]:
+        """The app's run config by its own names, and the training's fields as `spec.PATH`."""
+        return self._record.settings
+
+    def rounds(self) -> Table:
+        """Return a row for each round, with its seconds and its metrics. They are named as in `metrics`."""
+        table = Table()
+        for record in self._history():
+            row: dict[str, Any] = {"round": record.round, "seconds": record.seconds}
+            for phase_name in sorted(record.phases, key=app_metrics.phase_rank):
+                row |= _measured(record.phases[phase_name], phase_name, self._record.phase, row)
+            table.append(row)
+        return table
+
+    def clusters(self) -> Table:
+        """Return a row for each round, phase and cluster, with its outcome, examples and metrics."""
+        return Table(row for record in self._history() for row in _replies(record))
+
+    def model(self) -> stored_models.Arrays:
+        """Return the model's numpy arrays by name, after checking their SHA-256."""
+        with calls.as_command(self._hub):
+            if self.directory is None:
+                return kube_api.run(self._fetched_model)
+            if not (self.directory / stored_models.MODEL).exists():
+                raise output.Refused(f"{self.id} has no model among its results; it is {self.state}")
+            return stored_models.open_model(self.directory).arrays
+
+    def edit(
+        self,
+        *,
+        name: str | None = None,
+        note: str | None = None,
+        tags: calls.Texts = (),
+        untag: calls.Texts = (),
+    ) -> None:
+        """Change the name or the note of a simulation, add `tags`, and remove those in `untag`."""
+        with calls.as_command():
+            if self.directory is None:
+                raise output.Refused(f"{self.id} is on a hub; only simulations have names, notes and tags")
+            notes = run_commands.edited(self.directory, name, note, calls.texts(tags), calls.texts(untag))
+        self._record = dataclasses.replace(self._record, notes=notes)
+
+    def __repr__(self) -> str:
+        metrics = app_metrics.line({name: self.metrics[name] for name in self._record.main_metrics})
+        return f"<Run {self.name or self.id}: {f'{self.state} {metrics}'.rstrip()}>"
+
+    def _history(self) -> list[round_history.Round]:
+        with calls.as_command(self._hub):
+            history, gap = rounds.read(self.directory or self.id)
+            if gap:
+                output.note(gap)
+            return history
+
+    async def _fetched_model(self, api: client.Client) -> stored_models.Arrays:
+        assert self._hub is not None
+        with scratch.directory("model") as directory:
+            await downloads.fetch(
+                api, await downloads.trained(api, self.id), directory, self._hub.hub_namespace
+            )
+            return stored_models.open_model(directory).arrays
+
+
+class Runs(list[Run]):
+    """A list of runs. picture: the PNG file of a sweep."""
+
+    def __init__(self, runs: Iterable[Run] = (), picture: Path | None = None) -> None:
+        super().__init__(runs)
+        self.picture = picture
+
+    def best(self, metric: str = "", *, reverse: bool = False) -> Run:
+        """Return the completed run with the best value of a metric (default: the main one).
+
+        The best value is the one that spec.model.keep names. Otherwise it is the lowest of a loss or an
+        error, and the highest of any other metric. reverse: the opposite.
+        """
+        with calls.as_command():
+            best = selection.best([run._record for run in self], metric, reverse=reverse)
+            if best is None:
+                raise output.Refused(f"none of these runs has completed with {metric or 'a metric'}")
+            return next(run for run in self if run._record is best)
+
+    def table(self) -> Table:
+        """Return a row for each run, with the settings that differ and all metrics."""
+        listed = [run._record for run in self]
+        settings = selection.setting_columns(listed, selection.differing_settings(listed))
+        metrics = dict.fromkeys(name for record in listed for name in (*record.main_metrics, *record.metrics))
+        columns = ("run", "name", "state", *settings, *metrics, "tags")
+        return Table({column: selection.value_of(record, column) for column in columns} for record in listed)
+
+    def to_pandas(self) -> Any:
+        """Return `table` as a pandas.DataFrame."""
+        return self.table().to_pandas()
+
+    def __repr__(self) -> str:
+        return repr(self.table())
+
+    def _repr_html_(self) -> str:
+        table = self.table()._repr_html_()
+        if self.picture is None or not self.picture.is_file():
+            return table
+        png = base64.b64encode(self.picture.read_bytes()).decode()
+        return f'{table}<img alt="The learning curves of these runs" src="data:image/png;base64,{png}">'
+
+
+def _replies(record: round_history.Round) -> Iterator[dict[str, Any]]:
+    for phase_name, phase in record.phases.items():
+        for cluster, reply in phase.clusters.items():
+            row = {"round": record.round, "phase": phase_name, "cluster": cluster}
+            row |= {"outcome": reply.outcome, "examples": reply.examples, "seconds": reply.seconds}
+            yield row | _measured(reply, phase_name, phase_name, row)
+
+
+def _measured(
+    part: round_history.Phase | round_history.Reply, phase: str, main_phase: str, row: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return numbers and lists by column. An app's metric never replaces a column of the row."""
+    return {
+        name if phase == main_phase and name not in row else f"{phase}.{name}": value
+        for name, value in (*part.metrics.items(), *part.lists.items())
+    }

@@ -1,0 +1,127 @@
+"""`import hanse` and sweeps, with real federations."""
+
+from __future__ import annotations
+
+import signal
+from pathlib import Path
+
+import pytest
+
+from tests.process import federations, running
+from tests.process.conftest import Starter
+
+pytestmark = [pytest.mark.process, pytest.mark.slow]
+
+CELLS = "tests.process.cells"
+ONE_EDGE = {"clusters": {"minimum": 1}}
+FAILS_WITH_THREE_ROUNDS = federations.SERVER_APP.replace(
+    "    start = {", '    assert context.run_config["rounds"] != 3, "three is unlucky"\n    start = {'
+)
+
+INTERRUPTED_CELL = """
+import os, pathlib, signal
+import hanse
+
+before = dict(os.environ), signal.getsignal(signal.SIGTERM)
+settings = {"signals": pathlib.Path("../signals").resolve()}
+try:
+    hanse.simulate("../study", name="first", offline=True, settings=settings)
+except KeyboardInterrupt as interruption:
+    assert "resume=True" in str(interruption)
+assert (dict(os.environ), signal.getsignal(signal.SIGTERM)) == before
+assert hanse.run("first").state == "Interrupted"
+assert hanse.run("first").model()["bias"].tolist() == [1, 1, 1]
+
+pathlib.Path("../signals/go").touch()
+run = hanse.simulate("first", resume=True, tags="resumed")
+assert (run.name, run.tags, run.metrics["total"]) == ("first", ("resumed",), 30)
+assert [(row["round"], row["total"]) for row in run.rounds()] == [(1, 15), (2, 30)]
+"""
+
+
+def leftovers(command: running.Run) -> list[str]:
+    """Processes and temporary files. Lists name their runs without a path."""
+    return [entry for entry in command.left_behind() if not entry.startswith("results ")]
+
+
+@pytest.mark.promise("In a notebook, a simulation can be interrupted and continued.")
+def test_a_cell_is_interrupted_and_the_next_one_resumes(
+    tmp_path: Path, signals: Path, start: Starter
+) -> None:
+    client = federations.CLIENT_APP.replace("/tmp/let-go", str(signals / "go"))
+    edges = {"edge-1": {"behaviour": "held", "from-round": 2}}
+    federations.Federation(edges, ONE_EDGE, client_app=client).write(tmp_path / "study")
+    (tmp_path / "cell.py").write_text(INTERRUPTED_CELL)
+
+    kernel = start(tmp_path / "cell.py", module=CELLS)
+    kernel.until((signals / "edge-1-2").exists, "the second round")
+    kernel.until(lambda: "round 1" in kernel.stderr, "the progress")
+    kernel.signal(signal.SIGINT)
+
+    assert kernel.wait() == 0, kernel.diagnostics()
+    assert not leftovers(kernel)
+
+
+def test_a_sweep_ranks_its_runs_and_outlasts_one_that_fails(tmp_path: Path, start: Starter) -> None:
+    study = federations.Federation(federations.honest(1), ONE_EDGE, FAILS_WITH_THREE_ROUNDS).write(
+        tmp_path / "s"
+    )
+
+    sweep = start(
+        "simulate", study, "--sweep", "rounds=3,1,2", "--parallel", 2, "--tag", "mine", "-o", "json"
+    )
+
+    assert sweep.wait() == 1, sweep.diagnostics()
+    best, second, failed = sweep.report["runs"]
+    assert (best["name"], best["metrics"]["total"], second["metrics"]["total"]) == ("rounds=2", 30, 15)
+    assert best["run"] == sweep.report["best"]
+    assert best["tags"] == ["mine", sweep.report["tag"]]
+    assert "three is unlucky" in failed["message"]
+    assert Path(sweep.report["picture"]).read_bytes().startswith(b"\x89PNG")
+    sweep.assert_nothing_left()
+
+
+@pytest.mark.full
+def test_an_interrupted_sweep_starts_no_further_run(tmp_path: Path, signals: Path, start: Starter) -> None:
+    edges = {"edge-1": {"behaviour": "hangs", "from-round": 3}}
+    study = federations.Federation(edges, ONE_EDGE).write(tmp_path / "study")
+    setting = f"spec.app.runConfig.signals={signals}"
+
+    sweep = start("simulate", study, "--sweep", "rounds=1,5,2", "--parallel", 1, "--set", setting)
+    sweep.until((signals / "edge-1-3").exists, "the third round of the second run")
+    sweep.signal(signal.SIGINT)
+
+    assert sweep.wait() == 130, sweep.diagnostics()
+    assert "interrupted after 1 of 3 runs" in sweep.stderr
+    assert "rounds=1 has the highest total" in sweep.stdout
+    assert len(list((sweep.place / "hanse-runs").iterdir())) == 2
+    assert not leftovers(sweep)
+
+
+@pytest.mark.full
+def test_a_failed_training_is_an_exception_with_the_line_of_the_app(tmp_path: Path, start: Starter) -> None:
+    federations.Federation(federations.honest(1), ONE_EDGE, FAILS_WITH_THREE_ROUNDS).write(tmp_path / "study")
+    (tmp_path / "cell.py").write_text('import hanse\nhanse.simulate("../study", settings={"rounds": 3})')
+
+    kernel = start(tmp_path / "cell.py", module=CELLS)
+
+    assert kernel.wait() == 1
+    error = kernel.stderr.partition("TrainingFailed: lab/tiny: Failed")[2]
+    assert "three is unlucky" in error, kernel.diagnostics()
+    assert "server_app.py" in error
+
+
+@pytest.mark.full
+def test_the_notebook_runs(start: Starter) -> None:
+    kernel = start(running.ROOT / "simulations/tour.ipynb", module=CELLS)
+
+    assert kernel.wait() == 0, kernel.diagnostics()
+    for text in (
+        "<Run baseline: Completed accuracy=0.819",
+        "zurich",
+        "'weights': (30,)",
+        "rows: 4,",
+        "candidate",
+    ):
+        assert text in kernel.stdout
+    assert not leftovers(kernel)
