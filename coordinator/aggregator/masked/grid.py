@@ -97,6 +97,8 @@ class MaskedGrid(grid.HanseGrid):
         offered = self._ask(
             attempt, dict.fromkeys(invitation.invited, invitation), messages.Offered, self._is_offer_of
         )
+        for message, _ in phase.sent:  # an error reply needs an id in the form of `History.batch`
+            flower_messages.set_message_id(message, f"unsent-{phase.number}-{message.metadata.dst_node_id:x}")
         self._record_absent(phase, attempt)
         if len(offered) < training.MINIMUM_MEMBERS:
             raise messages.Refused(f"it needs {training.MINIMUM_MEMBERS} clusters, and has {len(offered)}")

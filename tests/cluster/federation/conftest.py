@@ -32,32 +32,38 @@ BY_HAND = EDGES[-1]
 @pytest.fixture(scope="session")
 def clusters(machine: choose.Machine, kubectl: Path) -> Iterator[Clusters]:
     """Bring everything up once."""
-    name = REUSED_LAB or f"trials-{cluster.CHECKOUT}"
+    yield from federated("trials", EDGES, kubectl, REUSED_LAB)
+
+
+def federated(
+    purpose: str, edges: tuple[str, ...], kubectl: Path, reused_lab: str = ""
+) -> Iterator[Clusters]:
+    name = reused_lab or f"{purpose}-{cluster.CHECKOUT}"
     lab = choose.lab(name)
-    plan = port.Plan(name, EDGES, cluster.MINOR)
+    plan = port.Plan(name, edges, cluster.MINOR)
     lab_federation = federation.Federation(lab, lambda text: cluster.print_step("federation", text))
     try:
         with concurrent.futures.ThreadPoolExecutor(1) as thread:
             building = thread.submit(
                 images.build, engine.TARGETS, lambda text: cluster.print_step("images", text)
             )
-            if not REUSED_LAB:
+            if not reused_lab:
                 lab.down(cluster.print_step)
             lab.up(plan, cluster.print_step)
             archive = images.together(building.result())
         lab.load([archive], plan.clusters)
-        asyncio.run(_federate(lab_federation))
-        yield Clusters(lab, kubectl, EDGES, lab_federation.hub_address)
+        asyncio.run(_federate(lab_federation, edges))
+        yield Clusters(lab, kubectl, edges, lab_federation.hub_address)
     finally:
-        if not REUSED_LAB:
+        if not reused_lab:
             lab.down(cluster.print_step)
 
 
-async def _federate(lab_federation: federation.Federation) -> None:
+async def _federate(lab_federation: federation.Federation, edges: tuple[str, ...]) -> None:
     """Install the hub and join the edges that have not joined: all by token, one approved by hand."""
     await lab_federation.install_hub()
-    absent = [edge for edge in EDGES if not await lab_federation.has_agent(edge)]
-    await lab_federation.renew([edge for edge in EDGES if edge not in absent])
+    absent = [edge for edge in edges if not await lab_federation.has_agent(edge)]
+    await lab_federation.renew([edge for edge in edges if edge not in absent])
     await lab_federation.join_all([edge for edge in absent if edge != BY_HAND])
     if BY_HAND not in absent:
         return

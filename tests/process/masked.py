@@ -1,0 +1,118 @@
+"""An app for secure aggregation that waits before chosen steps, and what its hub may have stored."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+
+import numpy as np
+
+from federation.wire import npy
+from tests.process import federations
+
+STEPS = ("Invitation", "View", "Arrivals", "Unmask")
+VALUES = 20_000
+PRIVACY = {"secureAggregation": "Required"}
+RULE = {"name": "masked", "privacy": {"secureAggregation": {"knownMembers": 3}}}
+PYPROJECT = federations.PYPROJECT + 'pauses = ""\n'
+
+SERVER_APP = f'''
+"""At each pause ROUND-STEP, it writes the file PAUSE and waits for PAUSE.go."""
+
+import pathlib
+import time
+
+import numpy as np
+from flwr.app import Array, ArrayRecord
+from flwr.serverapp import ServerApp
+from flwr.serverapp.strategy import FedAvg
+
+from federation.masks import messages
+
+app = ServerApp()
+
+
+@app.main()
+def main(grid, context):
+    config, attach, finished = context.run_config, messages.attach, []
+
+    def pause(step):
+        name = f"{{len(finished)}}-{{step}}"
+        if name in config["pauses"].split():
+            pathlib.Path(config["signals"], name).touch()
+            while not pathlib.Path(config["signals"], name + ".go").exists():
+                time.sleep(0.05)
+
+    def before_step(header, message):
+        pause(type(message).__name__)
+        attach(header, message)
+
+    def after_round(number, arrays):
+        pause("End")
+        finished.append(number)
+
+    messages.attach = before_step
+    model = {{"weights": Array(np.zeros({VALUES}, np.float32)), "batches": Array(np.array(0))}}
+    nodes = config["wait-for"]
+    FedAvg(fraction_evaluate=0.0, min_available_nodes=nodes, min_train_nodes=nodes).start(
+        grid, ArrayRecord(model), config["rounds"], evaluate_fn=after_round
+    )
+'''
+
+CLIENT_APP = f"""
+import numpy as np
+from flwr.app import Array, ArrayRecord, Message, MetricRecord, RecordDict
+from flwr.clientapp import ClientApp
+
+app = ClientApp()
+
+
+@app.train()
+def train(message, context):
+    (config,) = message.content.config_records.values()
+    seed = [config["server-round"], *context.node_config["name"].encode()]
+    change = np.random.default_rng(seed).standard_normal({VALUES}, np.float32)
+    model = {{name: array.numpy() for name, array in message.content["arrays"].items()}}
+    arrays = {{"weights": model["weights"] + change, "batches": np.array(model["batches"] + 500)}}
+    record = ArrayRecord({{name: Array(values) for name, values in arrays.items()}})
+    metrics = MetricRecord({{"train-error": 0.25, "num-examples": 1}})
+    return Message(RecordDict({{"arrays": record, "metrics": metrics}}), reply_to=message)
+"""
+
+
+def change(number: int, edge: str) -> np.ndarray:
+    return np.random.default_rng([number, *edge.encode()]).standard_normal(VALUES, np.float32)
+
+
+def model(counted: Sequence[Sequence[str]], examples: Mapping[str, int]) -> np.ndarray:
+    """Return the weights after rounds in which these edges counted."""
+    averages = [
+        np.average([change(number, edge) for edge in edges], 0, [examples[edge] for edge in edges])
+        for number, edges in enumerate(counted, 1)
+    ]
+    return np.sum(averages, 0)
+
+
+def assert_hidden(files: Iterable[Path], counted: Sequence[Sequence[str]]) -> None:
+    """The files have an array for each update, and nothing that resembles one."""
+    changes = [change(number, edge) for number, edges in enumerate(counted, 1) for edge in edges]
+    # The first model is zero, so these bytes are in a plain update of the first round.
+    needles = [values[:8].astype(dtype).tobytes() for values in changes[: len(counted[0])] for dtype in "fd"]
+    arrays = {}
+    for path in files:
+        content = b""
+        with contextlib.suppress(FileNotFoundError):
+            content = path.read_bytes()
+        assert not any(needle in content for needle in needles), path
+        for match in re.finditer(rb"\x93NUMPY.{4}[^\n]*'shape': \(%d,\)" % VALUES, content, re.DOTALL):
+            length = npy.read_header(content[match.start() :][: npy.MAXIMUM_HEADER_BYTES]).total_bytes
+            serialised = content[match.start() : match.start() + length]
+            arrays[serialised] = np.load(io.BytesIO(serialised))
+    assert len(arrays) == len(changes)
+    for array in arrays.values():
+        assert array.dtype == np.uint32
+        assert np.abs(np.corrcoef(array.view(np.int32), changes)[0, 1:]).max() < 0.06
+        assert np.abs(np.unpackbits(array.view(np.uint8)).reshape(-1, 32).mean(0) - 0.5).max() < 0.03

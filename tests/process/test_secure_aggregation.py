@@ -1,0 +1,158 @@
+"""Secure aggregation between real processes, of which some are killed."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pytest
+import yaml
+from safetensors.numpy import load_file
+
+from tests.process import deaths, federations, masked, patient, running
+
+EXAMPLES = {f"edge-{number}": 50 * number for number in range(1, 8)}
+Starter = Callable[..., running.Run]
+
+
+def scenario(place: Path, edges: int, rounds: int, pauses: Iterable[str] = (), **changes: Any) -> Path:
+    run_config = {"rounds": rounds, "signals": str(place), "pauses": " ".join(pauses), "wait-for": 3}
+    spec = {
+        "app": {"source": {"path": "app"}, "runConfig": run_config},
+        "clusters": {"minimum": 3},
+        "privacy": masked.PRIVACY,
+        "server": {"maximumRestarts": 10},
+    }
+    defaults = {"server_app": masked.SERVER_APP, "policies": {edge: [masked.RULE] for edge in EXAMPLES}}
+    directory = federations.Federation(
+        federations.honest(edges),
+        spec,
+        client_app=masked.CLIENT_APP,
+        pyproject=masked.PYPROJECT,
+        **defaults | changes,
+    ).write(place / "scenario")
+    for path in directory.glob("edges/*/dataset.yaml"):
+        dataset = yaml.safe_load(path.read_text())
+        dataset["spec"]["declare"]["examples"] = EXAMPLES[path.parent.name]
+        federations.write_yaml(path, dataset)
+    return directory
+
+
+def kill_at(run: running.Run, pause: Path, *names: str) -> None:
+    run.until(pause.exists, pause.name)
+    pids = [run.pid(name) for name in names]
+    for pid in pids:
+        os.kill(pid, signal.SIGKILL)
+    pause.with_suffix(".go").touch()
+
+
+def finish(run: running.Run, place: Path, counted: list[list[str]]) -> list[dict[str, Any]]:
+    """Read all of the hub's files before it deletes the updates. Check model and history, and return that."""
+    results, end = place / "results", place / f"{len(counted)}-End"
+    run.until(end.exists, "the last round")
+    stored = [*running.files(results / "state" / "coordinator"), *results.glob("logs/*tor.log")]
+    masked.assert_hidden(filter(Path.is_file, stored), counted)
+    kill_at(run, end)
+    assert run.wait() == 0, run.diagnostics()
+    model = load_file(results / "model.safetensors")
+    assert np.abs(model["weights"] - masked.model(counted, EXAMPLES)).max() < 1e-5
+    assert model["batches"] == pytest.approx(500 * len(counted))
+    rounds = [json.loads(line)["phases"] for line in (results / "rounds.jsonl").read_text().splitlines()]
+    assert [list(phases) for phases in rounds] == [["Train"]] * len(counted)
+    assert rounds[0]["Train"]["metrics"] == {"train-error": pytest.approx(0.25)}
+    clusters = [phases["Train"]["clusters"] for phases in rounds]
+    assert [
+        [edge for edge in replies if replies[edge]["outcome"] == "Reported"] for replies in clusters
+    ] == counted
+    return clusters
+
+
+def test_the_hub_stores_only_masked_updates(start: Starter, tmp_path: Path) -> None:
+    directory = scenario(tmp_path, 3, 2, ["2-Unmask", "2-End"])
+    run = start("simulate", directory, "--keep", tmp_path / "results", "-o", "json")
+    kill_at(run, tmp_path / "2-Unmask", "aggregator")
+    finish(run, tmp_path, [list(EXAMPLES)[:3]] * 2)
+
+
+@pytest.mark.full
+def test_aggregator_and_gate_resume_in_each_step(start: Starter, tmp_path: Path) -> None:
+    pauses = [f"2-{step}" for step in masked.STEPS]
+    directory = scenario(tmp_path, 3, 2, [*pauses, "2-End"])
+    run = start("simulate", directory, "--keep", tmp_path / "results", "-o", "json")
+    for pause in pauses:
+        kill_at(run, tmp_path / pause, "aggregator", "edge-2.gate")
+    finish(run, tmp_path, [list(EXAMPLES)[:3]] * 2)
+
+
+@pytest.mark.full
+def test_a_cluster_dies_in_each_step_and_the_model_is_that_of_those_that_count(
+    start: Starter, tmp_path: Path
+) -> None:
+    pauses, edges = [f"{number}-{step}" for number, step in enumerate(masked.STEPS, 1)], list(EXAMPLES)
+    directory = scenario(tmp_path, 7, 5, [*pauses, "5-Unmask", "5-End"])
+    grace = {patient.GRACE_VARIABLE: "2"}
+    run = start("simulate", directory, "--keep", tmp_path / "results", "-o", "json", environment=grace)
+    for pause, edge in zip(pauses, edges, strict=False):
+        kill_at(run, tmp_path / pause, f"{edge}.gate", edge)
+    kill_at(run, tmp_path / "5-Unmask", "aggregator")
+    history = finish(run, tmp_path, [edges[1:], edges[2:], edges[2:], edges[3:], edges[4:]])
+    assert history[0]["edge-1"]["outcome"] == history[1]["edge-2"]["outcome"] == "LinkLost"
+
+
+@pytest.mark.full
+def test_deaths_in_the_middle_of_steps_and_snapshots_change_no_bit(start: Starter, tmp_path: Path) -> None:
+    directory = scenario(tmp_path, 3, 4)
+    visits = {
+        "reply-received": 2,
+        "batch-sent": 4,
+        "reply-written": 19,
+        "batch-closed": 12,
+        "snapshot-counts": 1,
+    }
+    plan = deaths.Plan(
+        tmp_path, {f"aggregator.{name}": visit for name, visit in visits.items()}, deaths.EACH_ROUND
+    )
+    digests = set()
+    for environment in ({}, plan.environment):
+        run = start("simulate", directory, "-o", "json", environment=environment)
+        assert run.wait() == 0, run.diagnostics()
+        digests.add(run.report["model"]["sha256"])
+    plan.assert_reached()
+    assert len(digests) == 1
+
+
+@pytest.mark.full
+def test_a_round_with_too_few_gates_left_ends_the_training_with_their_names(
+    start: Starter, tmp_path: Path
+) -> None:
+    directory = scenario(tmp_path, 3, 2, ["2-Arrivals"])
+    run = start("simulate", directory, "-o", "json", environment={patient.GRACE_VARIABLE: "2"})
+    kill_at(run, tmp_path / "2-Arrivals", "edge-3.gate", "edge-3")
+    assert run.wait() == 1
+    assert "at round 2: 2 gates have signed, 3 must, missing edge-3" in run.report["message"]
+    assert "The model of round 1 is kept" in run.report["message"]
+
+
+@pytest.mark.full
+def test_a_median_is_refused(start: Starter, tmp_path: Path) -> None:
+    median = masked.SERVER_APP.replace("FedAvg", "FedMedian")
+    run = start("simulate", scenario(tmp_path, 3, 1, server_app=median), "-o", "json")
+    assert run.wait() == 1
+    assert "FedMedian needs each cluster's own update" in run.report["message"]
+
+
+@pytest.mark.full
+def test_a_cluster_whose_release_has_other_arrays_is_left_out(start: Starter, tmp_path: Path) -> None:
+    rule = masked.RULE | {"release": {"arrays": ["weights"], "replyIntervalSeconds": 0}}
+    edges = list(EXAMPLES)[:3]
+    run = start("simulate", scenario(tmp_path, 4, 2, policies={edge: [rule] for edge in edges}), "-o", "json")
+    assert run.wait() == 0, run.diagnostics()
+    assert "its arrays differ from those of most others" in run.cluster("edge-4")["message"]
+    model = load_file(run.report["model"]["path"])
+    assert np.abs(model["weights"] - masked.model([edges] * 2, EXAMPLES)).max() < 1e-5
+    assert model["batches"] == 0

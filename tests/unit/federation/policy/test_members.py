@@ -1,0 +1,59 @@
+"""What a policy decides about secure aggregation."""
+
+import dataclasses
+import datetime as dt
+from typing import Any
+
+import pytest
+
+from federation.api import policy
+from federation.policy import decision, members
+
+KEYS = ("sha256:" + "1a" * 32, "sha256:" + "2b" * 32)
+REQUEST = decision.Request(
+    "hub",
+    "north",
+    "demo",
+    "a",
+    "rows",
+    "",
+    "",
+    privacy={"secureAggregation": "Required"},
+    declared_examples=9,
+    config_maps={policy.KNOWN_MEMBERS: {"east": f"\ufeff{KEYS[0].upper()}\r\n", "west": KEYS[1]}},
+)
+LAX, STRICT = {"name": "all"}, {"name": "masked", "privacy": {"secureAggregation": {}}}
+
+
+def decide(*rules: dict[str, Any], **changes: Any) -> Any:
+    owners = policy.EdgePolicy.model_validate({"metadata": {"name": "owner"}, "spec": {"rules": rules}})
+    now = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
+    return decision.decide(dataclasses.replace(REQUEST, **changes), [owners], now)
+
+
+def test_masks_follow_the_training_and_known_members_follow_the_strictest_rule() -> None:
+    assert decide(LAX, privacy={}).masks is None
+    assert decide(LAX).masks.known_keys is None
+    assert decide(LAX, STRICT).masks.known_keys == KEYS
+    assert decide(LAX, STRICT, strategy="Evaluation").masks.known_keys == KEYS
+
+
+def test_masks_lift_no_release() -> None:
+    allowed = decide(LAX | {"release": {"arrays": ["w"]}}, STRICT)
+    assert (allowed.release.arrays, allowed.masks) == (("w",), members.Masks(3, KEYS))
+
+
+@pytest.mark.parametrize(
+    ("changes", "cause"),
+    [
+        ({"privacy": {}}, "set spec.privacy.secureAggregation: Required"),
+        ({"config_maps": {}}, "hanse-known-members has 0 of 2 keys"),
+        ({"config_maps": {policy.KNOWN_MEMBERS: {"a": KEYS[0], "b": KEYS[0]}}}, "has 1 of 2 keys"),
+        ({"config_maps": {policy.KNOWN_MEMBERS: {"east": KEYS[0][:-1]}}}, "entry east"),
+        ({"declared_examples": None}, "spec.declare.examples"),
+    ],
+)
+def test_refusals_hold_beside_a_laxer_rule(changes: dict[str, Any], cause: str) -> None:
+    refused = decide(LAX, STRICT, **changes)
+    assert isinstance(refused, decision.Refused)
+    assert cause in refused.message
