@@ -9,7 +9,6 @@ from __future__ import annotations
 import base64
 import math
 import re
-import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -242,8 +241,9 @@ def _files(run: run_report.Run) -> _Section:
 def _repetition(run: run_report.Run, is_simulation: bool) -> _Section:
     if not run.spec:
         return
-    spec = training.read_spec(run.spec)[0].manifest(defaults=False)
-    spec.pop("stop", None)
+    spec = training.read_spec(run.spec)[0].model_dump(
+        mode="json", by_alias=True, exclude_defaults=True, exclude={"stop", "suspend", "tracking"}
+    )
     spec["app"]["runConfig"] = run.card.get("configuration", {}).get(
         "runConfig", spec["app"].get("runConfig", {})
     )
@@ -256,16 +256,13 @@ def _repetition(run: run_report.Run, is_simulation: bool) -> _Section:
         "metadata": metadata,
         "spec": spec,
     }
-    command = (
-        ["hanse", "simulate", ".", "--edges", str(run.cluster_count)]
-        if is_simulation
-        else ["hanse", "apply", "."]
-    )
+    simulation = f"hanse simulate .  # with --edges {run.cluster_count}, if edges/ has another number"
+    command = simulation if is_simulation else "hanse apply ."
     edges = ", beside the same edges/ and EdgeClusters" if is_simulation else ""
-    yield _element("p", f"Save this as training.yaml{edges}:")
+    yield _element("p", f"Save this as training.yaml in a new directory{edges}:")
     yield _element("pre", yaml_text.dump([manifest]))
     unpacking = "python -m zipfile -e app.fab app  # it is stored with the model\n" if run.app else ""
-    yield _element("pre", unpacking + shlex.join(command))
+    yield _element("pre", unpacking + command)
 
 
 def _element(tag: str, *children: _Content, look: str = "", **attributes: str) -> ET.Element:

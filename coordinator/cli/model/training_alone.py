@@ -114,7 +114,7 @@ def _scenario(run: run_report.Run, federation: Path) -> scenario.Scenario:
     metadata = plan.training.metadata.model_copy(
         update={key: run.resource["metadata"][key] for key in ("name", "namespace")}
     )
-    resource = training.FederatedTraining(metadata=metadata, spec=training.read_spec(spec)[0])
+    resource = plan.training.model_copy(update={"metadata": metadata, "spec": training.read_spec(spec)[0]})
     return dataclasses.replace(plan, training=resource, clusters=())
 
 

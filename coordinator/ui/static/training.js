@@ -332,6 +332,7 @@ export class TrainingPage {
         if (reason === undefined) continue;
         const { kind, text } = words.outcome(reason);
         tally.asked += 1;
+        if (kind === "counted" && outcomes.rounds[row] === 0) continue; // what an app asks before its first round
         if (kind in tally) tally[kind] += 1;
         if (kind === "refused") tally.lastRefused = outcomes.rounds[row];
         if (kind === "refused") tally.why = tally.why && tally.why !== text ? "failed" : text;
@@ -451,7 +452,7 @@ export class TrainingPage {
                 el(
                   "td",
                   {},
-                  count ? `${count.counted} of ${this.outcomes.rounds.length}` : "–",
+                  count ? `${count.counted} of ${this.outcomes.rounds.length - (this.outcomes.rounds[0] === 0)}` : "–",
                   count?.late ? el("span", { class: "flag late" }, `${count.late} late`) : null,
                   count?.refused ? el("span", { class: "flag refused" }, `${count.refused} × ${count.why}`) : null,
                 ),

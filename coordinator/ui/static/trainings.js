@@ -58,7 +58,7 @@ export class TrainingsPage {
     document.title = "Trainings";
     const filter = parseFilter(view.filter, [...columnsOf(this.listing), ...FACTS]);
     const shown = this.listing.filter(filter.matches);
-    this.columns = [...FACTS.slice(0, 2), ...columnsOf(shown), ...FACTS.slice(2)];
+    this.columns = [...FACTS.slice(0, 3), ...columnsOf(shown), ...FACTS.slice(3)];
     const inUse = [view.sortedBy, ...filter.named.map(({ id }) => id)];
     this.visible = this.columns.filter(({ id, isUsual }) => view.isShown.get(id) ?? (isUsual || inUse.includes(id)));
     const value = this.columns.find(({ id }) => id === view.sortedBy)?.of;
@@ -107,7 +107,7 @@ export class TrainingsPage {
   }
 }
 
-const valueCell = ({ of, isMetric }, training) => (isMetric ? el("td", { class: "figure" }, words.value(of(training))) : el("td", { class: "setting" }, setting(of(training))));
+const valueCell = ({ of, isMetric }, training) => (isMetric ? el("td", { class: "figure" }, words.value(of(training))) : el("td", { class: "setting" }, setting(of(training)?.replace(/^sha256:(.{7}).*/, "$1"))));
 
 function nameCell(training) {
   const { key, place, notes } = training;

@@ -1,6 +1,7 @@
 """Runs at the hub: asks the edges for their columns, then combines their updates in each round."""
 
 import json
+from pathlib import Path
 
 from flwr.app import ConfigRecord, Context, Message, RecordDict
 from flwr.serverapp import Grid, ServerApp
@@ -9,6 +10,7 @@ from flwr.serverapp.strategy import FedAvg
 from . import data, metrics, model, records
 
 app = ServerApp()
+COLUMNS = Path(__file__).parents[1] / "columns.json"  # if the app has this file, the edges are not asked
 
 
 class Strategy(FedAvg):
@@ -25,13 +27,20 @@ class Strategy(FedAvg):
         return records.pack(combined, columns), None
 
     def aggregate_evaluate(self, server_round, replies):
-        measured = [reply.content["metrics"] for reply in replies if reply.has_content()]
-        return metrics.pooled(measured, records.unpack(self.sent)[1]["classes"]) if measured else None
+        measured = [reply.content.get("metrics", {}) for reply in replies if reply.has_content()]
+        try:
+            return metrics.pooled(measured, records.unpack(self.sent)[1]["classes"]) if measured else None
+        except KeyError:  # an owner withholds the counts
+            return super().aggregate_evaluate(server_round, replies)
 
 
 @app.main()
 def main(grid: Grid, context: Context) -> None:
-    columns = _ask_for_columns(grid, context.run_config)
+    if COLUMNS.exists():
+        columns = json.loads(COLUMNS.read_bytes())
+    else:
+        columns = _ask_for_columns(grid, context.run_config)
+        Path("found-columns.json").write_text(json.dumps(columns, indent=1))
     weights = model.new(data.features([{}], columns).shape[1], len(columns["classes"]), context.run_config)
     test_set = context.node_config.get("data")  # spec.server.data in training.yaml
     Strategy(min_train_nodes=1, min_evaluate_nodes=1, min_available_nodes=1).start(
@@ -46,9 +55,10 @@ def _ask_for_columns(grid, settings):
     ignored = [name.strip().casefold() for name in settings["ignore"].split(",") if name.strip()]
     question = RecordDict({"config": ConfigRecord({"ignored": ignored})})
     replies = list(grid.send_and_receive([Message(question, node, "query") for node in grid.get_node_ids()]))
-    summaries = [json.loads(reply.content["summary"]["json"]) for reply in replies if reply.has_content()]
+    answers = [reply.content.get("summary", {}) for reply in replies if reply.has_content()]
+    summaries = [json.loads(answer["json"]) for answer in answers if "json" in answer]
     if not summaries:
-        raise ValueError("no edge could read its table")
+        raise ValueError("no edge has described its table; if their owners forbid it, add app/columns.json")
     if unknown := set(ignored).difference(*(summary["names"] for summary in summaries)):
         raise ValueError(
             f"no edge has the column {', '.join(sorted(unknown))}; correct ignore in training.yaml"
