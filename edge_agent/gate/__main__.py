@@ -64,7 +64,9 @@ async def _run(config: configs.GateConfig) -> None:
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
     lifeline.hold(functools.partial(loop.call_soon_threadsafe, stop.set))
+    imports_seconds = time.process_time()
     await tasks.together(app.Gate(config).run(), stop.wait())
+    _log.info("gate stopped", processor_seconds=round(time.process_time() - imports_seconds, 3))
 
 
 if __name__ == "__main__":

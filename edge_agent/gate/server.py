@@ -16,7 +16,7 @@ from federation.wire import denials, keepalive, limits
 
 _log = logs.get_logger(__name__)
 
-WINDOW_BYTES = 4 * 1024 * 1024
+WINDOW_BYTES = 2 * 1024 * 1024
 """What a client may send ahead of the aggregator's reading. gRPC's own estimate grows with the model."""
 
 OPTIONS = (

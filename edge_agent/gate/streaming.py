@@ -45,6 +45,8 @@ class Streaming:
         """Do nothing: a session with the aggregator lasts as long as the client's call."""
 
     async def serve(self, client: sessions.ClientCall) -> None:
+        if client.copy:  # it was started under an earlier route
+            raise sessions.Interrupted("the client's route has no copies now")
         try:
             self._outlet.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             async with self._outlet.upstream.session() as aggregator:

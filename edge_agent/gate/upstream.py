@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 
 import grpc.aio
 
@@ -46,6 +46,18 @@ POLL_SECONDS = 2.0
 
 class _NoDestination(Exception):
     """The gate cannot or must not connect. The text is a sentence for users."""
+
+
+def why_closed(ips: Sequence[str], port: int, closed_addresses: Sequence[str]) -> str:
+    """Return why the gate must not connect to a name with these IP addresses; empty if it may."""
+    for ip in map(addresses.ip, ips):
+        place = addresses.join(str(ip), port)
+        if cloud_metadata.is_no_peer(ip) or place in closed_addresses:
+            return (
+                f"the aggregator's address is {place}, which cannot belong to a hub; ask the hub's operator "
+                "to which address its name resolves"
+            )
+    return ""
 
 
 class Upstream:
@@ -135,13 +147,8 @@ class Upstream:
             raise _NoDestination(
                 f"the aggregator's address {address} cannot be found: {error}; check the edge's name server"
             ) from error
-        for ip in map(addresses.ip, ips):
-            place = addresses.join(str(ip), port)
-            if cloud_metadata.is_no_peer(ip) or place in self._config.closed_addresses:
-                raise _NoDestination(
-                    f"the aggregator's address is {place}, which cannot belong to a hub; ask the hub's "
-                    "operator to which address its name resolves"
-                )
+        if refusal := why_closed(ips, port, self._config.closed_addresses):
+            raise _NoDestination(refusal)
         scheme = "ipv6" if ":" in ips[0] else "ipv4"
         self._target = f"{scheme}:" + ",".join(addresses.join(ip, port) for ip in ips)
         return self._target

@@ -68,10 +68,12 @@ _MODELS, _INTERIM_MODELS = "models", ".interim"
 AGGREGATOR = "aggregator"
 """The name of the aggregator's process, also in drills. If an edge has this name, a drill means the edge."""
 
+NO_ISOLATION = "simulated gates filter and audit, but isolate nothing: the app runs with your rights"
+
 
 @dataclasses.dataclass(frozen=True)
 class Drill:
-    """Kills one edge (its agent and its client) or the aggregator as soon as a round is reached."""
+    """Kills one edge (agent, gate and client), only its gate, or the aggregator when a round begins."""
 
     edge: str
     round: int
@@ -145,8 +147,9 @@ class Simulation:
 
         Raises: SimulationError for a drill with an unknown edge; SimulationFailed if a Hanse process failed.
         """
+        edges = {edge.name for edge in self._plan.edges}
         for drill in self._options.drills:
-            if drill.edge not in {AGGREGATOR, *(edge.name for edge in self._plan.edges)}:
+            if drill.edge != AGGREGATOR and drill.edge.removesuffix(".gate") not in edges:
                 raise SimulationError(f"--drill {drill.edge}@{drill.round}: there is no edge {drill.edge}")
         state = (
             self._options.results / "state" if self._options.keep else Path(tempfile.mkdtemp(prefix="hanse-"))
@@ -197,6 +200,7 @@ class Simulation:
             coordinator = await self._start_coordinator(state, logs, server)
             stack.push_async_callback(self._stop, coordinator)
             endpoints = await self._endpoints(coordinator, state / "coordinator")
+            self._view.note(NO_ISOLATION)
             self._view.start(f"joining {len(self._edges)} edges")
             gate_keys = {
                 edge.name: gate_key.fingerprint(state / "edges" / edge.name / "state" / "gate")

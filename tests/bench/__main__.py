@@ -81,6 +81,15 @@ QUICK = Plan(
 )
 
 
+def _gate_costs(run: hanse.Run) -> dict[str, float]:
+    peaks = [peak for name, peak in run.peak_bytes.items() if name.endswith(".gate")]
+    return {
+        "round_seconds": run.gate_seconds / len(peaks) / len(run.rounds),
+        "seconds_per_gb": run.gate_seconds / run.moved_bytes * 1e9,
+        "peak_bytes": max(peaks),
+    }
+
+
 class Bench:
     """One run of the benchmark."""
 
@@ -92,6 +101,7 @@ class Bench:
         self._left_out: list[str] = []
         self._peaks: dict[tuple[int, int], int] = {}
         self._client_peaks: dict[int, int] = {}
+        self._gates: dict[int, dict[str, float]] = {}
 
     def run(self) -> dict[str, Any]:
         """Measure everything; the result is what `-o json` prints.
@@ -99,7 +109,7 @@ class Bench:
         Keys: machine; round_seconds (hanse, nothing_kept, not_recorded, flower, channel: entries with
         model_bytes, median, lowest, highest, number); aggregator_peak_bytes (model_bytes, clients,
         peak_bytes); client_peak_bytes (model_bytes, peak_bytes); many_processes (clients, median, lowest,
-        highest, number); hospitals;
+        highest, number); gate (model_bytes, round_seconds, seconds_per_gb, peak_bytes); hospitals;
         growth (short_rounds, many_clusters: rounds, seconds and memory as ratios); change_seconds, of a hub
         with PLANNED; targets; left_out.
         """
@@ -112,6 +122,7 @@ class Bench:
             "client_peak_bytes": [
                 {"model_bytes": size, "peak_bytes": peak} for size, peak in sorted(self._client_peaks.items())
             ],
+            "gate": [{"model_bytes": size} | costs for size, costs in sorted(self._gates.items())],
             "many_processes": self._many_processes(),
             "hospitals": self._hospitals(),
             "growth": self._growth(),
@@ -142,6 +153,8 @@ class Bench:
                     lines = run.rounds
                     if name == "hanse":
                         self._remember(size, 2, run)
+                    elif name == hanse.NOT_RECORDED:  # no forks, whose memory includes their server's
+                        self._gates[size] = _gate_costs(run)
                 case _:
                     lines = stock.no_op(at, model_bytes=size, rounds=number, timeout_seconds=60.0 * number)
             samples.setdefault((name, size), []).extend(lines[1:])

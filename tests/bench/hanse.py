@@ -1,8 +1,7 @@
 """Measures Hanse: runs `hanse simulate` on a generated directory, like a user.
 
-The coordinator, the aggregator, the edge agents and the clients are real processes with enrollment and mutual
-TLS. Each client is a process with its own certificate and session. The app measures the time of rounds, and
-the kernel the memory.
+The coordinator, the aggregator, the edge agents, their gates and the clients are real processes with
+enrollment and mutual TLS. The app measures the time of rounds, and the kernel the memory.
 """
 
 from __future__ import annotations
@@ -46,6 +45,10 @@ class Run:
     """From the first round's beginning to the last one's end."""
     peak_bytes: dict[str, int]
     """By process."""
+    gate_seconds: float = 0.0
+    """The processor time of all gates, without their imports."""
+    moved_bytes: int = 0
+    """Through all gates, in both directions."""
 
 
 def no_op(
@@ -74,7 +77,19 @@ def no_op(
         lines[0]["began_unix"] - began,
         lines[-1]["began_unix"] + lines[-1]["seconds"] - lines[0]["began_unix"],
         report["peakMemoryBytes"],
+        _gate_seconds(directory / "run" / "logs", clients),
+        report["bytes"]["down"] + report["bytes"]["up"],
     )
+
+
+def _gate_seconds(logs: Path, clients: int) -> float:
+    lines = [line for log in logs.glob("*.gate.log") for line in log.read_text(encoding="utf-8").splitlines()]
+    seconds: list[float] = [
+        json.loads(line)["processor_seconds"] for line in lines if '"gate stopped"' in line
+    ]
+    if len(seconds) != clients:
+        raise BenchError(f"{len(seconds)} of {clients} gates logged their processor time")
+    return sum(seconds)
 
 
 def hospitals(directory: Path, *, timeout_seconds: float = 120.0) -> Run:

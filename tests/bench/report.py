@@ -15,6 +15,7 @@ SMALL, LARGE, HUGE = 1 * MB, 100 * MB, 1000 * MB
 
 CHANNEL_LIMIT_RATIOS = {SMALL: 1.5, LARGE: 1.2}
 MEMORY_LIMIT_MODELS, CLIENT_MEMORY_LIMIT_MODELS = 1.5, 2.2
+GATE_LIMIT_SECONDS_PER_GB, GATE_LIMIT_MB = 3.0, 110
 PROCESSES_LIMIT_SECONDS = 0.1
 FLATNESS_LIMIT_RATIO = 1.10
 FIRST_ROUND_LIMIT_SECONDS = 8.0
@@ -39,6 +40,15 @@ def targets(results: Results) -> list[figures.Target]:
             "times",
         )
         for size, limit in CHANNEL_LIMIT_RATIOS.items()
+    ]
+    gate: Mapping[str, float] = next(
+        (entry for entry in results["gate"] if entry["model_bytes"] == LARGE), {}
+    )
+    goals += [
+        figures.Target(
+            "a gate's processor time", GATE_LIMIT_SECONDS_PER_GB, gate.get("seconds_per_gb"), "s/GB"
+        ),
+        figures.Target("a gate's memory", GATE_LIMIT_MB, _times(gate.get("peak_bytes"), 1 / MB), "MB"),
     ]
     several = results["many_processes"]
     goals.append(
@@ -157,6 +167,9 @@ def _rounds(results: Results) -> list[str]:
         for entry in results["round_seconds"][name]:
             cells = " | ".join(_seconds(entry[key]) for key in ("median", "lowest", "highest"))
             lines.append(f"| {text} | {entry['model_bytes'] // MB} MB | {cells} | {entry['number']} |")
+    for entry in results["gate"]:
+        size, mean = entry["model_bytes"] // MB, _seconds(entry["round_seconds"])
+        lines.append(f"| one gate's processor time, mean | {size} MB | {mean} | | | |")
     return lines
 
 

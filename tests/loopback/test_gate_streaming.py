@@ -322,11 +322,14 @@ def test_a_withdrawn_route_ends_the_session_until_it_returns(edge: Edge) -> None
     edge.train()
 
 
-@pytest.mark.parametrize("fault", ["other data", "other app", "unknown field", "other authority"])
+@pytest.mark.parametrize("fault", ["other data", "other app", "unknown field", "other authority", "copy"])
 def test_a_pass_opens_only_its_own_route(edge: Edge, fault: str) -> None:
     if fault == "unknown field":
         file = edge.routes.path / edge.route.name / "route.json"
         file.write_text(file.read_text().replace("{", '{"new_limit": 1,', 1))
+    elif fault == "copy":
+        copy = passes.Pass(edge.route.name, 1, passes.purpose_of("heart", "sha256:ab"))
+        directory.write(edge.pass_.path, edge.authority.issue(copy))
     elif fault == "other authority":
         own = edge.pass_.read()
         client = passes.read(own.chain_pem)
@@ -388,6 +391,7 @@ def test_the_gate_follows_the_hubs_name(edge: Edge, name_server: dict[str, str])
     edge.train()
 
 
+@pytest.mark.promise("A hub cannot send an edge's clients to another host")
 @pytest.mark.parametrize("refusal", ["connects only to", "cannot belong to a hub"])
 def test_the_gate_connects_to_nothing_but_the_hub(edge: Edge, proxy: proxies.Proxy, refusal: str) -> None:
     edge.publish(aggregator_address=proxy.address)
@@ -413,3 +417,19 @@ def test_the_gate_leaves_through_an_http_proxy(edge: Edge, monkeypatch: pytest.M
     assert set(http_proxy.asked) == {test_proxies.NAME}
     edge.close()
     edge.federation.call(serving.__aexit__(None, None, None))
+
+
+def test_a_silent_proxy_keeps_no_connection_of_a_closed_route(
+    edge: Edge, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        monkeypatch.setenv("HTTPS_PROXY", f"http://127.0.0.1:{silent.getsockname()[1]}")
+        edge.publish(aggregator_address=test_proxies.NAME)
+        edge.open(hub_address=test_proxies.NAME)
+        edge.client()
+        with silent.accept()[0] as connection:
+            assert connection.recv(7) == b"CONNECT"
+            edge.publish(aggregator_address=test_proxies.NAME.replace("443", "444"))
+            while connection.recv(1000):
+                pass
+        assert f"connects only to {test_proxies.NAME}" in edge.until_held().message

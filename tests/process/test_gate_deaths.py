@@ -5,7 +5,10 @@ from __future__ import annotations
 import asyncio
 import os
 import signal
+import subprocess
+import sys
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -104,3 +107,18 @@ async def test_a_training_pauses_at_the_daily_limit_until_the_owner_raises_it(tm
         status = await running.completed()
     assert status["model"]["sha256"] == reference["model"]["sha256"]
     assert counting.calls(running.signals, "edge-2") == counting.calls(places[0] / "signals", "edge-2")
+
+
+@pytest.mark.full
+def test_a_drill_kills_only_the_gate(
+    start: Any, tmp_path: Path, signals: Path, undisturbed: dict[str, Any]
+) -> None:
+    run = start("simulate", counting.scenario(tmp_path, signals), "--drill", "edge-1.gate@2", "-o", "json")
+    counting.ended_as(run, undisturbed)
+    counting.assert_no_call_repeated(signals)
+
+
+def test_a_gate_without_filters_loads_no_large_library() -> None:
+    program = "import sys, edge_agent.gate.__main__; print(*sys.modules)"
+    modules = subprocess.check_output([sys.executable, "-c", program], text=True).split()
+    assert {"numpy", "flwr", "kubernetes"}.isdisjoint(modules)

@@ -99,7 +99,7 @@ def simulate(
         typer.Option(
             "--drill",
             metavar="EDGE@ROUND",
-            help="Kill this edge, or `aggregator`, when this round has begun; can be repeated.",
+            help="Kill this edge, EDGE.gate or `aggregator` when this round has begun; can be repeated.",
         ),
     ] = None,
     port: Annotated[

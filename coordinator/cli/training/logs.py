@@ -29,8 +29,8 @@ def show(
         str,
         typer.Option(
             "--from",
-            help="Show only this process: aggregator, coordinator, EDGE or EDGE.client; on a cluster: "
-            "aggregator or client.",
+            help="Show only this process: aggregator, coordinator, EDGE, EDGE.gate or EDGE.client; on a "
+            "cluster: aggregator or client.",
         ),
     ] = "",
     tail: Annotated[

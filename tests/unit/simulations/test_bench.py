@@ -19,6 +19,9 @@ def entry(model_bytes: int, median: float) -> dict[str, Any]:
     }
 
 
+GATE = {"model_bytes": 100 * MB, "round_seconds": 0.5, "seconds_per_gb": 2.5, "peak_bytes": 95 * MB}
+
+
 def results(**changes: Any) -> dict[str, Any]:
     """A run that met every target."""
     spread = {"median": 2.0, "lowest": 1.9, "highest": 2.1, "number": 3}
@@ -41,6 +44,7 @@ def results(**changes: Any) -> dict[str, Any]:
             {"model_bytes": MB, "peak_bytes": 130 * MB},
             {"model_bytes": 100 * MB, "peak_bytes": 340 * MB},
         ],
+        "gate": [GATE],
         "many_processes": spread | {"clients": 40, "median": 0.09},
         "hospitals": {"first_round_seconds": spread, "rounds_seconds": spread | {"median": 0.5}},
         "growth": {
@@ -59,6 +63,8 @@ def verdicts(measured: dict[str, Any]) -> dict[str, str]:
 @pytest.mark.parametrize(
     "changes, missed",
     [
+        ({"gate": [GATE | {"seconds_per_gb": 3.1}]}, "a gate's processor time"),
+        ({"gate": [GATE | {"peak_bytes": 111 * MB}]}, "a gate's memory"),
         (
             {
                 "round_seconds": results()["round_seconds"]
@@ -96,6 +102,7 @@ def test_what_was_not_measured_is_not_called_met() -> None:
     nothing: dict[str, Any] = {
         "aggregator_peak_bytes": [],
         "client_peak_bytes": [],
+        "gate": [],
         "many_processes": {},
         "hospitals": {},
         "growth": {},
