@@ -56,8 +56,11 @@ def read(path: pathlib.Path) -> list[str]:
         raise errors.UnusableSignature(
             f"{path} is neither a Sigstore bundle nor a signature of Flower; make one with `hanse app sign`"
         )
-    kept = (*_SIGNED_PARTS, "signed_at")
-    return [json.dumps({name: document[name] for name in kept if name in document}) for document in content]
+    needed_parts = (*_SIGNED_PARTS, "signed_at")
+    return [
+        json.dumps({name: document[name] for name in needed_parts if name in document})
+        for document in content
+    ]
 
 
 def attach(spec: dict[str, Any], paths: Sequence[pathlib.Path], app_digest: str = "") -> list[str]:
@@ -69,7 +72,7 @@ def attach(spec: dict[str, Any], paths: Sequence[pathlib.Path], app_digest: str 
     for path in paths:
         for document in read(path):
             if app_digest and not signatures.may_be_about(app_digest, document):
-                notes.append(f"{path} is no signature of this version of the app; have it signed again")
+                notes.append(f"{path} does not belong to this version of the app; have it signed again")
             elif len(document) > training.MAXIMUM_SIGNATURE_CHARACTERS:
                 raise errors.UnusableSignature(
                     f"{path}: a signature has at most {training.MAXIMUM_SIGNATURE_CHARACTERS} characters; "

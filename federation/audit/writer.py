@@ -1,7 +1,7 @@
 """Appends to the audit log. Any number of processes and threads may do so at once.
 
 A writer locks the head's file and continues after the latest line that it knows: from the log, from the
-head's file or from its memory. So lines that somebody has cut off remain a gap in the chain.
+head's file or from its memory. So lines that were cut off remain a gap in the chain.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class AuditLog:
         self._clock = clock
         self._key: ed25519.Ed25519PrivateKey | None = None
         self._position = events.Position()
-        #: The file and its size after this writer's last line. While they hold, nobody else has written.
+        #: The file and its size after this writer's last line. While they hold, its position is current.
         self._end: tuple[pathlib.Path, int] | None = None
 
     def append(self, event: events.Event, *, synced: bool = True) -> None:

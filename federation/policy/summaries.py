@@ -28,8 +28,8 @@ def of_dataset(dataset: str, policies: Sequence[api.EdgePolicy]) -> tuple[str, .
         }
     )
     if len(summaries) > cluster.MAXIMUM_RULES:
-        shown = cluster.MAXIMUM_RULES - 1
-        summaries[shown:] = [f"There are {len(summaries) - shown} more rules."]
+        listed_count = cluster.MAXIMUM_RULES - 1
+        summaries[listed_count:] = [f"There are {len(summaries) - listed_count} more rules."]
     return tuple(summaries)
 
 

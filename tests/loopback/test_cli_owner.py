@@ -1,4 +1,4 @@
-"""`hanse audit` and `hanse policy test` through a real API server."""
+"""`hanse audit`, `hanse policy test` and published rules through a real API server."""
 
 from __future__ import annotations
 
@@ -103,3 +103,17 @@ def test_a_policy_is_tried_with_the_keys_data_set_and_image_of_the_edge(
     assert cluster.hanse(*command).exit_code == 1
     result = cluster.hanse(*command, "--signature", str(cosign / "review.json"))
     assert "Approved by Ada with the key board\nAllowed: rule signed" in result.stdout, result.output
+
+
+def test_a_data_scientist_sees_the_published_rules(control_plane: controlplane.ControlPlane) -> None:
+    cluster, offer = (
+        Cluster(control_plane.kubeconfig),
+        {"name": "scans", "rules": ["Trainings may send anything."]},
+    )
+    cluster.put(resource("EdgeCluster", "publisher", "", spec={}, status={"datasets": [offer]}))
+    text, document = (
+        cluster.hanse("datasets", "find", "scans", "-o", form).stdout for form in ("text", "json")
+    )
+    cluster.do(lambda api: api.delete("EdgeCluster", "publisher"))
+    assert offer["rules"][0] in text
+    assert json.loads(document)["clusters"][0]["rules"] == offer["rules"]

@@ -10,9 +10,12 @@ import contextlib
 from typing import Any
 
 import pytest
+from cryptography.hazmat.primitives import serialization
 
 from coordinator.cli.edge import edge_manifests
 from federation.api import kept_models, meta
+from federation.apps import signatures
+from federation.trust import keys
 from federation.wire import hanse_pb2
 from tests.loopback import test_agent_kubernetes as edges
 from tests.loopback import test_agent_link as loopback
@@ -47,11 +50,11 @@ async def hear(the_hub: loopback.Hub, state: str, version: str = "") -> hanse_pb
 
 
 async def evaluate(
-    the_hub: loopback.Hub, cluster: edges.Cluster, version: str, **overrides: str
+    the_hub: loopback.Hub, cluster: edges.Cluster, version: str, *signed: str, **overrides: str
 ) -> dict[str, Any]:
     """Have a client evaluate a version, and end as it does. Return its pod."""
     evaluated = hanse_pb2.EvaluatedModel(service="heart", training="hospitals", version=version)
-    assignment = the_hub.assignment(evaluates=evaluated)
+    assignment = the_hub.assignment(evaluates=evaluated, signatures=signed)
     assignment.uid, assignment.name = f"u-{version}", f"heart-{version}"
     the_hub.want(assignment)
     pod = await cluster.pod()
@@ -194,6 +197,23 @@ async def test_under_a_release_the_measured_values_stay_at_the_edge(
         older = await hear(the_hub, "KeptOlderVersion", "20")
         assert "withholds the values" in older.message
         assert "0.79" not in str(older)
+
+
+async def test_the_model_of_a_signed_app_answers_until_its_key_is_removed(
+    hub: tuple[loopback.Hub, str], cluster: edges.Cluster, agent: edges.Agent
+) -> None:
+    the_hub, key = hub[0], keys.generate()
+    line = key.public_key().public_bytes(serialization.Encoding.OpenSSH, serialization.PublicFormat.OpenSSH)
+    await cluster.apply("ConfigMap", "hanse-signing-keys", "v1", data={"board": line.decode()})
+    await policy(cluster, serve="Allow", apps={"signedBy": ["board"]})
+    async with agent.working():
+        await the_hub.hear("datasets")
+        serve(the_hub, "20")
+        await hear(the_hub, "WaitingForModel")
+        await evaluate(the_hub, cluster, "20", signatures.sign(the_hub.app.digest, key, 0))
+        await deployed(cluster, "20")
+        await cluster.api.delete("ConfigMap", "hanse-signing-keys", cluster.namespace)
+        assert "has no such public key" in (await hear(the_hub, "Refused")).message
 
 
 async def the_hub_rests() -> None:

@@ -39,6 +39,8 @@ def find(
 ) -> None:
     """Show which clusters offer a data set, and which of them would join a training. Nothing is started.
 
+    The message has the rules that the owner publishes: what a training may send.
+
     Examples: `hanse datasets find heart-disease -l region=europe`, `hanse datasets find -f training.yaml`
     """
     resources = apply.read(filename, settings or []) if filename else []
@@ -82,8 +84,6 @@ def find(
         return
     if answers:
         typer.echo(tables.of_rows(list(map(_row, answers)), [] if form is output.Output.WIDE else ["LABELS"]))
-    if rules := _rule_rows(answers):
-        typer.echo(f"\n{tables.of_rows(rules)}")
     subject = f"the data set {dataset}" if dataset else "a data set"
     if training is not None:
         output.note(f"{asked_count} clusters would be asked, and {needed} are needed (spec.clusters.minimum)")
@@ -178,19 +178,12 @@ def _earlier_answer(cluster: str, dataset: str, trainings: Sequence[client.Objec
 
 
 def _row(answer: dict[str, Any]) -> tables.Row:
+    message = "" if answer["asked"] and answer["rules"] else answer["message"]
     return {
         "CLUSTER": answer["cluster"],
         "DATASET": answer["dataset"],
         "ASKED": "yes" if answer["asked"] else "no",
         "EXAMPLES": answer["examples"] or "",
         "LABELS": ",".join(f"{key}={value}" for key, value in sorted(answer["labels"].items())),
-        "MESSAGE": f"{answer['message']} {answer['earlier']}",
+        "MESSAGE": " ".join([message, *answer["rules"], answer["earlier"]]),
     }
-
-
-def _rule_rows(answers: Sequence[dict[str, Any]]) -> list[tables.Row]:
-    return [
-        {"CLUSTER": answer["cluster"], "DATASET": answer["dataset"], "PUBLISHED RULE": rule}
-        for answer in answers
-        for rule in answer["rules"]
-    ]

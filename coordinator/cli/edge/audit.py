@@ -137,19 +137,21 @@ def _lines(source: audit_sources.Source) -> Iterator[_Line]:
 
 
 def _print_table(lines: Iterable[_Line], tail: int, form: output.Output, hidden: tuple[str, ...]) -> None:
-    shown: collections.deque[events.Entry] = collections.deque(maxlen=None if tail < 0 else tail)
+    last_entries: collections.deque[events.Entry] = collections.deque(maxlen=None if tail < 0 else tail)
     counts: collections.Counter[events.Kind] = collections.Counter()
     sent_bytes = 0
     for entry, _ in lines:
-        shown.append(entry)
+        last_entries.append(entry)
         counts[entry.event.kind] += 1
         if entry.event.kind is events.Kind.SENT:
             sent_bytes += entry.event.size_bytes or 0
-    output.listing(form, None, list(map(_row, shown)), "there is no such line in the audit log", hidden)
+    output.listing(
+        form, None, list(map(_row, last_entries)), "there is no such line in the audit log", hidden
+    )
     if counts:
         totals = ", ".join(f"{count:,} {kind.lower()}" for kind, count in counts.most_common())
-        more = "; --tail -1 shows all lines" if len(shown) < counts.total() else ""
-        output.note(f"{totals}; {sent_bytes:,} bytes were sent{more}")
+        hint = "; --tail -1 shows all lines" if len(last_entries) < counts.total() else ""
+        output.note(f"{totals}; {sent_bytes:,} bytes were sent{hint}")
 
 
 def _row(entry: events.Entry) -> tables.Row:

@@ -108,9 +108,11 @@ def try_training(
 
 def _assignment(place: Path, settings: list[str], signature_paths: list[Path]) -> assignments.Assignment:
     resources = apply.read(place, settings)
-    training, *others = (resource for resource in resources if isinstance(resource, FederatedTraining))
-    if others:
-        output.refuse(f"{place} has {len(others) + 1} trainings; test them in separate files")
+    training, *other_trainings = (
+        resource for resource in resources if isinstance(resource, FederatedTraining)
+    )
+    if other_trainings:
+        output.refuse(f"{place} has {len(other_trainings) + 1} trainings; test them in separate files")
     source, digest = training.spec.app.source, training.spec.app.digest or ""
     if source.path:
         directory = (place if place.is_dir() else place.parent) / source.path

@@ -60,13 +60,13 @@ export class ClustersPage {
       el("th", { scope: "row" }, cluster.name, el("p", { class: "why" }, labels)),
       el(
         "td",
-        { class: "prose" },
+        { class: cluster.connected ? "" : "prose" },
         el("span", { class: `state ${cluster.connected ? (isLive ? "good" : "idle") : "bad"}` }, word),
         cluster.acceptance !== "Accepted" && el("span", { class: "flag late" }, cluster.acceptance === "Pending" ? "not approved yet" : "expelled"),
         !cluster.connected && el("p", { class: "why" }, seen ? `Last seen ${words.ago(seen)}. ` : "", cluster.message),
       ),
-      el("td", { class: "name" }, ...cluster.datasets.map((dataset) => el("p", {}, dataset.name, dataset.examples ? el("span", { class: "why" }, ` ${words.count(dataset.examples, "example")}`) : null)), !cluster.datasets.length && "none"),
-      el("td", { class: "prose" }, ...this.rules(cluster.datasets), !cluster.datasets.length && "nothing"),
+      el("td", { class: "name" }, ...cluster.datasets.map((dataset) => el("p", {}, dataset.name, dataset.examples ? el("span", { class: "why examples" }, ` ${words.count(dataset.examples, "example")}`) : null)), !cluster.datasets.length && "none"),
+      el("td", { class: "rules" }, ...this.rules(cluster.datasets), !cluster.datasets.length && "nothing"),
       el("td", { class: "name" }, ...cluster.trainings.map((name) => el("p", {}, name)), !cluster.trainings.length && "nothing"),
       el("td", { title: words.exactly(expires) }, expires ? `expires ${words.ago(expires)}` : "–", isSoon && isLive && el("p", { class: "why" }, "The agent renews it by itself.")),
     ];
