@@ -10,7 +10,7 @@ from typing import Any
 
 from coordinator.cli.common import kube_api, output
 from coordinator.cli.experiment import records, run_commands, selection
-from coordinator.cli.model import downloads
+from coordinator.cli.model import downloads, report
 from coordinator.cli.training import rounds
 from federation import scratch, stored_models
 from federation.kube import client
@@ -89,6 +89,28 @@ class Run:
             if not (self.directory / stored_models.MODEL).exists():
                 raise output.Refused(f"{self.id} has no model among its results; it is {self.state}")
             return stored_models.open_model(self.directory).arrays
+
+    def report(
+        self,
+        to: calls.PathLike | None = None,
+        *,
+        alone: bool = True,
+        copies: int | None = None,
+        federation: calls.PathLike | None = None,
+    ) -> Path:
+        """Write one HTML file about the model, and return its path. The options are those of `hanse report`.
+
+        alone: the first report of a simulation trains once more for each cluster, with only its data.
+        """
+        with calls.as_command(self._hub):
+            return report.write(
+                self.directory or self.id,
+                None if to is None else calls.path(to),
+                alone=alone,
+                copies=copies,
+                federation=None if federation is None else calls.path(federation),
+                hub_namespace=self._hub.hub_namespace if self._hub else kube_api.HUB_NAMESPACE,
+            )
 
     def edit(
         self,

@@ -69,7 +69,7 @@ class Breakdown:
 
 
 def of_round(phases: Mapping[str, round_history.Phase], first_cluster: str = "") -> Breakdown:
-    """Return the tables of a round's evaluation, or of its training if it has none.
+    """Return the tables of a round's evaluation, or else of its training.
 
     first_cluster: is shown even if there are too many.
     """
@@ -77,15 +77,17 @@ def of_round(phases: Mapping[str, round_history.Phase], first_cluster: str = "")
     clusters = {
         name: reply for name, reply in joint.clusters.items() if reply.outcome == round_history.REPORTED
     }
-    shown = sorted(clusters, key=lambda name: (name != first_cluster, _natural(name)))[:MAXIMUM_CLUSTERS]
+    cluster_names = sorted(clusters, key=lambda name: (name != first_cluster, _natural(name)))[
+        :MAXIMUM_CLUSTERS
+    ]
     sources: dict[str, _Measured] = {ALL: joint, HUB: phases.get("ServerEvaluate", round_history.Phase())}
-    sources |= {name: clusters[name] for name in shown}
+    sources |= {name: clusters[name] for name in cluster_names}
 
     matrices = {source: _matrices(measured) for source, measured in sources.items()}
     matrices[ALL] |= _summed(map(_matrices, clusters.values()))
     measures = _measures(sources, matrices)
 
-    room, is_cut = MAXIMUM_CELLS, len(shown) < len(clusters)
+    room, is_cut = MAXIMUM_CELLS, len(cluster_names) < len(clusters)
 
     def fits(cell_count: int) -> bool:
         nonlocal room, is_cut
@@ -230,10 +232,10 @@ def _classes(cells: _Cells) -> list[str]:
     return sorted({label for place in cells for label in place}, key=_natural)
 
 
-def _cell(value: float, whole: float, *, is_count: bool) -> Cell:
+def _cell(value: float, scale: float, *, is_count: bool) -> Cell:
     if not math.isfinite(value):
         return Cell()
-    shade = round(value / whole, 2) if 0 < value <= whole else 0.0
+    shade = round(value / scale, 2) if 0 < value <= scale else 0.0
     return Cell(f"{int(value):,}" if is_count else number(value), shade)
 
 

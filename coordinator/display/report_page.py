@@ -25,7 +25,6 @@ MAXIMUM_PICTURE_BYTES: Final = 12 * 2**20
 """Of all pictures of the app, so that the report fits into an email."""
 
 _POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'; img-src data:"
-_FALLING: Final = re.compile(r"loss|error|mse|mae|perplexity", re.IGNORECASE)
 _RISING: Final = re.compile(r"acc|auc|f1|precision|recall|iou|dice|r2", re.IGNORECASE)
 
 _Content = ET.Element | str
@@ -124,7 +123,7 @@ def _by_cluster(run: run_report.Run, alone: run_report.Alone) -> _Section:
 
 
 def _comparison(run: run_report.Run, alone: run_report.Alone, metric: str) -> ET.Element:
-    direction = -1 if _FALLING.search(metric) else 1 if _RISING.search(metric) else 0
+    direction = -1 if app_metrics.is_cost(metric) else 1 if _RISING.search(metric) else 0
     if metric == training_status.deciding_metric(run.resource):
         direction = 1 if run.spec["model"]["keep"]["mode"] == training.MetricMode.MAX else -1
     rows, verdicts = [], []

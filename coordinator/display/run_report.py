@@ -60,7 +60,7 @@ class Run:
 
 @dataclasses.dataclass(frozen=True)
 class Alone:
-    """The metrics of each cluster's own model. problems: why a cluster has none. note: why all lack them."""
+    """The metrics of each cluster's own model. problems, note: why those of one, or of all, are missing."""
 
     metrics: Mapping[str, Mapping[str, float]] = dataclasses.field(default_factory=dict)
     copies: int = 0

@@ -198,9 +198,13 @@ class RoundTable:
 
     def _result_row(self, name: str, kept_round: int | None) -> int | None:
         column = self._columns.get((name, ""), array.array("d"))
-        kept = bisect.bisect_left(self._rounds, kept_round or 0)
-        if kept < len(column) and self._rounds[kept] == kept_round and math.isfinite(column[kept]):
-            return kept
+        kept_row = bisect.bisect_left(self._rounds, kept_round or 0)
+        if (
+            kept_row < len(column)
+            and self._rounds[kept_row] == kept_round
+            and math.isfinite(column[kept_row])
+        ):
+            return kept_row
         return next((row for row in reversed(range(len(column))) if math.isfinite(column[row])), None)
 
     def classes(self, number: int | None, first_cluster: str) -> dict[str, Any]:
@@ -256,7 +260,7 @@ def all_metrics(tables: Sequence[RoundTable], kept_rounds: Sequence[int | None])
     return [
         {
             "name": name,
-            "values": [table.result(name, kept) for table, kept in zip(tables, kept_rounds, strict=True)],
+            "values": [table.result(name, number) for table, number in zip(tables, kept_rounds, strict=True)],
         }
         for name in sorted(names, key=lambda name: (name.count("/"), name))
     ]

@@ -119,8 +119,8 @@ def row(training: Training) -> dict[str, Any]:
         for name, value in entry["values"].items()
         if value is not None and math.isfinite(float(value))
     }
-    others = app_metrics.shown(class_metrics.general(main["values"]), deciding)
-    leading = dict.fromkeys(filter(None, [app_metrics.main(main["values"], deciding), *others]))
+    general_names = app_metrics.shown(class_metrics.general(main["values"]), deciding)
+    leading = dict.fromkeys(filter(None, [app_metrics.main(main["values"], deciding), *general_names]))
     return summary(training) | {
         "metrics": metrics,
         "leadingMetrics": [f"{main['phase']}/{name}" for name in leading],

@@ -31,6 +31,9 @@ _SHOWN_METRICS: Final = 4
 _PHASE_RANKS: Final = {"ServerEvaluate": 0, "Evaluate": 1, "Train": 2}
 _MAIN_WORDS: Final = ("accuracy", "auc", "acc", "f1", "loss")
 _OF_CLASS: Final = re.compile(r"[-_./ ]\d+(?![a-z\d])")
+_COST: Final = re.compile(
+    r"loss|error|entropy|perplexity|brier|(?<![a-z])(r?msl?e|s?map?e|err|nll|ppl|[wc]er|fid|f[pn]r)(?![a-z])"
+)
 _TOO_MANY: Final = f"the limit is {MAXIMUM_METRICS:,} metrics"
 _TOO_LONG: Final = f"the limit is {MAXIMUM_LIST_NUMBERS:,} numbers in all lists"
 _NO_NUMBER: Final = "only numbers and lists of numbers are recorded"
@@ -99,6 +102,11 @@ def main(names: Collection[str], deciding: str = "") -> str:
         return name != deciding, is_of_class, lacks_word, len(_WORD.findall(name)), name
 
     return min(names, key=rank, default="")
+
+
+def is_cost(name: str) -> bool:
+    """Whether the name of a metric says that less is better."""
+    return bool(_COST.search(name.lower()))
 
 
 def phase_rank(phase: str) -> int:

@@ -15,15 +15,13 @@ from coordinator.cli.experiment import grid
 from coordinator.cli.experiment.records import Record
 from coordinator.cli.model import model_cards
 from federation.api import sentences
+from federation.telemetry import app_metrics
 
 _COMPARISONS: Mapping[str, Callable[[Any, Any], bool]] = {
     "<=": operator.le, ">=": operator.ge, "!=": operator.ne, "==": operator.eq,
     "=": operator.eq, "<": operator.lt, ">": operator.gt, "~": operator.contains,
 }  # fmt: skip
 _CONDITION = re.compile(rf"([^<>=!~]+)({'|'.join(_COMPARISONS)})(?![<>=])(.*)", re.DOTALL)
-_COST = re.compile(
-    r"loss|error|entropy|perplexity|brier|(?<![a-z])(r?msl?e|s?map?e|err|nll|ppl|[wc]er|fid|f[pn]r)(?![a-z])"
-)
 
 
 def select(
@@ -78,7 +76,7 @@ def is_maximised(records: Sequence[Record], name: str) -> bool:
     for record in records:
         if record.deciding_metric == name:
             return str(record.settings.get("spec.model.keep.mode")).lower() == "max"
-    return any(name in record.metrics for record in records) and not _COST.search(name.lower())
+    return any(name in record.metrics for record in records) and not app_metrics.is_cost(name)
 
 
 def differing_settings(records: Sequence[Record]) -> list[str]:

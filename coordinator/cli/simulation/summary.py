@@ -166,6 +166,8 @@ def _next(
     if (directory / "report.py").exists():
         report = shlex.quote(str(directory / "report.py"))
         commands.append(f"{_tool('python')} {report}    # what each edge gains by taking part")
+    elif outcome.model:
+        commands.append(f"{_tool('hanse')} report {run}    # one file to hand on")
     if _can_be_served(Path(outcome.results)):
         commands.append(f"{_tool('hanse')} serve {run}    # ask the model")
     options = [f"--set {shlex.quote(setting)}" for setting in settings]
