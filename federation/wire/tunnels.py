@@ -5,7 +5,6 @@ The proxy opens a tunnel (`CONNECT`, RFC 9110 section 9.3.6), through which TLS 
 
 from __future__ import annotations
 
-import asyncio
 import socket
 import time
 
@@ -42,24 +41,6 @@ def connect(address: str, timeout_seconds: float, proxy: str = "") -> socket.soc
         connection.close()
         raise
     return connection
-
-
-async def open_connection(address: str, proxy: str = "") -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """Open a connection to host:port, through the proxy if there is one. Raises: OSError."""
-    if not proxy:
-        return await asyncio.open_connection(*addresses.split(address))
-    reader, writer = await asyncio.open_connection(*proxies.place(proxy))
-    try:
-        writer.write(_request(address, proxy))
-        try:
-            answer = await reader.readuntil(b"\r\n\r\n")
-        except (asyncio.IncompleteReadError, asyncio.LimitOverrunError):
-            answer = b""
-        _check(answer, address, proxy)
-    except BaseException:
-        writer.close()
-        raise
-    return reader, writer
 
 
 def _request(address: str, proxy: str) -> bytes:

@@ -16,6 +16,7 @@ from edge_agent.agent import app, credentials, hub_link, owner_files, process_ba
 from edge_agent.agent import config as agent_config
 from edge_agent.agent import executor as agents
 from edge_agent.clients import name_resolution, workloads
+from edge_agent.gate import holds, passes, routes
 from federation.api import reasons
 from federation.apps import bundle
 from federation.runtime import port, processes
@@ -319,12 +320,17 @@ async def test_from_joining_to_a_running_client_and_back(edge: Edge) -> None:
         assert config["run_config"] == {"lr": 0.5}
         assert config["node_config"]["fold"] == 3
         check_files(config)
-        chain = trust.CredentialDirectory(config["credential_directory"]).read().chain_pem
+        published = routes.RouteDirectory(edge.paths.routes)
+        route = published.read()[workload.name]
+        purpose = passes.purpose_of(route.dataset, route.app_digest)
+        assert passes.read(workload.files["tls.crt"]) == passes.Pass(route.name, 0, purpose)
+        chain = trust.CredentialDirectory(route.credential_directory).read().chain_pem
         assert certificates.summarise(chain).identity == identities.ClientIdentity(
             fakes.TRUST_DOMAIN, "budapest", "cardiology", "hospitals", "heart-disease"
         )
         edge.allow("Deny")
         refused = await edge.hub.hear_state("REFUSED")
+        assert not published.read()
         assert refused.reason == "PolicyDenied"
         assert (
             refused.message
@@ -335,6 +341,20 @@ async def test_from_joining_to_a_running_client_and_back(edge: Edge) -> None:
         edge.hub.want()
         await edge.hub.hear_state("STOPPED")
         assert edge.runtime.running == {}
+
+
+async def test_a_client_is_stopped_until_the_hold_of_its_gate_ends(edge: Edge) -> None:
+    async with working(edge):
+        edge.hub.want(edge.hub.assignment(maximum_restarts=0))
+        await edge.hub.hear_state("RUNNING")
+        (route,) = routes.RouteDirectory(edge.paths.routes).read().values()
+        midnight = edge.now + dt.timedelta(minutes=1)
+        hold = holds.Hold(reasons.ClusterReason.LIMIT_EXCEEDED, "wait", stops_client=True, until=midnight)
+        holds.HoldFile(edge.paths.routes, route).show(hold)
+        assert (await edge.hub.hear_state("WAITING")).reason == "LimitExceeded"
+        edge.now = midnight
+        await edge.hub.hear_state("RUNNING")
+        assert edge.runtime.started.qsize() == 2
 
 
 async def test_a_policy_that_has_just_changed_holds(edge: Edge) -> None:
@@ -387,6 +407,7 @@ async def test_the_key_of_what_a_client_keeps_goes_with_its_assignment(edge: Edg
             edge.allow("Allow")
             edge.hub.want(edge.hub.assignment())
             workload = await edge.runtime.started.get()
+            processes.make_private_directory(pathlib.Path(workload.directory))
             for name, content in workload.files.items():  # as the runtime of processes does
                 processes.write_private_file(pathlib.Path(workload.directory) / name, content)
             keys.append(workload.files["state.key"])
@@ -411,6 +432,7 @@ async def test_what_a_client_keeps_stays_while_its_training_rests(edge: Edge) ->
         for _ in range(2):
             edge.hub.want(edge.hub.assignment())
             workload = await edge.runtime.started.get()
+            processes.make_private_directory(pathlib.Path(workload.directory))
             for name, content in workload.files.items():  # as the runtime of processes does
                 processes.write_private_file(pathlib.Path(workload.directory) / name, content)
             keys.append(workload.files["state.key"])

@@ -73,7 +73,7 @@ def test_an_interrupted_run_resumes_to_the_same_model(study: Study, undisturbed:
     first.assert_nothing_left()
     assert {path.name for path in study.results.iterdir() if path.is_dir()} == {"logs"}
     assert not list(first.key_files())
-    assert {path.name for path in running.files(study.user_state, "*.key")} == {"state.key"}
+    assert {path.name for path in running.files(study.user_state, "*.key")} == {"state.key", "audit.key"}
     study.release()
 
     counting.ended_as(study.hanse(*printed_command(first)), undisturbed)
