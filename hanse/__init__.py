@@ -15,7 +15,7 @@ from __future__ import annotations
 import importlib
 from typing import TYPE_CHECKING
 
-from hanse.errors import Error, TrainingFailed
+from hanse.errors import Error
 
 __all__ = [
     "Error",
@@ -34,7 +34,7 @@ __all__ = [
 _MODULES = {
     "Hub": "hubs",
     "Table": "tables",
-    **dict.fromkeys(("Run", "Runs"), "results"),
+    **dict.fromkeys(("Run", "Runs", "TrainingFailed"), "results"),
     **dict.fromkeys(("new", "run", "runs", "simulate", "sweep"), "local"),
 }
 """The module of each name. It is imported at the first use, because that takes a second."""
@@ -42,7 +42,7 @@ _MODULES = {
 if TYPE_CHECKING:
     from hanse.hubs import Hub
     from hanse.local import new, run, runs, simulate, sweep
-    from hanse.results import Run, Runs
+    from hanse.results import Run, Runs, TrainingFailed
     from hanse.tables import Table
 else:
 

@@ -9,8 +9,8 @@ from coordinator.cli.common import kube_api, output
 from coordinator.cli.experiment import records, selection
 from coordinator.cli.training import apply, watch
 from federation.api.training import FederatedTraining
-from hanse import calls, errors, progress
-from hanse.results import Run, Runs
+from hanse import calls, progress
+from hanse.results import Run, Runs, TrainingFailed
 
 
 class Hub:
@@ -71,7 +71,7 @@ class Hub:
             with contextlib.closing(display):
                 status = kube_api.run(lambda api: watch.shown_in(display, api, name, seconds))
             if status.get("phase") != "Completed":
-                raise errors.TrainingFailed("\n".join(watch.last_lines(name, status)).strip(), self.run(name))
+                raise TrainingFailed("\n".join(watch.last_lines(name, status)).strip(), self.run(name))
         return self.run(name)
 
     def run(self, training: str) -> Run:

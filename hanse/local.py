@@ -16,8 +16,8 @@ from coordinator.cli.simulation import simulate as simulate_command
 from coordinator.cli.training import tracking
 from coordinator.display import view
 from federation import scratch
-from hanse import calls, errors, progress
-from hanse.results import Run, Runs
+from hanse import calls, progress
+from hanse.results import Run, Runs, TrainingFailed
 from simulations.local import checkpoints, earlier_runs, results, run_notes, scenario
 from simulations.partitions import schemes
 
@@ -117,7 +117,7 @@ def _completed(outcome: results.Outcome, directory: Path) -> Run:
         raise KeyboardInterrupt("; ".join([f"interrupted in round {outcome.rounds}", *next_steps]))
     cause = outcome.message.partition("\n")[0]
     lines = [f"{outcome.training}: {outcome.state}: {cause}", *summary.problems(outcome), *next_steps]
-    raise errors.TrainingFailed("\n".join(lines), finished)
+    raise TrainingFailed("\n".join(lines), finished)
 
 
 def sweep(
@@ -158,7 +158,7 @@ def sweep(
         ranking = experiment.ranking
         problems = [f"{label}: {output.sentence(text)}" for label, text in sweep_summary.problems(ranking)]
         if ranking[0].state != "Completed":
-            raise errors.TrainingFailed("\n".join(problems), Run(ranking[0]))
+            raise TrainingFailed("\n".join(problems), Run(ranking[0]))
         for problem in problems:
             output.note(problem)
         return Runs(map(Run, ranking), experiment.draw())

@@ -109,7 +109,7 @@ def _encoded(value: object) -> bytes:
 
 
 def _forget_modules(app: Path) -> None:
-    """Let the app's modules be imported anew. A model that was loaded before may have other versions."""
+    """Let the app's modules be imported again. A model that was loaded before may have other versions."""
     package = predictors.reference(app).partition(":")[0].partition(".")[0]
     own_names = {path.stem for path in app.iterdir()}
     for name, module in list(sys.modules.items()):

@@ -15,7 +15,7 @@ from coordinator.cli.training import rounds
 from federation import scratch, stored_models
 from federation.kube import client
 from federation.telemetry import app_metrics, round_history
-from hanse import calls
+from hanse import calls, errors
 from hanse.tables import Table
 
 
@@ -145,6 +145,17 @@ class Run:
                 api, await downloads.trained(api, self.id), directory, self._hub.hub_namespace
             )
             return stored_models.open_model(directory).arrays
+
+
+class TrainingFailed(errors.Error):
+    """A training has begun and did not complete. `run` has what it reached."""
+
+    def __init__(self, message: str, run: Run) -> None:
+        super().__init__(message, run)  # pickle builds an exception from these arguments
+        self.run = run
+
+    def __str__(self) -> str:
+        return str(self.args[0])
 
 
 class Runs(list[Run]):

@@ -48,7 +48,7 @@ def send(
                 project=project,
                 id=training.uid,
                 resume="allow",
-                reinit="create_new",  # a notebook may have a run of its own
+                reinit="create_new",  # a notebook may have its own run
                 name=training.run_name or training.name.partition("/")[2],
                 notes=training.note or training.message,
                 tags=[tag[:_TAG_CHARACTERS] for tag in training.tags],

@@ -99,6 +99,25 @@ def test_an_interrupted_sweep_starts_no_further_run(tmp_path: Path, signals: Pat
 
 
 @pytest.mark.full
+def test_a_sweep_keeps_its_results_if_the_app_breaks_meanwhile(
+    tmp_path: Path, signals: Path, start: Starter
+) -> None:
+    client = federations.CLIENT_APP.replace("/tmp/let-go", str(signals / "go"))
+    study = federations.Federation({"edge-1": {"behaviour": "held"}}, ONE_EDGE, client_app=client).write(
+        tmp_path / "s"
+    )
+    setting = f"spec.app.runConfig.signals={signals}"
+
+    sweep = start("simulate", study, "--sweep", "rounds=1,2", "--parallel", 1, "--set", setting, "-o", "json")
+    sweep.until((signals / "edge-1-1").exists, "the first round")
+    (study / "app/pyproject.toml").unlink()
+    (signals / "go").touch()
+
+    assert sweep.wait() == 1, sweep.diagnostics()
+    assert [run["state"] for run in sweep.report["runs"]] == ["Completed", "Failed"]
+
+
+@pytest.mark.full
 def test_a_failed_training_is_an_exception_with_the_line_of_the_app(tmp_path: Path, start: Starter) -> None:
     federations.Federation(federations.honest(1), ONE_EDGE, FAILS_WITH_THREE_ROUNDS).write(tmp_path / "study")
     (tmp_path / "cell.py").write_text('import hanse\nhanse.simulate("../study", settings={"rounds": 3})')

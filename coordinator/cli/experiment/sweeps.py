@@ -12,16 +12,21 @@ import contextlib
 import dataclasses
 import functools
 import secrets
+import time
+from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 from coordinator.cli.common import event_loop, output
 from coordinator.cli.experiment import grid, records, selection
 from coordinator.cli.simulation import local_run, summary
 from coordinator.cli.training import tracking
 from coordinator.display import sweep_picture, view
-from federation import scratch
+from federation import scratch, training_status
+from federation.apps.errors import AppError
 from federation.telemetry import app_metrics
 from simulations.local import checkpoints, earlier_runs, preflight, processes, run_notes, scenario
+from simulations.local.errors import SimulationError
 
 MAX_PARALLEL = 64
 
@@ -106,7 +111,7 @@ class Sweep:
 
         async def work() -> None:
             while not self.is_interrupted and (trial := next(queue, None)):
-                await _run_trial(trial)
+                await _run_trial(trial, _Progress(trial.label, display))
                 with contextlib.suppress(*view.OUTPUT_LOST):
                     self._report(trial, display)
 
@@ -124,16 +129,19 @@ class Sweep:
     def _report(self, trial: Trial, display: view.View) -> None:
         if (record := trial.record) is None:
             return
-        ended = sum(other.record is not None for other in self.trials)
+        ended = sum(peer.record is not None for peer in self.trials)
         metrics = app_metrics.line({name: record.metrics[name] for name in record.main_metrics})
         result = metrics if metrics and record.state == "Completed" else record.state
         display.note(f"{ended} of {len(self.trials)}: {trial.label}: {result}")
 
     def _track(self, url: str) -> None:
         directories = [record.directory for record in self.ranking if record.directory and record.rounds]
-        for message in dict.fromkeys(tracking.finish(directory, url)["message"] for directory in directories):
-            if message:
-                output.note(message)
+        for directory in directories:
+            result = tracking.finish(directory, url)
+            output.note(tracking.sentence(result))
+            if not result["url"] and directory != directories[-1]:  # each further attempt may take a minute
+                output.note(f"log the runs after it in the table with `hanse track RUN --to {url}`")
+                return
 
     def draw(self) -> Path | None:
         """Draw the main metric of all runs. Return the file; None without a metric, or if drawing fails."""
@@ -160,15 +168,34 @@ class Sweep:
         return file
 
 
-async def _run_trial(trial: Trial) -> None:
+class _Progress(view.View):
+    """Shows the notes of one run, and now and then the round of a long one."""
+
+    def __init__(self, label: str, display: view.View) -> None:
+        self._label = label
+        self._display = display
+        self._shown_at = time.monotonic()
+
+    def status(self, status: Mapping[str, Any]) -> None:
+        if time.monotonic() - self._shown_at >= view.FIRST_REPORT_SECONDS:
+            self._shown_at = time.monotonic()
+            number = status.get("round", {}).get("current")
+            self.note(f"round {number}" if number else training_status.message(status))
+
+    def note(self, text: str) -> None:
+        with contextlib.suppress(*view.OUTPUT_LOST):
+            self._display.note(f"{self._label}: {text}")
+
+
+async def _run_trial(trial: Trial, display: view.View) -> None:
     simulation = trial.simulation
     try:
         with simulation.prepared(is_checked=True):
-            outcome = await simulation.train(view.Silent())
-            simulation.record(outcome)
+            outcome = await simulation.train(display)
+            await asyncio.to_thread(simulation.record, outcome)  # the other runs need the event loop
         trial.record, trial.curves = records.of_directory(simulation.directory), summary.curves(outcome)
-    except output.Refused as error:
-        if error.code != output.INTERRUPTED:
+    except (AppError, output.Refused, SimulationError) as error:  # the app may be edited meanwhile
+        if not isinstance(error, output.Refused) or error.code != output.INTERRUPTED:
             trial.record = dataclasses.replace(
                 records.of_training(simulation.plan.training.manifest()),
                 run=simulation.directory.name,
