@@ -43,6 +43,12 @@ spec:
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
+        - name: Epsilon-Spent
+          type: string
+          jsonPath: .status.privacy.spentEpsilon
+        - name: Epsilon-Left
+          type: string
+          jsonPath: .status.privacy.leftEpsilon
       schema:
         openAPIV3Schema:
           type: object
@@ -273,6 +279,163 @@ spec:
                     - message: give exactly one of persistentVolumeClaim and hostPath
                       rule: '[has(self.persistentVolumeClaim), has(self.hostPath)].filter(given, given).size() ==
                         1'
+                privacy:
+                  description: privacy protects each person with differential privacy, whatever the app does. A
+                    change of how the data are divided ends this edge's part in running trainings. No default. May
+                    change at any time.
+                  properties:
+                    unit:
+                      description: 'unit is what is protected: all data of a person, or one row. Without recordKey,
+                        rows are divided by their number, and tables must not change during a training. Default
+                        "Person". One of Person, Record. May change at any time; applies to trainings that start
+                        afterwards.'
+                      enum:
+                        - Person
+                        - Record
+                      type: string
+                      default: Person
+                    recordKey:
+                      description: recordKey is the column with the person's key, in each CSV or Parquet file. Keys
+                        with the same digits, such as P-007 and 7.0, stay together; so do keys without digits that
+                        have the same letters. No default. At most 100 characters. May change at any time; applies
+                        to trainings that start afterwards.
+                      maxLength: 100
+                      minLength: 1
+                      type: string
+                    personFolders:
+                      description: 'personFolders are the folders with one file or subfolder for each person, whose
+                        name is the key and nothing else: images, train/*, or . for the volume itself. No default.
+                        At most 32 items. May change at any time; applies to trainings that start afterwards.'
+                      items:
+                        maxLength: 256
+                        pattern: ^[^/\x00][^\x00]*$
+                        type: string
+                      maxItems: 32
+                      type: array
+                      x-kubernetes-list-type: set
+                    sharedFiles:
+                      description: sharedFiles are files or folders that every copy gets, such as codes/*.csv. They
+                        are not protected. No default. At most 32 items. May change at any time; applies to trainings
+                        that start afterwards.
+                      items:
+                        maxLength: 256
+                        pattern: ^[^/\x00][^\x00]*$
+                        type: string
+                      maxItems: 32
+                      type: array
+                      x-kubernetes-list-type: set
+                    parts:
+                      description: parts is how many copies of the app run, each beside its own part. Twice the
+                        parts need half the noise, but each part must have enough records for the app. Default 30.
+                        Range 2 to 200. May change at any time; applies to trainings that start afterwards.
+                      default: 30
+                      maximum: 200
+                      minimum: 2
+                      type: integer
+                      format: int32
+                    epsilon:
+                      description: epsilon is the budget of all trainings together, from 0.01 to 100. Data sets
+                        that have or had the same spec.name or volume share what is spent. Default "3". At most
+                        42 characters. May change at any time.
+                      default: '3'
+                      maxLength: 42
+                      pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
+                      type: string
+                    delta:
+                      description: delta is the delta of the guarantee, from 1e-12 to 0.01. Keep it far below 1
+                        / persons. Default "1e-5". At most 42 characters. May change at any time.
+                      default: '1e-5'
+                      maxLength: 42
+                      pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
+                      type: string
+                    spentBefore:
+                      description: 'spentBefore is an epsilon that was spent but is not in the gate''s budget file:
+                        on another cluster, or before the file was lost. No default. At most 42 characters. May
+                        change at any time.'
+                      maxLength: 42
+                      pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
+                      type: string
+                    metrics:
+                      description: 'metrics are the evaluation metrics that leave, with noise, for a tenth of a
+                        training''s budget. A copy without a value counts as the middle of the range. Default [{"name":
+                        "accuracy", "minimum": "0", "maximum": "1"}]. At most 16 items. May change at any time;
+                        applies to trainings that start afterwards.'
+                      default:
+                        - name: accuracy
+                          minimum: '0'
+                          maximum: '1'
+                      items:
+                        properties:
+                          name:
+                            description: name is the app's name for the metric. Required. At most 128 characters.
+                              May change at any time; applies to trainings that start afterwards.
+                            maxLength: 128
+                            minLength: 1
+                            type: string
+                          minimum:
+                            description: minimum is the smallest value that counts. Default "0". At most 38 characters.
+                              May change at any time; applies to trainings that start afterwards.
+                            maxLength: 38
+                            pattern: ^-?[0-9]{1,18}(\.[0-9]{1,18})?$
+                            type: string
+                          maximum:
+                            description: maximum is the largest value that counts. Default "1". At most 38 characters.
+                              May change at any time; applies to trainings that start afterwards.
+                            maxLength: 38
+                            pattern: ^-?[0-9]{1,18}(\.[0-9]{1,18})?$
+                            type: string
+                        required:
+                          - name
+                        type: object
+                        x-kubernetes-validations:
+                          - fieldPath: .maximum
+                            message: maximum must be above minimum
+                            rule: '(has(self.minimum) ? double(self.minimum) : 0.0) < (has(self.maximum) ? double(self.maximum)
+                              : 1.0)'
+                      maxItems: 16
+                      type: array
+                      x-kubernetes-list-map-keys:
+                        - name
+                      x-kubernetes-list-type: map
+                    copiesAtOnce:
+                      description: copiesAtOnce is how many copies run at the same time; the others wait for their
+                        turn. Without it, all. No default. Range 1 to 200. May change at any time; applies to trainings
+                        that start afterwards.
+                      maximum: 200
+                      minimum: 1
+                      type: integer
+                      format: int32
+                    turnSeconds:
+                      description: turnSeconds is how long the copies of one turn have to start and to answer. A
+                        later copy counts as no change. All turns together must fit into the training's round.deadlineSeconds.
+                        Default 50. Range 1 to 86400. May change at any time.
+                      default: 50
+                      maximum: 86400
+                      minimum: 1
+                      type: integer
+                      format: int32
+                    replyTime:
+                      description: replyTime specifies whether each turn lasts turnSeconds, or ends when its copies
+                        have answered. With WhenReady, an app can signal data by being slow, so use it only for
+                        apps that you trust. Default "Fixed". One of Fixed, WhenReady. May change at any time.
+                      enum:
+                        - Fixed
+                        - WhenReady
+                      type: string
+                      default: Fixed
+                  type: object
+                  x-kubernetes-validations:
+                    - fieldPath: .recordKey
+                      message: 'name the persons with recordKey or personFolders, or set unit: Record if each has
+                        one row'
+                      rule: self.unit == 'Record' || has(self.recordKey) || (has(self.personFolders) && self.personFolders.size()
+                        > 0)
+                    - fieldPath: .epsilon
+                      message: epsilon must be from 0.01 to 100
+                      rule: double(self.epsilon) >= 0.01 && double(self.epsilon) <= 100.0
+                    - fieldPath: .delta
+                      message: delta must be from 1e-12 to 0.01
+                      rule: double(self.delta) >= 0.000000000001 && double(self.delta) <= 0.01
                 declare:
                   description: declare is what the hub may know of the data. May change at any time.
                   properties:
@@ -305,6 +468,10 @@ spec:
                 - volume
               type: object
               x-kubernetes-validations:
+                - fieldPath: .results
+                  message: the copies of an app could exchange data through results; leave it out of a private data
+                    set
+                  rule: '!has(self.privacy) || !has(self.results)'
                 - rule: self.name == oldSelf.name
                   message: name cannot change after creation; create another EdgeDataset instead
                   fieldPath: .name
@@ -318,6 +485,31 @@ spec:
                   minimum: -1
                   type: integer
                   format: int64
+                privacy:
+                  description: privacy is the budget of a private data set. Set by the edge agent.
+                  properties:
+                    spentEpsilon:
+                      description: spentEpsilon is what all trainings have spent. At most 42 characters. Set by
+                        the edge agent.
+                      maxLength: 42
+                      pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
+                      type: string
+                    leftEpsilon:
+                      description: leftEpsilon is the most that one more training can spend. Epsilons add up to
+                        less than their sum. At most 42 characters. Set by the edge agent.
+                      maxLength: 42
+                      pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
+                      type: string
+                    message:
+                      description: message is why nothing is sent, or how many copies have answered. At most 32768
+                        characters. Set by the edge agent.
+                      default: ''
+                      maxLength: 32768
+                      type: string
+                  required:
+                    - spentEpsilon
+                    - leftEpsilon
+                  type: object
                 conditions:
                   description: conditions are the object's conditions, one of each type. At most 16 items. Set by
                     the edge agent.

@@ -351,6 +351,14 @@ spec:
                             maxLength: 42
                             pattern: ^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$
                             type: string
+                          epsilon:
+                            description: 'epsilon is the most that one training spends of a private data set''s
+                              budget; without it, all. On such a data set, clipNorm (default: 0.1) limits each copy''s
+                              change. Other data sets are refused. No default. At most 42 characters. May change
+                              at any time.'
+                            maxLength: 42
+                            pattern: ^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$
+                            type: string
                           roundTo:
                             description: roundTo is the step to which the change of each array value is rounded,
                               toward zero. No default. At most 42 characters. May change at any time.

@@ -73,6 +73,7 @@ def simulate(
     resume: bool = False,
     track: str | None = None,
     offline: bool = False,
+    private: bool = False,
     quiet: bool = False,
 ) -> Run:
     """Run a whole federation on this machine, and show its progress.
@@ -91,10 +92,10 @@ def simulate(
         place = None if directory is None else calls.path(directory)
         earlier, resumed = resuming.find(place) if resume else (None, None)
         if earlier and resumed:
-            request = _request(resumed.federation(earlier), rounds, settings, edges, track, offline)
+            request = _request(resumed.federation(earlier), rounds, settings, edges, track, offline, private)
             request = resuming.repeated(earlier, resumed, request)
         else:
-            request = _request(place, rounds, settings, edges, track, offline)
+            request = _request(place, rounds, settings, edges, track, offline, private)
         simulation = local_run.planned(
             request, notes, keep=earlier, timeout=calls.seconds(timeout), resumed=resumed
         )
@@ -134,6 +135,7 @@ def sweep(
     timeout: float | str | None = None,
     track: str | None = None,
     offline: bool = False,
+    private: bool = False,
     quiet: bool = False,
 ) -> Runs:
     """Simulate all combinations of values. Return the runs, the best first and failed ones last.
@@ -147,7 +149,7 @@ def sweep(
     with calls.as_command(quiet=quiet):
         place = None if directory is None else calls.path(directory)
         experiment = sweeps.Sweep(
-            _request(place, rounds, settings, edges, track, offline),
+            _request(place, rounds, settings, edges, track, offline, private),
             {setting: calls.yaml_values(setting, choices) for setting, choices in values.items()},
             run_notes.checked(name, note, calls.texts(tags)),
             calls.seconds(timeout),
@@ -197,6 +199,7 @@ def _request(
     edges: int | None,
     track: str | None,
     offline: bool,
+    private: bool,
 ) -> checkpoints.Request:
     directory, options = simulate_command.federation(place), calls.settings(settings)
     if rounds is not None:
@@ -204,5 +207,10 @@ def _request(
             calls.rounds_setting(scenario.with_settings(scenario.read(directory), options).training, rounds)
         )
     return checkpoints.Request(
-        directory=str(directory), settings=tuple(options), edges=edges, offline=offline, track=track
+        directory=str(directory),
+        settings=tuple(options),
+        edges=edges,
+        offline=offline,
+        private=private,
+        track=track,
     )

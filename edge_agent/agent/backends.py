@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING
 from edge_agent.agent import gate_access, owner_files
 from edge_agent.clients import app_bundles, workloads
 from edge_agent.datasets import offers
+from edge_agent.parts import division
+from federation.api import dataset_privacy
 from federation.policy import decision
 from federation.runtime import port
 from federation.wire import assignments
@@ -44,8 +46,15 @@ class Backend(abc.ABC):
     """The image of clients whose training names none. Empty where clients need no image."""
     servers: model_servers.ModelServers | None = None
     """Runs model servers; None where there can be none."""
+    is_simulated = False
+    """Whether the user of the hub also owns the data."""
     gate_storage_problem = ""
     """Why the gate's state does not outlive the agent, as a sentence; empty if it does."""
+
+    @functools.cached_property
+    def witnessed_budgets(self) -> dict[str, float]:
+        """The second record of `copies.admission`. A cluster keeps it over restarts."""
+        return {}
 
     @functools.cached_property
     def gate(self) -> gate_access.GateAccess:
@@ -72,6 +81,26 @@ class Backend(abc.ABC):
         Raises: offers.DatasetUnavailable; port.RuntimeFailure (a port.RuntimeUnavailable may be retried);
             pydantic.ValidationError; OSError.
         """
+
+    @abc.abstractmethod
+    async def division_workload(
+        self, client: port.Workload, offer: offers.Offer, order: division.Order
+    ) -> port.Workload:
+        """Return what must succeed before the copies of a private client start. Raises: as `workload`."""
+
+    @abc.abstractmethod
+    async def copy_workload(
+        self,
+        client: port.Workload,
+        assignment: assignments.Assignment,
+        offer: offers.Offer,
+        order: division.Order,
+        copy: int,
+    ) -> port.Workload:
+        """Return the client beside one part of the data. Raises: port.RuntimeFailure, OSError."""
+
+    def show_budgets(self, statuses: Mapping[str, dataset_privacy.PrivacyStatus]) -> None:
+        """Show the owner the budgets of private data sets, by spec.name."""
 
     async def show_use(
         self, in_use: Mapping[str, Sequence[str]], waiting: Mapping[str, Sequence[str]]

@@ -10,6 +10,7 @@ from collections.abc import Iterable
 
 from federation.audit import events, writer
 from federation.policy import decision, summaries
+from federation.privacy import accountant
 from federation.telemetry import logs
 from federation.wire import assignments, served_models
 
@@ -78,6 +79,10 @@ def _event(
 ) -> events.Event:
     if isinstance(decided, decision.Allowed):
         kind, reason, message = events.Kind.ALLOWED, "", f"may send {summaries.of_release(decided.release)}"
+        if (terms := decided.privacy) is not None:
+            message = (
+                f"may send {summaries.of_privacy(terms, accountant.spent_text(terms.allowance, terms.delta))}"
+            )
         if "service" in details:
             message = "its model may answer requests"
         details |= {

@@ -21,6 +21,7 @@ from edge_agent.agent import backends, credentials, decision_log, facts, lifecyc
 from edge_agent.agent import hub_link as links
 from edge_agent.client import config as client_config
 from edge_agent.clients import app_bundles, name_resolution, workloads
+from edge_agent.copies import admission, supervisor
 from edge_agent.datasets import offers
 from edge_agent.gate import routes
 from federation.api import reasons
@@ -91,6 +92,12 @@ class Agent:
         """The assignments, by uid, whose client stores a model for a model service."""
         self._unwanted: set[str] = set()
         """Assignments that are to be stopped while their client is still being started."""
+        self._supervisor = supervisor.Supervisor(self._backend, self._tasks.create_task)
+        self._admission = admission.Admission(
+            self._backend.gate.state_directory,
+            self._backend.witnessed_budgets,
+            self._backend.gate_storage_problem,
+        )
         self._credentials = credentials.ClientCredentials(
             cluster=settings.cluster,
             trust_domain=settings.trust_domain,
@@ -130,6 +137,7 @@ class Agent:
                 await tasks.together(
                     *([] if servers is None else [servers.run(self.link.serving)]),
                     self.link.run(),
+                    self._supervisor.run(),
                     self._watch_runtime(),
                     self._work(),
                     self._decision_log.run(),
@@ -192,6 +200,13 @@ class Agent:
             ):
                 waiting.setdefault(decided.policy, []).append(assignment.training)
         await self._backend.show_use(in_use, waiting)
+        self._backend.show_budgets(
+            {
+                offer.name: self._admission.status(offer.protection, self._supervisor.sentence(offer.name))
+                for offer in self._declared.offers
+                if offer.protection is not None
+            }
+        )
 
     def _advance(self, now: float) -> None:
         happened = tuple(self._facts)
@@ -235,7 +250,12 @@ class Agent:
         states = self._table.states()
         try:
             self._backend.gate.publish(
-                [route for uid, route in allowed_routes.items() if self._table.appears_running(uid)]
+                [
+                    route
+                    for uid, route in allowed_routes.items()
+                    if self._table.appears_running(uid)
+                    and (route.privacy is None or self._supervisor.follow(route))
+                ]
             )
             for uid, route in allowed_routes.items():
                 if route.release is not None:
@@ -275,7 +295,14 @@ class Agent:
             declared_examples=offer.examples,
             config_maps=self._declared.config_maps,
         )
-        return decision.decide(request, self._declared.policies, self._settings.now())
+        is_private = offer.protection is not None
+        if is_private != self._table.runs_copies(assignment.uid) and assignment in self._table.using_data():
+            message = f"the privacy of data set {offer.name} has changed; its client is stopped first"
+            return decision.Waiting(reasons.ClusterReason.DATASET_UNAVAILABLE, "", None, message)
+        decided = decision.decide(request, self._declared.policies, self._settings.now())
+        return self._admission.restrict(
+            assignment, request, decided, offer.protection, self._table.assignments()
+        )
 
     def _offer(self, dataset: str) -> offers.Offer | None:
         return next((offer for offer in self._declared.offers if offer.name == dataset), None)
@@ -374,7 +401,7 @@ class Agent:
         name = workloads.name_of(order.uid, order.assignment.name)
         try:
             offer = self._offer(order.assignment.dataset)
-            if offer is None:
+            if offer is None or (offer.protection is None) != (order.decision.privacy is None):
                 raise offers.DatasetUnavailable(f"data set {order.assignment.dataset} is no longer offered")
             await self._ensure_app(order.assignment)
             workload = await self._backend.workload(self._hub, order.assignment, order.decision, offer)
@@ -383,7 +410,7 @@ class Agent:
                 self._evaluations[order.uid] = order.assignment
             self._backend.follow_log(name)
             failpoints.reach("agent.client-starts")
-            await self._backend.runtime.start(workload)
+            await self._supervisor.start(workload, order.assignment, offer)
             failpoints.reach("agent.client-started")
         except port.WorkloadExists:
             # The client belongs to this assignment. Another agent of this cluster, which is about to end,
@@ -421,7 +448,7 @@ class Agent:
     async def _stop(self, order: facts.StopClient) -> None:
         self._unwanted.discard(order.uid)
         for name in [name for name, uid in self._uid_of.items() if uid == order.uid]:
-            await self._backend.runtime.stop(name, self._settings.stop_grace_seconds)
+            await self._supervisor.stop(name, self._settings.stop_grace_seconds)
 
     async def _discard(self, order: facts.Discard) -> None:
         self._credentials.end(order.uid)
@@ -433,7 +460,7 @@ class Agent:
         failpoints.reach("agent.client-forgotten")
 
     async def _watch_runtime(self) -> None:
-        async for event in self._backend.runtime.events():
+        async for event in self._supervisor.events():
             uid = self._uid_of.get(event.name)
             if uid is None:
                 continue
@@ -446,6 +473,8 @@ class Agent:
             elif uid in self._starting:
                 # The event belongs to the previous client, which was stopped for the new one.
                 _log.info("client before this one is gone", uid=uid, name=event.name)
+            elif self._table.runs_copies(uid) and event.message:  # the data could not be divided
+                self._not_started(uid, _reason(event.reason), event.message)
             else:
                 await self._ended(uid, event)
 

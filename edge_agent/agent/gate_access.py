@@ -63,6 +63,7 @@ class GateAccess:
             release=allowed.release,
             masks=allowed.masks,
             run_config=None if allowed.masks is None else assignment.run_config,
+            privacy=allowed.privacy,
             examples=None if allowed.release is None else offer.examples,
         )
 

@@ -357,7 +357,7 @@ def _offered(offer: offers.Offer, policies: Sequence[policy.EdgePolicy]) -> hans
         name=offer.name,
         examples=offer.examples,
         labels=offer.labels,
-        rules=summaries.of_dataset(offer.name, policies),
+        rules=summaries.of_dataset(offer.name, policies, offer.protection),
         schema_digest=offer.schema_digest or "",
         keeps_results=offer.results is not None or offer.results_mount is not None,
     )

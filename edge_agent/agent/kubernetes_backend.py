@@ -13,9 +13,12 @@ from typing import Any
 from edge_agent import kube_objects
 from edge_agent.agent import backends, owner_files, owner_watch
 from edge_agent.clients import app_bundles, name_resolution, state_claims, workloads
+from edge_agent.copies import copy_workloads
 from edge_agent.datasets import offers
 from edge_agent.gate import config as gate_config
+from edge_agent.parts import division
 from edge_agent.serving import model_servers
+from federation.api import dataset_privacy
 from federation.kube import client, errors
 from federation.policy import decision
 from federation.runtime import pods as runtime_pods
@@ -75,8 +78,11 @@ class KubernetesBackend(backends.Backend):
         clients = []
         for job in jobs.items:
             metadata = job["metadata"]
-            if metadata["name"] not in running:
-                continue
+            if (
+                metadata["name"] not in running
+                or copy_workloads.client_of(metadata["name"]) != metadata["name"]
+            ):
+                continue  # the supervisor of copies stops them
             annotations = metadata.get("annotations") or {}
             note = annotations.get(workloads.ASSIGNMENT_ANNOTATION, "")
             try:
@@ -121,10 +127,44 @@ class KubernetesBackend(backends.Backend):
             if assignment.from_bundle
             else None
         )
-        state, state_key = await self._state(assignment)
+        name = workloads.name_of(assignment.uid, assignment.name)
+        state, state_key = await self._state(name, assignment, needs_claim=offer.protection is None)
         models = None if self.servers is None else await self.servers.kept_model(assignment)
         prepared = workloads.Prepared(pass_files, archive, gate, state_key, state, models, exit_addresses)
         return workloads.pod(hub, assignment, allowed, offer, prepared, self._settings)
+
+    async def division_workload(
+        self, client: port.Workload, offer: offers.Offer, order: division.Order
+    ) -> port.Workload:
+        if not self._settings.agent_image:
+            raise port.RuntimeFailure("the agent does not know its own image; set kubernetes.agentImage")
+        return copy_workloads.division_pod(client, offer, order, self._settings.agent_image)
+
+    async def copy_workload(
+        self,
+        client: port.Workload,
+        assignment: assignments.Assignment,
+        offer: offers.Offer,
+        order: division.Order,
+        copy: int,
+    ) -> port.Workload:
+        """A node attaches few disks. So only copies that take turns, and end in each round, get claims."""
+        takes_turns = offer.protection is not None and len(offer.protection.turns) > 1
+        name = copy_workloads.name_of(client.name, copy)
+        state, state_key = await self._state(name, assignment, needs_claim=takes_turns)
+        return copy_workloads.copy_pod(
+            client,
+            offer,
+            order,
+            copy,
+            agent_image=self._settings.agent_image,
+            pass_files=self.gate.issue_pass(assignment, copy).files,
+            state=state,
+            state_key=state_key,
+        )
+
+    def show_budgets(self, statuses: Mapping[str, dataset_privacy.PrivacyStatus]) -> None:
+        self._owner.set_budgets(statuses)
 
     async def _gate_address(self) -> port.Destination:
         """Clients have no name server, so they get the Service's IP address. Raises: RuntimeUnavailable."""
@@ -161,16 +201,18 @@ class KubernetesBackend(backends.Backend):
         name = workloads.name_of(assignment.uid, assignment.name)
         if self._claims is not None:
             await self._claims.remove(name)
+            await self._claims.prune(lambda copy: copy == name or copy_workloads.client_of(copy) != name)
 
     async def prune(self, is_wanted: Callable[[str], bool]) -> None:
         """Remove the state claims of clients that are no longer wanted, and what the gate keeps for them."""
         self.gate.prune(is_wanted)
         if self._claims is not None:
-            await self._claims.prune(is_wanted)
+            await self._claims.prune(lambda name: is_wanted(copy_workloads.client_of(name)))
 
-    async def _state(self, assignment: assignments.Assignment) -> tuple[dict[str, Any] | None, bytes]:
-        if self._claims is None:
+    async def _state(
+        self, name: str, assignment: assignments.Assignment, *, needs_claim: bool
+    ) -> tuple[dict[str, Any] | None, bytes]:
+        if self._claims is None or not needs_claim:
             # Without a claim a new pod has no saved state, so any key will do.
             return None, secrets.token_bytes(workloads.STATE_KEY_BYTES)
-        name = workloads.name_of(assignment.uid, assignment.name)
         return await self._claims.provide(name, workloads.labels_of(assignment))

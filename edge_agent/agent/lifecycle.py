@@ -169,6 +169,7 @@ class _Entry:
     hold: facts.GateHolds | None = None
     is_filtered: bool = False
     has_run: bool = False
+    runs_copies: bool = False
 
     @property
     def is_concealed(self) -> bool:
@@ -209,6 +210,10 @@ class Table:
     def is_filtered(self, uid: str) -> bool:
         """Whether the client's log must stay at the edge."""
         return uid not in self._entries or self._entries[uid].is_filtered
+
+    def runs_copies(self, uid: str) -> bool:
+        """Whether the client's last start was on a private data set."""
+        return uid in self._entries and self._entries[uid].runs_copies
 
     def appears_running(self, uid: str) -> bool:
         """Whether the client's route is open. That of a concealed client does not close when it ends."""
@@ -430,6 +435,7 @@ class Table:
         entry.started_at = now
         entry.running_address = entry.assignment.aggregator_address
         entry.running_generation = entry.assignment.generation
+        entry.runs_copies = entry.decision.privacy is not None
         self._instructions.append(facts.StartClient(entry.assignment.uid, entry.assignment, entry.decision))
         self._report(entry, facts.Reported.PREPARING, "", "the client is being started")
 

@@ -25,6 +25,7 @@ from edge_agent.agent import (
 )
 from edge_agent.agent import hub_link as links
 from edge_agent.clients import kept_logs, state_claims, workloads
+from edge_agent.copies import budget_witness
 from edge_agent.datasets import bucket_claims
 from edge_agent.gate import config as gate_config
 from edge_agent.serving import model_servers
@@ -175,6 +176,7 @@ async def _run(
         closed_addresses=(*inside, *kubernetes.closed_addresses),
         open_addresses=kubernetes.open_addresses,
         node_addresses=await _api_server_node(api, inside),
+        agent_image=kubernetes.agent_image,
         scratch_size=kubernetes.scratch_size,
         exit_address=addresses.join(*proxies.place(proxy)) if proxy else hub,
     )
@@ -196,6 +198,7 @@ async def _run(
     )
     identity = identity_secret.IdentitySecret(patient, kubernetes.namespace, paths.identity)
     await identity.fetch()
+    backend.witnessed_budgets.update(await budget_witness.read(patient, kubernetes.namespace))
     backend.gate_storage_problem = await gate_claim.attach(
         patient, kubernetes.namespace, kubernetes.pod, claims
     )
@@ -224,6 +227,7 @@ async def _run(
     try:
         await tasks.together(
             owner.run(),
+            budget_witness.keep(api, kubernetes.namespace, backend.witnessed_budgets),
             kept_logs.run(api, kubernetes.namespace),
             owner.follow_audit_log(paths.gate_state, storage),
             membership.take_part(

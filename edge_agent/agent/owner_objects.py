@@ -172,6 +172,8 @@ def status_after_leaving(
         if condition.type not in conditions.TYPES
     ]
     status = _status(resource, [*unknown, *conditions.common(Progress.STALLED, reason, message)], now)
+    if isinstance(resource, datasets.EdgeDataset) and resource.status:
+        status["privacy"] = resource.status.privacy
     return (policies.EdgePolicyStatus if is_policy else datasets.EdgeDatasetStatus).model_validate(status)
 
 

@@ -16,6 +16,7 @@ from edge_agent.agent import owner_files, owner_objects
 from edge_agent.datasets import bucket_claims
 from federation import gate_key
 from federation.api import dataset as datasets
+from federation.api import dataset_privacy
 from federation.api import policy as policies
 from federation.audit import files as audit_files
 from federation.kube import client, errors, object_watch
@@ -57,6 +58,7 @@ class Owner:
         self._declared = owner_files.Resources()
         self._in_use: dict[str, tuple[str, ...]] = {}
         self._waiting: dict[str, tuple[str, ...]] = {}
+        self._budgets: Mapping[str, dataset_privacy.PrivacyStatus] = {}
         self._connection_error: str | None = None
         self._audit: policies.AuditStatus | None = None
         self._gate_key: str | None = None
@@ -77,6 +79,11 @@ class Owner:
         )
         if now != (self._in_use, self._waiting):
             self._in_use, self._waiting = now
+            self._statuses_stale.set()
+
+    def set_budgets(self, statuses: Mapping[str, dataset_privacy.PrivacyStatus]) -> None:
+        if statuses != self._budgets:
+            self._budgets = statuses
             self._statuses_stale.set()
 
     def set_connection_error(self, connection_error: str) -> None:
@@ -241,6 +248,11 @@ class Owner:
                 status = owner_objects.dataset_status(
                     dataset, self._owned, volume_state, used_by, now, connection_error=self._connection_error
                 )
+                if dataset.spec.privacy is not None:
+                    shown = dataset.status.privacy if dataset.status else None
+                    status = status.model_copy(
+                        update={"privacy": self._budgets.get(dataset.spec.name, shown)}
+                    )
                 all_written = await self._write(dataset, status) and all_written
             for policy in self._owned.policies:
                 if f"EdgePolicy {policy.name}" not in self._owned.unreadable:

@@ -14,14 +14,18 @@ from collections.abc import Callable
 from edge_agent.agent import backends, owner_files
 from edge_agent.client import config as client_config
 from edge_agent.clients import app_bundles, workloads
+from edge_agent.copies import copy_workloads
 from edge_agent.datasets import offers
 from edge_agent.gate import passes
+from edge_agent.parts import division
 from federation.policy import decision
 from federation.runtime import port, processes
 from federation.wire import assignments
 
 
 class ProcessBackend(backends.Backend):
+    is_simulated = True
+
     def __init__(
         self,
         *,
@@ -69,6 +73,35 @@ class ProcessBackend(backends.Backend):
             log_level=self._log_level,
         )
 
+    async def division_workload(
+        self, client: port.Workload, offer: offers.Offer, order: division.Order
+    ) -> port.Workload:
+        if not offers.named_files(offer):  # a process has no mount that could replace a fixed path
+            raise offers.DatasetUnavailable("spec.nodeConfig must name the data with $(MOUNT_PATH)")
+        source = await asyncio.to_thread(offers.place, offer, self.paths.data)
+        parts = self.paths.data / client.name
+        await asyncio.to_thread(processes.remove_tree, parts)
+        targets = {part: parts / str(part) for part in range(order.privacy.parts)}
+        return copy_workloads.division_process(
+            client, order.model_copy(update={"source": source, "targets": targets})
+        )
+
+    async def copy_workload(
+        self,
+        client: port.Workload,
+        assignment: assignments.Assignment,
+        offer: offers.Offer,
+        order: division.Order,
+        copy: int,
+    ) -> port.Workload:
+        return copy_workloads.copy_process(
+            client,
+            order,
+            copy,
+            node_config=offers.node_config(offer, self.paths.data / client.name / str(copy)),
+            pass_files=self.gate.issue_pass(assignment, copy).files,
+        )
+
     def follow_log(self, name: str) -> None:
         """Follow the log from its current end."""
         self._tails[name] = LogTail(self._log_path(name))
@@ -79,7 +112,9 @@ class ProcessBackend(backends.Backend):
 
     async def discard(self, assignment: assignments.Assignment) -> None:
         """Remove the client's directory with its keys and state."""
-        self._tails.pop(workloads.name_of(assignment.uid, assignment.name), None)
+        name = workloads.name_of(assignment.uid, assignment.name)
+        self._tails.pop(name, None)
+        await asyncio.to_thread(processes.remove_tree, self.paths.data / name)  # its parts
         await asyncio.to_thread(processes.remove_tree, self.paths.client(assignment))
 
     async def prune(self, is_wanted: Callable[[str], bool]) -> None:

@@ -150,6 +150,7 @@ class Settings:
     node_addresses: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The node's IP address for each closed address that is on a node."""
     scratch_size: str = "10Gi"
+    agent_image: str = ""
     exit_address: str = ""
     """HOST:PORT to which the gate connects: the hub, or the HTTP proxy to it."""
 

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from federation.api import dataset as api
 from federation.api import manifests, meta
+from federation.privacy import budget
 from federation.runtime import port
 
 Scalar = bool | int | float | str
@@ -31,6 +32,7 @@ class Offer:
     unavailable: a sentence for users that ends with the next step; None if the data is available.
     pending: the data is being fetched, and trainings wait for it.
     results, results_mount: where results stay at the edge, for a process and for a pod; None: nowhere.
+    protection: set if the data set is private.
     """
 
     name: str
@@ -45,6 +47,7 @@ class Offer:
     results: pathlib.Path | None = None
     results_mount: port.Mount | None = None
     schema_digest: str | None = None
+    protection: budget.Protection | None = None
 
 
 def read(
@@ -65,6 +68,7 @@ def declared(spec: api.EdgeDatasetSpec) -> Offer:
         schema_digest=spec.declare.schema_digest,
         labels={key: value for key, value in spec.labels.items() if meta.is_label(key, value)},
         node_config=spec.node_config,
+        protection=budget.protection_of(spec),
     )
 
 
@@ -111,6 +115,13 @@ def node_config(offer: Offer, location: pathlib.Path) -> dict[str, Scalar]:
         key: value.replace(api.MOUNT_PATH_TEXT, str(location)) if isinstance(value, str) else value
         for key, value in offer.node_config.items()
     }
+
+
+def named_files(offer: Offer) -> tuple[str, ...]:
+    """Return the paths within the volume that the node config names."""
+    paths = [pathlib.PurePosixPath(str(value)) for value in offer.node_config.values()]
+    roots = [api.MOUNT_PATH_TEXT, *([] if offer.mount is None else [str(offer.mount.path)])]
+    return tuple(str(path.relative_to(root)) for path in paths for root in roots if path.is_relative_to(root))
 
 
 class DatasetUnavailable(Exception):

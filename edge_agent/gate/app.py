@@ -31,11 +31,15 @@ def _handler_of(outlet: sessions.Outlet) -> sessions.RouteHandler:
         return streaming.Streaming(outlet)
     from edge_agent.gate.filtering import session, steps  # only filters need numpy's memory
     from edge_agent.gate.masking import steps as masking
+    from edge_agent.gate.privacy import step as privacy
 
-    route_steps = steps.Steps()
+    route_steps, copies = steps.Steps(), 1
+    if (terms := outlet.route.privacy) is not None:
+        combine = privacy.PrivacyStep(outlet.route, terms, outlet.state_directory).combine
+        route_steps, copies = steps.Steps(combine=combine, waits_for_client=False), terms.privacy.parts
     if outlet.route.masks is not None:
         route_steps = masking.Masking(outlet.route, outlet.state_directory).around(route_steps)
-    return session.Filtering(outlet, outlet.route.release, route_steps)
+    return session.Filtering(outlet, outlet.route.release, route_steps, copies)
 
 
 class Gate:

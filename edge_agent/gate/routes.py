@@ -17,6 +17,7 @@ import pydantic
 from federation import durable
 from federation.api.release import Release
 from federation.policy.members import Masks
+from federation.privacy import budget
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -54,6 +55,8 @@ class Route(pydantic.BaseModel):
     """Of all routes with this policy and rule together."""
     release: Release | None = None
     """None: all that the client sends leaves."""
+    privacy: budget.Terms | None = None
+    """Set for a private data set, always together with `release`."""
     examples: int | None = None
     """The data set's declared count, for a route that filters."""
     masks: Masks | None = None
@@ -61,9 +64,9 @@ class Route(pydantic.BaseModel):
     """Of a route with masks, whose members must all have the same."""
 
     @pydantic.model_validator(mode="after")
-    def _masks_need_filtering(self) -> Route:
-        if self.masks is not None and self.release is None:
-            raise ValueError("a route with masks needs a release")
+    def _protections_need_filtering(self) -> Route:
+        if (self.masks or self.privacy) is not None and self.release is None:
+            raise ValueError("a route with masks or privacy needs a release")
         return self
 
     @property

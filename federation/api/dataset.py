@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from federation.api import meta
+from federation.api import dataset_privacy, meta
 from federation.api.meta import Change, Doc, Model
 
 MOUNT_PATH_TEXT = "$(MOUNT_PATH)"  # in strings of nodeConfig; the edge replaces it by the mount path
@@ -142,6 +142,14 @@ class Declaration(Model):
 class EdgeDatasetSpec(Model):
     """The data set as its owner describes it."""
 
+    CEL = (
+        meta.Rule(
+            "!has(self.privacy) || !has(self.results)",
+            "the copies of an app could exchange data through results; leave it out of a private data set",
+            ".results",
+        ),
+    )
+
     name: Annotated[meta.DnsLabel, Doc("is the name by which trainings select the data set.", Change.NEVER)]
     volume: Annotated[Volume, Doc("specifies where the data are. Clients mount it read-only.", _NEXT)]
     mount_path: Annotated[
@@ -163,6 +171,14 @@ class EdgeDatasetSpec(Model):
             _NEXT,
         ),
     ] = None
+    privacy: Annotated[
+        dataset_privacy.DatasetPrivacy | None,
+        Doc(
+            "protects each person with differential privacy, whatever the app does. A change of how the data "
+            "are divided ends this edge's part in running trainings.",
+            Change.ANY_TIME,
+        ),
+    ] = None
     declare: Annotated[Declaration, Doc("is what the hub may know of the data.", Change.ANY_TIME)] = (
         Declaration()
     )
@@ -177,6 +193,9 @@ class EdgeDatasetStatus(Model):
     observed_generation: Annotated[
         meta.ObservedGeneration | None,
         Doc("is the metadata.generation that the status describes; -1 before the first.", Change.BY_AGENT),
+    ] = None
+    privacy: Annotated[
+        dataset_privacy.PrivacyStatus | None, Doc("is the budget of a private data set.", Change.BY_AGENT)
     ] = None
     conditions: Annotated[meta.Conditions, meta.AGENT_CONDITIONS] = ()
 
@@ -196,6 +215,8 @@ class EdgeDataset(meta.Resource):
             meta.Column("Connected", '.status.conditions[?(@.type=="Connected")].status'),
             meta.Column("In-Use", '.status.conditions[?(@.type=="InUse")].status'),
             meta.Column("Age", ".metadata.creationTimestamp", type="date"),
+            meta.Column("Epsilon-Spent", ".status.privacy.spentEpsilon"),
+            meta.Column("Epsilon-Left", ".status.privacy.leftEpsilon"),
         ),
     )
 

@@ -316,6 +316,8 @@ class ClusterReason(Documented):
     APP_NOT_ALLOWED = "AppNotAllowed", "The rule does not allow the app's digest or signature."
     STRATEGY_NOT_ALLOWED = "StrategyNotAllowed", "The rule does not allow the training's strategy."
     PRIVACY_INSUFFICIENT = "PrivacyInsufficient", "The training promises less privacy than the rule requires."
+    PRIVACY_BUDGET_EXCEEDED = "PrivacyBudgetExceeded", "The training would exceed the data set's budget."
+    PRIVACY_BUDGET_LOST = "PrivacyBudgetLost", "The edge cannot tell what the data set has spent."
     LIMIT_EXCEEDED = "LimitExceeded", "The training asks for more than the rule's limits."
     TOO_FEW_EXAMPLES = "TooFewExamples", "The data set has fewer examples than the rule requires."
     DIGEST_MISMATCH = "DigestMismatch", "The edge received another app than the hub announced."

@@ -102,6 +102,14 @@ class Release(Model):
         _Positive | None,
         Doc("is the largest L2 norm of the change of all arrays; a larger change is scaled down.", _ANY),
     ] = None
+    epsilon: Annotated[
+        _Positive | None,
+        Doc(
+            "is the most that one training spends of a private data set's budget; without it, all. On such a "
+            "data set, clipNorm (default: 0.1) limits each copy's change. Other data sets are refused.",
+            _ANY,
+        ),
+    ] = None
     round_to: Annotated[
         _Positive | None,
         Doc("is the step to which the change of each array value is rounded, toward zero.", _ANY),

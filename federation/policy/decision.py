@@ -21,6 +21,7 @@ from federation.api import release as release_api
 from federation.api import training as training_api
 from federation.apps import signatures
 from federation.policy import members, rules
+from federation.privacy import budget
 from federation.wire import assignments
 
 _Reason = reasons.ClusterReason
@@ -83,6 +84,7 @@ class Allowed:
     the rule's.
 
     policy: the EdgePolicy that has the rule.
+    privacy: set by `private_data` for a private data set.
     other_rules: those that allow the training too.
     """
 
@@ -92,6 +94,7 @@ class Allowed:
     egress_bytes_per_day: int | None = None
     release: release_api.Release | None = None
     masks: members.Masks | None = None
+    privacy: budget.Terms | None = None
     other_rules: tuple[str, ...] = ()
     signed_by: tuple[signatures.Verified, ...] = ()
 

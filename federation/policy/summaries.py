@@ -12,15 +12,18 @@ from federation.api import cluster, release_words, sentences
 from federation.api import policy as api
 from federation.api import release as release_api
 from federation.policy import rules
+from federation.privacy import budget
 
 
-def of_dataset(dataset: str, policies: Sequence[api.EdgePolicy]) -> tuple[str, ...]:
+def of_dataset(
+    dataset: str, policies: Sequence[api.EdgePolicy], protection: budget.Protection | None = None
+) -> tuple[str, ...]:
     """Return one sentence for each published rule that can allow a training on the data set."""
     if any(_denies_all(rule, dataset) for policy in policies for rule in rules.read(policy)):
         return ()
     summaries = sorted(
         {
-            sentences.bounded(_of_rule(rule), cluster.MAXIMUM_RULE_CHARACTERS)
+            sentences.bounded(_of_rule(rule, protection), cluster.MAXIMUM_RULE_CHARACTERS)
             for policy in policies
             if policy.spec.publish is not api.Publication.NOTHING
             for rule in rules.read(policy)
@@ -48,7 +51,17 @@ def of_release(release: release_api.Release | None) -> str:
     return f"{arrays}; {metrics}; up to {release_words.bytes_per_round(release):,} bytes a round"
 
 
-def _of_rule(rule: rules.Rule) -> str:
+def of_privacy(protection: budget.Protection, epsilon: str | None) -> str:
+    """Like `of_release`, for a private data set. epsilon: of one training; None for the whole budget."""
+    privacy = protection.privacy
+    return (
+        f"noisy averages of {privacy.parts} parts, each after up to "
+        f"{len(protection.turns) * privacy.turn_seconds} s, for epsilon {epsilon or privacy.epsilon} of a "
+        f"budget of {privacy.epsilon}"
+    )
+
+
+def _of_rule(rule: rules.Rule, protection: budget.Protection | None) -> str:
     conditions = {
         "a signed app": rule.signers is not None,
         "a listed app": rule.digests is not None,
@@ -61,7 +74,10 @@ def _of_rule(rule: rules.Rule) -> str:
     subject = "Trainings" if rule.trainings is None else "Listed trainings"
     if needs := [need for need, is_needed in conditions.items() if is_needed]:
         subject += f" with {' and '.join(needs)}"
-    parts = [f"{subject} may send {of_release(rule.release)}"]
+    epsilon = rule.release.epsilon if rule.release else None
+    parts = [
+        f"{subject} may send {of_privacy(protection, epsilon) if protection else of_release(rule.release)}"
+    ]
     if rule.egress_bytes_per_day is not None:
         parts.append(f"up to {sentences.size(rule.egress_bytes_per_day, binary=True)} a day")
     if rule.windows is not None:

@@ -1,5 +1,6 @@
 """The mathematics of privacy for each person.
 
 - `accountant`: converts between noise, cost and epsilon.
+- `budget`: what trainings have spent and may spend.
 - `grid`: clips changes to integers, and draws integer noise from a seed.
 """

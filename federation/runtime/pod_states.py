@@ -31,6 +31,9 @@ NODE_LOST = "NodeLost"
 DEADLINE_EXCEEDED = "DeadlineExceeded"
 REMOVED = "Removed"
 
+PREPARATION = "preparation"
+"""The name of a pod's init container."""
+
 CONTAINER = "main"
 """The name of the workload's own container in its pod."""
 
@@ -151,7 +154,7 @@ def is_terminating(pod: Object, events: Sequence[Object]) -> bool:
 def _read_pod(pod: Object, events: Sequence[Object]) -> State:
     status: Object = pod.get("status") or {}
     phase = status.get("phase")
-    container = main(status.get("containerStatuses") or ())
+    container = _unfinished_preparation(status) or main(status.get("containerStatuses") or ())
     state: Object = container.get("state") or {}
     disruption = _condition(status, "DisruptionTarget")
     if (killed := _final_kill(pod, container)) is not None:
@@ -173,6 +176,17 @@ def _read_pod(pod: Object, events: Sequence[Object]) -> State:
     if "running" in state:
         return Running(str(pod["metadata"]["name"]))
     return _waiting(pod, state.get("waiting") or {}, events)
+
+
+def _unfinished_preparation(status: Object) -> Object | None:
+    """Return the status of the init container if it waits or has failed. It then has the cause."""
+    containers: Sequence[Object] = status.get("initContainerStatuses") or ()
+    for container in containers:
+        state = container.get("state") or {}
+        has_failed = (state.get("terminated") or {}).get("exitCode")
+        if container.get("name") == PREPARATION and ("waiting" in state or has_failed):
+            return container
+    return None
 
 
 def _final_kill(pod: Object, container: Object) -> Object | None:

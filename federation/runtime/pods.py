@@ -169,6 +169,10 @@ def dependents(workload: port.Workload, job_uid: str) -> list[Object]:
         objects.append(_secret(workload, files_name(workload.name), workload.files))
     for directory, files in workload.pod.secret_directories.items():
         objects.append(_secret(workload, secret_name(workload.name, directory), files))
+    if (preparation := workload.pod.preparation) is not None and preparation.files:
+        objects.append(
+            _secret(workload, secret_name(workload.name, port.PREPARATION_FILES), preparation.files)
+        )
     for directory, content in workload.pod.blobs.items():
         objects.extend(_blob(workload, directory, content))
     owner = {
@@ -316,7 +320,8 @@ def _label_name(claim: str) -> str:
 
 
 def _claims_for_one_node(workload: port.Workload) -> list[str]:
-    mounts = (mount for mount in workload.pod.mounts if mount.one_node)
+    prepared = () if workload.pod.preparation is None else workload.pod.preparation.mounts
+    mounts = (mount for mount in (*workload.pod.mounts, *prepared) if mount.one_node)
     return [mount.source["persistentVolumeClaim"]["claimName"] for mount in mounts]
 
 
@@ -479,6 +484,8 @@ def _pod_spec(workload: port.Workload, platform: Platform) -> Object:
         ],
         "volumes": volumes,
     }
+    if workload.pod.preparation is not None:
+        _add_preparation(spec, workload.name, workload.pod.preparation)
     if workload.pod.environment_from:
         spec["containers"][0]["envFrom"] = [dict(source) for source in workload.pod.environment_from]
     if workload.pod.restarts_in_place:
@@ -506,6 +513,32 @@ def _pod_spec(workload: port.Workload, platform: Platform) -> Object:
     if workload.pod.host_names:
         spec["hostAliases"] = _host_aliases(workload.pod.host_names)
     return spec
+
+
+def _add_preparation(spec: Object, workload: str, preparation: port.Preparation) -> None:
+    (main,) = spec["containers"]
+    mounts = [
+        {**mount, "readOnly": False}
+        for mount in main["volumeMounts"]
+        if mount["mountPath"] == str(preparation.fills)
+    ]
+    files = port.Mount(port.PREPARATION_FILES, _secret_source(secret_name(workload, port.PREPARATION_FILES)))
+    for number, mount in enumerate((*preparation.mounts, *([files] if preparation.files else []))):
+        name, part = f"preparation-{number}", {"subPath": mount.sub_path} if mount.sub_path else {}
+        spec["volumes"].append({"name": name, **_source(mount)})
+        mounts.append({"name": name, "mountPath": str(mount.path), "readOnly": mount.read_only, **part})
+    resources = preparation.resources
+    spec["initContainers"] = [
+        {
+            "name": pod_states.PREPARATION,
+            "image": preparation.image,
+            "imagePullPolicy": main["imagePullPolicy"],
+            "command": list(preparation.argv),
+            "resources": {"requests": requests_of(resources), "limits": dict(resources.limits)},
+            "securityContext": main["securityContext"],
+            "volumeMounts": mounts,
+        }
+    ]
 
 
 def _environment(workload: port.Workload) -> list[Object]:

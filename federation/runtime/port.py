@@ -23,6 +23,8 @@ MAXIMUM_BLOB_BYTES = 24 * 1024 * 1024
 TERMINATION_LOG = pathlib.PurePosixPath("/dev/termination-log")
 """The file to which a container writes its `termination_message`. Local processes have no such file."""
 
+PREPARATION_FILES = pathlib.PurePosixPath("/hanse/preparation")
+
 SMALL_REQUESTS: Mapping[str, str] = {"cpu": "100m", "memory": "128Mi"}
 """The requests of a workload without its own: enough to start, and small enough for a busy node."""
 
@@ -135,6 +137,22 @@ class PodDestination:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
+class Preparation:
+    """A program that must succeed before the pod's own starts: an init container.
+
+    files, mounts: only this program sees them. The files are in PREPARATION_FILES.
+    fills: the path of one of the pod's mounts, which it may write. It sees no other.
+    """
+
+    image: str
+    argv: tuple[str, ...]
+    files: Mapping[str, bytes] = dataclasses.field(default_factory=dict)
+    mounts: tuple[Mount, ...] = ()
+    fills: pathlib.PurePath | None = None
+    resources: Resources = dataclasses.field(default_factory=Resources)
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
 class Pod:
     """Settings of a workload that only a container runtime needs.
 
@@ -172,6 +190,7 @@ class Pod:
     tolerations: tuple[Mapping[str, Any], ...] = ()
     environment_from: tuple[Mapping[str, Any], ...] = ()
     restarts_in_place: int = 0
+    preparation: Preparation | None = None
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

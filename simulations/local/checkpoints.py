@@ -45,6 +45,7 @@ class Request(pydantic.BaseModel, frozen=True):
     edges: int | None = None
     keep: bool = False
     offline: bool = False
+    private: bool = False
     track: str | None = None
 
 

@@ -39,6 +39,7 @@ from simulations.local import (
     missing_files,
     monitor,
     original_files,
+    private,
     processes,
     results,
     scenario,
@@ -176,6 +177,7 @@ class Simulation:
             self._add_earlier_parts(outcome)
             outcome.peakMemoryBytes = self._memory.by_process()
             self._collect(outcome)
+            outcome.privacy = private.report(self._plan, state)
             if outcome.succeeded and self._options.resumed:
                 self._options.resumed.remove()
             files = self._options.results / results.FILES

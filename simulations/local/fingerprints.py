@@ -75,6 +75,8 @@ def _data(edge: scenario.Edge) -> Iterator[object]:
             yield dict(resource.data), dict(resource.binary_data)
     for dataset in edge.datasets:
         yield dataset.spec.name, dict(dataset.spec.node_config)
+        if dataset.spec.privacy is not None:
+            yield dataset.spec.privacy.manifest()
         if dataset.spec.volume.host_path is not None:
             yield from _contents(Path(dataset.spec.volume.host_path.path))
 

@@ -69,6 +69,11 @@ class Outcome:
     tracking: dict[str, Any] = field(default_factory=dict)
     """With `--track`: `url` of the run in the tracker, and `message` if something is missing there."""
 
+    privacy: dict[str, Any] = field(default_factory=dict)
+    """For private data sets: `budgets` and their `meaning`. With `--private` also the model's `exactMetrics`,
+    and those `withoutPrivacy`.
+    """
+
     @property
     def succeeded(self) -> bool:
         return self.state == "Completed"

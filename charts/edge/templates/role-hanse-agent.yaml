@@ -97,6 +97,14 @@ rules:
 - apiGroups:
   - ''
   resources:
+  - configmaps
+  resourceNames:
+  - hanse-privacy-budgets
+  verbs:
+  - patch
+- apiGroups:
+  - ''
+  resources:
   - secrets
   verbs:
   - get

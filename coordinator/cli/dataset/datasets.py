@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from coordinator.cli.common import groups, kube_api, output, selectors, tables
-from coordinator.cli.dataset import dataset_comparison, dataset_finder, uploads
+from coordinator.cli.dataset import budgets, dataset_comparison, dataset_finder, uploads
 from coordinator.cli.membership import memberships
 from coordinator.hub.planning import snapshot
 from federation.api import conditions
@@ -79,4 +79,5 @@ def _row(name: str, clusters: Sequence[dict[str, Any]]) -> tables.Row:
 
 app.command("find", connects=True)(dataset_finder.find)
 app.command("compare", connects=True)(dataset_comparison.compare)
+app.command("budget", connects=True)(budgets.budget)
 app.command("upload", connects=True)(uploads.upload)

@@ -22,7 +22,8 @@ from federation.api.dataset import EdgeDataset
 from federation.api.training import FederatedTraining, FederatedTrainingSpec
 from federation.apps import bundle, signature_files
 from federation.kube import client
-from federation.policy import decision
+from federation.policy import decision, private_data
+from federation.privacy import accountant, budget
 from federation.wire import assignments
 
 app = groups.group("policy", "An edge's rules: try them on a training.", "hanse policy test -f training.yaml")
@@ -100,10 +101,27 @@ def try_training(
     eventual = decided
     if isinstance(decided, decision.Waiting):
         eventual = decision.after_waiting(request, policies, now)
+    if isinstance(eventual, decision.Allowed) and dataset is not None:
+        protection = budget.protection_of(dataset)
+        eventual = private_data.restrict(
+            request, eventual, protection, _available(edge, dataset.name, protection)
+        )
     document = _document(assignment, decided, eventual)
     output.result(form, "\n".join(_lines(document)), document)
     if isinstance(eventual, decision.Refused):
         raise typer.Exit(output.FAILED)
+
+
+def _available(edge: _Edge, name: str, protection: budget.Protection | None) -> float:
+    """Return what is left of a data set's budget; all of it if no status says."""
+    if protection is None:
+        return 0.0
+    status = next(
+        item.status for item in edge.resources if isinstance(item, EdgeDataset) and item.spec.name == name
+    )
+    if status is None or status.privacy is None:
+        return protection.limit - protection.spent_before
+    return accountant.cost_of(float(status.privacy.left_epsilon), protection.delta)
 
 
 def _assignment(place: Path, settings: list[str], signature_paths: list[Path]) -> assignments.Assignment:
@@ -161,7 +179,8 @@ async def _from_edge(api: client.Client, namespace: str) -> _Edge:
         items = (await api.list(kind, namespace)).items
         # Of two data sets with one name, the agent offers the older one.
         for item in sorted(items, key=lambda item: str(item["metadata"]["creationTimestamp"])):
-            item.pop("status", None)
+            if spent := (item.pop("status", None) or {}).get("privacy"):
+                item["status"] = {"privacy": spent}
             if "deletionTimestamp" not in item["metadata"]:
                 resources.append(validation.parse(item, "the cluster"))
     for name in policy.CONFIG_MAPS:
@@ -197,6 +216,8 @@ def _document(
     if eventual.masks is not None and eventual.masks.has_all_metrics:
         eventual = dataclasses.replace(eventual, release=None)  # the owner has set none
     leaves = release_words.describe(eventual.release)
+    if eventual.privacy is not None and eventual.release is not None:
+        leaves = private_data.describe(eventual.privacy, eventual.release)
     if eventual.release is None:
         leaves.append("The bytes per round have no limit; `release` in the rule sets one.")
     if eventual.masks is not None:

@@ -29,8 +29,17 @@ from coordinator.display import view
 from coordinator.hub import config as coordinator_config
 from coordinator.hub.enrollment import tokens
 from federation.runtime import library_settings
-from simulations.local import checkpoints, earlier_runs, engine, preflight, results, run_notes, scenario
-from simulations.local.errors import SimulationFailed
+from simulations.local import (
+    checkpoints,
+    earlier_runs,
+    engine,
+    preflight,
+    private,
+    results,
+    run_notes,
+    scenario,
+)
+from simulations.local.errors import SimulationError, SimulationFailed
 
 _run_numbers = itertools.count(1)
 
@@ -92,6 +101,11 @@ class LocalRun:
         if outcome.state == results.INTERRUPTED and not continuation:
             raise asyncio.CancelledError  # there is nothing to sum up
         outcome.configuration = results.configuration(self.directory) or scenario.configuration(self.plan)
+        if (request := self.options.request) and request.private and outcome.succeeded:
+            try:
+                outcome.privacy |= private.rehearse(private.Rehearsal(request=request, model=self.directory))
+            except SimulationError as error:
+                output.note(f"the model is not compared with one without privacy: {error}")
         (self.directory / results.REPORT_FILE).write_text(outcome.to_json() + "\n", encoding="utf-8")
         return continuation
 
@@ -135,6 +149,7 @@ def planned(
     """Apply the options to the manifests (default: read them). Raises: SimulationError, ManifestError."""
     plan = scenario.with_settings(manifests or scenario.read(Path(request.directory)), request.settings)
     plan = plan if request.edges is None else scenario.with_edges(plan, request.edges)
+    plan = private.applied(plan) if request.private else plan
     if resumed:
         plan = resuming.with_first_model(plan, resumed)
     elif not on_clusters:

@@ -77,6 +77,7 @@ def repeated(
         edges=current.edges or before.edges,
         keep=before.keep,
         offline=current.offline or before.offline,
+        private=current.private or before.private,
         track=current.track or before.track,
     )
 

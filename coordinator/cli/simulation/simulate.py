@@ -126,6 +126,14 @@ def simulate(
             help="Block downloads by the app's libraries, as on a cluster, where clients reach only the hub.",
         ),
     ] = False,
+    private: Annotated[
+        bool,
+        typer.Option(
+            "--private",
+            help="Protect each person: data sets without spec.privacy get that of DIR/edges/privacy.yaml, or "
+            "else epsilon 3 for each row. The model is then compared with that of a run without privacy.",
+        ),
+    ] = False,
     on: Annotated[
         Where,
         typer.Option(
@@ -164,6 +172,7 @@ def simulate(
         edges=edges,
         keep=keep is not None,
         offline=offline,
+        private=private,
         track=track,
     )
     notes = run_notes.checked(name or "", note or "", tags or ())

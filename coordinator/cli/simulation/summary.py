@@ -76,7 +76,8 @@ def show(
     for line in problems(outcome):
         console.print(line, highlight=False, markup=False, emoji=False, soft_wrap=True)
     series = curves(outcome)
-    if drawn := app_metrics.main(series, _deciding(outcome)):
+    drawn = app_metrics.main(series, _deciding(outcome))
+    if drawn and not (outcome.privacy and len(series[drawn]) == 1):
         console.print()
         console.print(
             curve.terminal_on_same_clusters(
@@ -122,7 +123,8 @@ def problems(outcome: results.Outcome) -> Iterator[str]:
 
 def _lines(outcome: results.Outcome, series: dict[str, list[tuple[int, float]]]) -> Iterator[tuple[str, str]]:
     if series:
-        yield "last round", "  ".join(f"{name} {points[-1][1]:.4f}" for name, points in series.items())
+        values = "  ".join(f"{name} {points[-1][1]:.4f}" for name, points in series.items())
+        yield "last round", values + ("  (with noise, as the hub sees it)" if outcome.privacy else "")
     kept_round = (outcome.model or {}).get("round")
     if kept_values := [
         f"{name} {value:.4f}"
@@ -131,6 +133,7 @@ def _lines(outcome: results.Outcome, series: dict[str, list[tuple[int, float]]])
         if number == kept_round
     ]:
         yield "kept model", f"{'  '.join(kept_values)}  (round {kept_round})"
+    yield from _privacy(outcome.privacy)
     seconds, moved = outcome.seconds, outcome.bytes
     if outcome.rounds:
         rounds = f"{seconds['rounds']:.1f} s for {outcome.rounds} round{'s' if outcome.rounds > 1 else ''}"
@@ -155,6 +158,26 @@ def _lines(outcome: results.Outcome, series: dict[str, list[tuple[int, float]]])
     yield "results", f"{outcome.results} ({', '.join(files)})"
 
 
+def _privacy(privacy: dict[str, Any]) -> Iterator[tuple[str, str]]:
+    for name, value in privacy.get("exactMetrics", {}).items():
+        baseline = privacy["withoutPrivacy"].get(name, math.nan)
+        yield (
+            "exact",
+            f"{name} {value:.4f}, and {baseline:.4f} without privacy (only a simulation knows these)",
+        )
+    clusters_by_text: dict[str, list[str]] = {}
+    for budget in privacy.get("budgets", ()):
+        text = "epsilon {spentEpsilon} of {epsilon} spent, {leftEpsilon} left (delta {delta})".format(
+            **budget
+        )
+        clusters_by_text.setdefault(text, []).append(budget["cluster"])
+    yield from (
+        ("budget", f"{text} at {sentences.listed(names)}") for text, names in clusters_by_text.items()
+    )
+    if "meaning" in privacy:
+        yield "meaning", privacy["meaning"]
+
+
 def _next(
     outcome: results.Outcome, directory: Path, drilled: bool, edges: int | None, settings: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
@@ -171,6 +194,7 @@ def _next(
     if _can_be_served(Path(outcome.results)):
         commands.append(f"{_tool('hanse')} serve {run}    # ask the model")
     options = [f"--set {shlex.quote(setting)}" for setting in settings]
+    options += ["--private"] if outcome.privacy else []
     again = " ".join([_tool("hanse"), "simulate", shlex.quote(str(directory)), *options])
     if outcome.clusters and not drilled:
         as_many = "" if edges is None else f" --edges {edges}"

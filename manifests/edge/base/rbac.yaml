@@ -69,6 +69,11 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, watch, create, delete]
+  # Records what private data sets have spent.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [hanse-privacy-budgets]
+    verbs: [patch]
   # Stores the agent's identity, and the passes and settings of clients.
   - apiGroups: [""]
     resources: [secrets]

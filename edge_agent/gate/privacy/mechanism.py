@@ -1,0 +1,98 @@
+"""Turns the replies of all copies into one private reply. Pure.
+
+Each copy contributes a vector of integers with a norm of at most STEPS; a copy without a valid reply
+contributes zeros. One person is in one part, so whatever the app does, that person moves the sum by at most
+2 * STEPS. The sum gets Gaussian noise once. All later steps use only the noisy sum and public values: the
+divisor is the number of parts, and not the number of copies that answered.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import hmac
+import math
+from collections.abc import Sequence
+
+import numpy as np
+
+from edge_agent.gate.filters import replies
+from federation.api import dataset_privacy
+from federation.privacy import budget, grid
+
+SENSITIVITY = 2 * grid.STEPS
+
+
+def sigma_of(cost: float) -> float:
+    """Return the standard deviation of the noise, in steps of the grid."""
+    return SENSITIVITY / math.sqrt(cost)
+
+
+def noisy_sum(total: grid.Integers, sigma: float, secret: bytes, message_digest: bytes) -> grid.Integers:
+    """Add noise. Equal noise on two sums would reveal their difference, so all arguments are in its seed."""
+    seed = secret
+    for ingredient in (message_digest, sigma.hex().encode(), total.astype("<i8").tobytes()):
+        seed = hmac.digest(seed, ingredient, "sha256")
+    return total + grid.noise(seed, total.size, sigma)
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Changes:
+    """The question of a train message: how do the arrays change?"""
+
+    unchanged: replies.Reply
+    clip_norm: float
+    kind: budget.Kind = "arrays"
+
+    @property
+    def size(self) -> int:
+        return sum(array.size for array in self.unchanged.arrays)
+
+    def contribution(self, reply: replies.Reply) -> grid.Integers:
+        with np.errstate(all="ignore"):
+            return grid.clipped(np.concatenate(list(reply.changes())), self.clip_norm)
+
+    def reply(self, noisy: grid.Integers, parts: int) -> replies.Reply:
+        ends = np.cumsum([array.size for array in self.unchanged.arrays])
+        changes = np.split(noisy * (self.clip_norm / grid.STEPS / parts), ends[:-1])
+        return dataclasses.replace(
+            self.unchanged, arrays=tuple(map(_changed, self.unchanged.arrays, changes))
+        )
+
+
+def _changed(array: replies.Array, change: grid.Reals) -> replies.Array:
+    return array.with_change(lambda start, stop: change[start:stop])
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Metrics:
+    """The question of an evaluate message. Each metric's range is mapped to -1 to 1."""
+
+    unchanged: replies.Reply
+    ranges: Sequence[dataset_privacy.PrivateMetric]
+    kind: budget.Kind = "metrics"
+
+    @property
+    def size(self) -> int:
+        return len(self.ranges)
+
+    def contribution(self, reply: replies.Reply) -> grid.Integers:
+        positions = [
+            np.interp(reply.metrics.get(metric.name, math.nan), _bounds(metric), (-1, 1))
+            for metric in self.ranges
+        ]
+        return grid.clipped(np.nan_to_num(np.array(positions)), math.sqrt(self.size))
+
+    def reply(self, noisy: grid.Integers, parts: int) -> replies.Reply:
+        positions = noisy * (math.sqrt(self.size) / grid.STEPS / parts)
+        metrics = {
+            metric.name: float(np.interp(position, (-1, 1), _bounds(metric)))
+            for metric, position in zip(self.ranges, positions, strict=True)
+        }
+        return dataclasses.replace(self.unchanged, metrics=metrics)
+
+
+def _bounds(metric: dataset_privacy.PrivateMetric) -> tuple[float, float]:
+    return float(metric.minimum), float(metric.maximum)
+
+
+Question = Changes | Metrics

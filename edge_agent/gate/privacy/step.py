@@ -1,0 +1,160 @@
+"""Answers the messages of one training on a private data set.
+
+    1. The hub's message alone decides what is asked, and what that costs.
+    2. The copies answer.
+    3. The noisy sum is stored, and then charged. It leaves only after both.
+
+A message that was charged gets its stored sum again, and no copy is asked: an app could answer a repetition
+differently for one person, and the hub would see whether the bytes are equal.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import hashlib
+import pathlib
+import secrets
+
+import numpy as np
+
+from edge_agent.gate import routes
+from edge_agent.gate.filtering import reading, steps, waiting
+from edge_agent.gate.filters import replies, standard
+from edge_agent.gate.privacy import budget_file, mechanism, turns
+from federation import durable
+from federation.api import release
+from federation.privacy import budget, grid
+from federation.wire import codec
+
+MAXIMUM_VALUES = 1 << 20
+"""A sum is held in memory. Noise would destroy a model of this size anyway."""
+
+_SPENT = (
+    "the privacy budget allows no further reply of this kind; start another training or ask the edge's owner"
+)
+
+
+class PrivacyStep:
+    """`combine` is that of `steps.Steps`."""
+
+    def __init__(self, route: routes.Route, terms: budget.Terms, state_directory: pathlib.Path) -> None:
+        self._route, self._terms = route, terms
+        self._directory = routes.state_of(state_directory, route.name)
+        self._sums = self._directory / "sums"
+        self._budgets = budget_file.BudgetFile(state_directory)
+        self._key = budget.account_key(route.uid, route.dataset)
+        self._secret = secrets.token_bytes(32)
+        """Never stored: a restarted gate sends the stored sums."""
+        self._spent = 0.0
+        """The most that the budget file has shown."""
+
+    async def combine(self, request: reading.Request, ask: steps.Ask) -> replies.Reply:
+        """Raises: replies.Refused, OSError. Neither depends on the data."""
+        question = self._question(request)
+        reply = request.unchanged
+        if question.size:
+            reply = question.reply(await self._noisy_sum(request, question, ask), self._terms.privacy.parts)
+        if request.release.round_to:
+            reply = standard.round_changes(reply, {"step": request.release.round_to})
+        reply = standard.round_metrics(reply, {"decimals": str(request.release.metric_decimals)})
+        return dataclasses.replace(reply, passed=(*reply.passed, "privacy"))
+
+    def _question(self, request: reading.Request) -> mechanism.Question:
+        header = request.message.header
+        if reading.trains(header):
+            changes = mechanism.Changes(request.unchanged, self._terms.clip_norm)
+            if changes.size > MAXIMUM_VALUES:
+                raise replies.Refused(
+                    f"a private data set trains at most {MAXIMUM_VALUES:,} values; use a smaller model"
+                )
+            return changes
+        if header.message_type.partition(".")[0] != "evaluate":
+            raise replies.Refused("a private data set answers no queries; send train and evaluate messages")
+        ranges = [metric for metric in self._terms.privacy.metrics if metric.name in request.metric_names]
+        return mechanism.Metrics(request.unchanged, ranges)
+
+    async def _noisy_sum(
+        self, request: reading.Request, question: mechanism.Question, ask: steps.Ask
+    ) -> grid.Integers:
+        digest = self._digest(request)
+        ledger = await waiting.in_thread(self._ledger)
+        if digest in ledger.account(self._key).charges.get(question.kind, {}):
+            return self._stored(digest)
+        cost = self._cost(ledger, question.kind, request.release)
+        self._check(ledger, cost)
+        await waiting.in_thread(durable.make_directory, self._sums, 0o700)
+        schedule = turns.Turns(self._terms, self._directory)
+        total = await schedule.total(question, ask)
+        try:
+            noisy = mechanism.noisy_sum(total, mechanism.sigma_of(cost), self._secret, digest.encode())
+            await waiting.in_thread(self._charge, question.kind, digest, cost, noisy)
+        except Exception:
+            await schedule.until_reply_time()
+            raise
+        await schedule.until_reply_time()
+        return noisy
+
+    def _digest(self, request: reading.Request) -> str:
+        """Return what names a message together with the meaning of its sum."""
+        header = request.message.header
+        identity = (
+            header.message_id,
+            [entry.digest for entry in codec.entries_of(header)],
+            [(array.record, array.name) for array in request.unchanged.arrays],
+            [metric.manifest() for metric in self._terms.privacy.metrics],
+            request.release.app_metrics,
+            self._terms.clip_norm,
+        )
+        return hashlib.sha256(repr(identity).encode()).hexdigest()[:32]
+
+    def _stored(self, digest: str) -> grid.Integers:
+        try:
+            return np.frombuffer((self._sums / digest).read_bytes(), "<i8")
+        except FileNotFoundError:
+            raise replies.Refused("this message was answered before; send a new one") from None
+
+    def _ledger(self) -> budget.Ledger:
+        try:
+            ledger = self._budgets.read(self._terms)
+            spent = ledger.spent(self._terms)
+            if spent < self._spent - budget.TOLERANCE:
+                raise budget_file.lost()
+        except budget_file.BudgetLost as error:
+            raise replies.Refused(str(error)) from error
+        self._spent = spent
+        return ledger
+
+    def _cost(self, ledger: budget.Ledger, kind: budget.Kind, rule: release.Release) -> float:
+        is_once = kind == "metrics" and rule.metrics is not release.MetricRounds.EACH_ROUND
+        allowance = self._terms.allowance * share_of(kind, rule)
+        return ledger.account(self._key).next_cost(kind, allowance, 1 if is_once else self._route.rounds)
+
+    def _check(self, ledger: budget.Ledger, cost: float) -> None:
+        terms = self._terms
+        left = min(terms.limit - ledger.spent(terms), terms.allowance - ledger.account(self._key).spent)
+        if not 0 < cost <= left + budget.TOLERANCE:
+            raise replies.Refused(_SPENT)
+
+    def _charge(self, kind: budget.Kind, digest: str, cost: float, noisy: grid.Integers) -> None:
+        with self._budgets.locked():
+            ledger = self._ledger()
+            self._check(ledger, cost)  # another training may have spent it meanwhile
+            before = ledger.account(self._key)
+            if digest in before.charges.get(kind, {}):
+                raise replies.Refused("this message is being answered already; send it once")
+            with durable.replacing(self._sums / digest, synced=True) as partial:
+                partial.write_bytes(noisy.astype("<i8").tobytes())
+            account = budget.Account(
+                training=f"{self._route.namespace}/{self._route.training}",
+                marks=tuple(sorted({*before.marks, *self._terms.marks})),
+                allowance=self._terms.allowance,
+                charges={**before.charges, kind: {**before.charges.get(kind, {}), digest: cost}},
+            )
+            self._budgets.write(budget.Ledger(accounts={**ledger.accounts, self._key: account}))
+            self._spent += cost
+
+
+def share_of(kind: budget.Kind, rule: release.Release) -> float:
+    """Return the share of a training's allowance for all replies of one kind."""
+    metrics_share = budget.METRICS_SHARE if rule.app_metrics else 0.0
+    return metrics_share if kind == "metrics" else 1 - metrics_share

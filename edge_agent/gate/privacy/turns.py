@@ -1,0 +1,68 @@
+"""Asks the copies of an app, turn by turn.
+
+With a fixed reply time, each turn begins and ends at a moment that was set before any copy got the message.
+So a slow copy can neither signal to the hub nor take time from a copy of a later turn.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import pathlib
+
+import numpy as np
+
+from edge_agent.gate.filtering import steps
+from edge_agent.gate.privacy import mechanism, notes
+from federation.api import dataset_privacy
+from federation.privacy import budget, grid
+from federation.telemetry import logs
+
+_log = logs.get_logger(__name__)
+
+FINISHING_SECONDS = 2.0
+"""Hides how long it takes to drop late copies, to add noise and to charge."""
+
+
+class Turns:
+    """The turns of one message. They begin now."""
+
+    def __init__(self, protection: budget.Protection, route_directory: pathlib.Path) -> None:
+        self._protection, self._directory = protection, route_directory
+        self._is_fixed = protection.privacy.reply_time is dataset_privacy.ReplyTime.FIXED
+        self._clock = asyncio.get_running_loop().time
+        self._ends_at = self._clock()
+
+    async def total(self, question: mechanism.Question, ask: steps.Ask) -> grid.Integers:
+        """Return the sum of the copies' contributions. Nothing that a copy does raises an error."""
+        total, answered = np.zeros(question.size, np.int64), 0
+
+        async def add(copy: int) -> None:
+            nonlocal total, answered
+            try:
+                async with asyncio.timeout_at(self._ends_at):
+                    reply = await ask(copy)
+                if reply is not None:
+                    total += question.contribution(reply)
+                    answered += 1
+            except Exception as error:
+                _log.warning(
+                    "copy counts as no change", name=f"{self._directory.name}-{copy}", error=repr(error)
+                )
+
+        # A late copy ends in the background, so that it cannot delay the next turn.
+        async with asyncio.TaskGroup() as asking:
+            for turn, copies in enumerate(self._protection.turns):
+                notes.write(self._directory, notes.TURN, turn)
+                begins_at = self._ends_at if self._is_fixed else self._clock()
+                self._ends_at = begins_at + self._protection.privacy.turn_seconds
+                asked = [asking.create_task(add(copy)) for copy in copies]
+                await (
+                    asyncio.sleep(self._ends_at - self._clock()) if self._is_fixed else asyncio.wait(asked)
+                )
+        notes.write(self._directory, notes.TURN, 0)
+        notes.write(self._directory, notes.ANSWERED, answered)
+        return total
+
+    async def until_reply_time(self) -> None:
+        if self._is_fixed:
+            await asyncio.sleep(self._ends_at + FINISHING_SECONDS - self._clock())

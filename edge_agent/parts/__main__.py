@@ -1,0 +1,35 @@
+"""Divides a data set: `python -m edge_agent.parts --order FILE`."""
+
+from __future__ import annotations
+
+import argparse
+import pathlib
+import sys
+
+from edge_agent.parts import division, persons
+from federation.runtime import hardening, lifeline, port
+from federation.telemetry import logs
+
+_log = logs.get_logger(__name__)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="python -m edge_agent.parts", description=__doc__)
+    parser.add_argument("--order", type=pathlib.Path, required=True, help="what to divide (JSON)")
+    parser.add_argument("--summary", type=pathlib.Path, default=pathlib.Path(port.TERMINATION_LOG))
+    options = parser.parse_args()
+    lifeline.hold()
+    lifeline.exit_on_sigterm()
+    hardening.restrict_process()
+    logs.configure("parts")
+    try:
+        summary = division.divide(division.Order.model_validate_json(options.order.read_bytes()))
+    except (persons.NotDivisible, OSError) as error:
+        _log.error("data set not divided", error=str(error))
+        summary = division.Summary(problem=str(error).encode(errors="replace").decode()[:900])
+    options.summary.write_bytes(summary.model_dump_json().encode())
+    return 1 if summary.problem else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,148 @@
+"""Divides the directory of a data set.
+
+Each file is shared, or a person's, or a table. Any other file is refused, because nobody has said whose it
+is. Hidden files are left out.
+"""
+
+from __future__ import annotations
+
+import fnmatch
+import functools
+import hashlib
+import shutil
+from collections.abc import Iterable, Iterator
+from pathlib import Path, PurePosixPath
+
+import pydantic
+
+from edge_agent.parts import persons, table_parts
+from federation.api import dataset_privacy
+from federation.apps.comparison.dataset_statistics import table_files, tables
+
+_LITTER = frozenset({"lost+found", "Thumbs.db", "desktop.ini", "__MACOSX", "_SUCCESS"})
+
+
+class Order(pydantic.BaseModel):
+    """What to divide, and which parts to write."""
+
+    model_config = pydantic.ConfigDict(extra="forbid", frozen=True)
+
+    source: Path
+    privacy: dataset_privacy.DatasetPrivacy
+    secret: str = pydantic.Field(repr=False)
+    """The key of the hash. No app may read it."""
+    named_files: tuple[str, ...] = ()
+    """The tables that nodeConfig names. A part gets another table only if it has rows of it, because the
+    table's name may be a person's.
+    """
+    targets: dict[int, Path] = pydantic.Field(default_factory=dict)
+    """The directory of each part to write. Without any, the data are only checked."""
+    numbered_digest: str | None = None
+    """That of the training's first `Summary`."""
+
+
+class Summary(pydantic.BaseModel):
+    """numbered_digest: of the tables whose rows are assigned by number. A new row moves others there."""
+
+    numbered_digest: str = ""
+    empty_parts: int = 0
+    problem: str = ""
+
+
+def divide(order: Order) -> Summary:
+    """Write the parts. After an error they must not be used. Raises: persons.NotDivisible, OSError."""
+    privacy = order.privacy
+    part_of = functools.partial(persons.part_of, secret=order.secret.encode(), parts=privacy.parts)
+    numbered, filled = hashlib.sha256(), set[int]()
+    for target in order.targets.values():
+        target.mkdir(parents=True, exist_ok=True)
+    for path in _files(order.source, order.source.resolve()):
+        name = PurePosixPath(path.relative_to(order.source))
+        if any(_begins_with(name, pattern) for pattern in privacy.shared_files):
+            _copy(path, _targets(order, name, order.targets))
+        elif (person := _person(name, privacy.person_folders)) is not None:
+            filled.add(part_of(person))
+            _copy(path, _targets(order, name, [part_of(person)]))
+        else:
+            _check_is_table(order, name)
+            version = _digest(path)
+            try:
+                table = table_parts.assign(path, str(name), privacy.record_key, part_of)
+                with_rows = {part for part in table.row_parts if part is not None}
+                receivers = order.targets if str(name) in order.named_files else with_rows
+                table_parts.write(table, _targets(order, name, receivers))
+            except tables.Unreadable as error:
+                raise persons.NotDivisible(str(error)) from None
+            if _digest(path) != version:
+                raise persons.NotDivisible(f"{name} changed while it was divided; finish writing it first")
+            filled |= with_rows
+            numbered.update(version if privacy.record_key is None else b"")
+    if not filled:
+        raise persons.NotDivisible(
+            "the volume has no records; check spec.volume and spec.privacy.sharedFiles"
+        )
+    if order.numbered_digest not in (None, numbered.hexdigest()):
+        raise persons.NotDivisible(
+            "a table without a key has changed during the training; restore it, or start another training"
+        )
+    return Summary(numbered_digest=numbered.hexdigest(), empty_parts=privacy.parts - len(filled))
+
+
+def _files(directory: Path, root: Path, above: tuple[Path, ...] = ()) -> Iterator[Path]:
+    """Yield the visible files. Links within the volume are followed: a ConfigMap's files are such links."""
+    above = (*above, directory.resolve())
+    for path in sorted(directory.iterdir()):
+        if path.name.startswith((".", "~$")) or path.name in _LITTER:
+            continue
+        if not path.exists() or not path.resolve().is_relative_to(root) or path.resolve() in above:
+            raise persons.NotDivisible(f"the link {path} leads to no file of the volume; remove it")
+        if path.is_dir():
+            yield from _files(path, root, above)
+        elif path.is_file():
+            yield path
+
+
+def _begins_with(name: PurePosixPath, pattern: str) -> bool:
+    steps = PurePosixPath(pattern).parts
+    return len(steps) <= len(name.parts) and all(map(fnmatch.fnmatchcase, name.parts, steps))
+
+
+def _person(name: PurePosixPath, folders: Iterable[str]) -> str | None:
+    """Return the canonical key of the person who owns a file; None if it is in none of the folders."""
+    depths = [len(PurePosixPath(folder).parts) for folder in folders if _begins_with(name.parent, folder)]
+    if not depths:
+        return None
+    entry, *below = name.parts[max(depths) :]
+    try:
+        return persons.canonical(entry if below else persons.key_of_file(entry))
+    except persons.NotDivisible as error:
+        raise persons.NotDivisible(f"{name}: {error}") from None
+
+
+def _check_is_table(order: Order, name: PurePosixPath) -> None:
+    if not name.name.lower().endswith(table_files.TEXT_SUFFIXES + table_files.PARQUET_SUFFIXES):
+        raise persons.NotDivisible(
+            f"{name} is no CSV or Parquet file; list its folder in spec.privacy.personFolders, or list it in "
+            "spec.privacy.sharedFiles if it is about no person"
+        )
+    if order.privacy.record_key is None and order.privacy.person_folders:
+        raise persons.NotDivisible(
+            f"the rows of {name} must go with the persons' files; name their column in spec.privacy.recordKey"
+        )
+
+
+def _targets(order: Order, name: PurePosixPath, parts: Iterable[int]) -> dict[int, Path]:
+    targets = {part: order.targets[part] / name for part in parts if part in order.targets}
+    for target in targets.values():
+        target.parent.mkdir(parents=True, exist_ok=True)
+    return targets
+
+
+def _copy(path: Path, targets: dict[int, Path]) -> None:
+    for target in targets.values():
+        shutil.copyfile(path, target)
+
+
+def _digest(path: Path) -> bytes:
+    with path.open("rb") as file:
+        return hashlib.file_digest(file, "sha256").digest()

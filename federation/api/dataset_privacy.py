@@ -1,0 +1,186 @@
+"""`spec.privacy` and `status.privacy` of an EdgeDataset: differential privacy that holds for any app."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+from pydantic import Field
+
+from federation.api import meta
+from federation.api.meta import Change, Doc, Model, Rule
+
+_NEXT = Change.NEXT_TRAINING
+_ANY = Change.ANY_TIME
+_AGENT = Change.BY_AGENT
+
+RELATIVE_PATH_PATTERN = r"^[^/\x00][^\x00]*$"
+meta.PATTERN_WORDS[RELATIVE_PATH_PATTERN] = "a path within the volume, such as images or train/*"
+SIGNED_PATTERN = r"^-?[0-9]{1,18}(\.[0-9]{1,18})?$"
+meta.PATTERN_WORDS[SIGNED_PATTERN] = 'a decimal number such as "-1.5"'
+
+MAXIMUM_PARTS = 200
+Paths = Annotated[
+    tuple[Annotated[str, Field(max_length=256, pattern=RELATIVE_PATH_PATTERN)], ...], Field(max_length=32)
+]
+Bound = Annotated[str, Field(max_length=38, pattern=SIGNED_PATTERN)]
+
+
+class Unit(StrEnum):
+    """What the guarantee hides."""
+
+    PERSON = "Person"
+    RECORD = "Record"
+
+
+class ReplyTime(StrEnum):
+    """When the gate replies."""
+
+    FIXED = "Fixed"
+    WHEN_READY = "WhenReady"
+
+
+class PrivateMetric(Model):
+    """An evaluation metric and its range. A wider range needs more noise."""
+
+    CEL = (
+        Rule(
+            "(has(self.minimum) ? double(self.minimum) : 0.0) < "
+            "(has(self.maximum) ? double(self.maximum) : 1.0)",
+            "maximum must be above minimum",
+            ".maximum",
+        ),
+    )
+
+    name: Annotated[meta.Word, Field(min_length=1), Doc("is the app's name for the metric.", _NEXT)]
+    minimum: Annotated[Bound, Doc("is the smallest value that counts.", _NEXT)] = "0"
+    maximum: Annotated[Bound, Doc("is the largest value that counts.", _NEXT)] = "1"
+
+
+class DatasetPrivacy(Model):
+    """How the persons of a data set are protected."""
+
+    CEL = (
+        Rule(
+            "self.unit == 'Record' || has(self.recordKey) || "
+            "(has(self.personFolders) && self.personFolders.size() > 0)",
+            "name the persons with recordKey or personFolders, or set unit: Record if each has one row",
+            ".recordKey",
+        ),
+        Rule(
+            "double(self.epsilon) >= 0.01 && double(self.epsilon) <= 100.0",
+            "epsilon must be from 0.01 to 100",
+            ".epsilon",
+        ),
+        Rule(
+            "double(self.delta) >= 0.000000000001 && double(self.delta) <= 0.01",
+            "delta must be from 1e-12 to 0.01",
+            ".delta",
+        ),
+    )
+
+    unit: Annotated[
+        Unit,
+        Doc(
+            "is what is protected: all data of a person, or one row. Without recordKey, rows are divided by "
+            "their number, and tables must not change during a training.",
+            _NEXT,
+        ),
+    ] = Unit.PERSON
+    record_key: Annotated[
+        Annotated[str, Field(min_length=1, max_length=100)] | None,
+        Doc(
+            "is the column with the person's key, in each CSV or Parquet file. Keys with the same digits, "
+            "such as P-007 and 7.0, stay together; so do keys without digits that have the same letters.",
+            _NEXT,
+        ),
+    ] = None
+    person_folders: Annotated[
+        Paths,
+        meta.a_set(
+            "are the folders with one file or subfolder for each person, whose name is the key and nothing "
+            "else: images, train/*, or . for the volume itself.",
+            _NEXT,
+        ),
+    ] = ()
+    shared_files: Annotated[
+        Paths,
+        meta.a_set(
+            "are files or folders that every copy gets, such as codes/*.csv. They are not protected.", _NEXT
+        ),
+    ] = ()
+    parts: Annotated[
+        int,
+        Field(ge=2, le=MAXIMUM_PARTS),
+        Doc(
+            "is how many copies of the app run, each beside its own part. Twice the parts need half the "
+            "noise, but each part must have enough records for the app.",
+            _NEXT,
+        ),
+    ] = 30
+    epsilon: Annotated[
+        meta.DecimalText,
+        Doc(
+            "is the budget of all trainings together, from 0.01 to 100. Data sets that have or had the same "
+            "spec.name or volume share what is spent.",
+            _ANY,
+        ),
+    ] = "3"
+    delta: Annotated[
+        meta.DecimalText,
+        Doc("is the delta of the guarantee, from 1e-12 to 0.01. Keep it far below 1 / persons.", _ANY),
+    ] = "1e-5"
+    spent_before: Annotated[
+        meta.DecimalText | None,
+        Doc(
+            "is an epsilon that was spent but is not in the gate's budget file: on another cluster, or "
+            "before the file was lost.",
+            _ANY,
+        ),
+    ] = None
+    metrics: Annotated[
+        tuple[PrivateMetric, ...],
+        Field(max_length=16),
+        meta.keyed(
+            "are the evaluation metrics that leave, with noise, for a tenth of a training's budget. A copy "
+            "without a value counts as the middle of the range.",
+            _NEXT,
+            "name",
+        ),
+    ] = (PrivateMetric(name="accuracy"),)
+    copies_at_once: Annotated[
+        Annotated[int, Field(ge=1, le=MAXIMUM_PARTS)] | None,
+        Doc(
+            "is how many copies run at the same time; the others wait for their turn. Without it, all.", _NEXT
+        ),
+    ] = None
+    turn_seconds: Annotated[
+        int,
+        Field(ge=1, le=86_400),
+        Doc(
+            "is how long the copies of one turn have to start and to answer. A later copy counts as no "
+            "change. All turns together must fit into the training's round.deadlineSeconds.",
+            _ANY,
+        ),
+    ] = 50
+    reply_time: Annotated[
+        ReplyTime,
+        Doc(
+            "specifies whether each turn lasts turnSeconds, or ends when its copies have answered. With "
+            "WhenReady, an app can signal data by being slow, so use it only for apps that you trust.",
+            _ANY,
+        ),
+    ] = ReplyTime.FIXED
+
+
+class PrivacyStatus(Model):
+    """The budget of a data set."""
+
+    spent_epsilon: Annotated[meta.DecimalText, Doc("is what all trainings have spent.", _AGENT)]
+    left_epsilon: Annotated[
+        meta.DecimalText,
+        Doc("is the most that one more training can spend. Epsilons add up to less than their sum.", _AGENT),
+    ]
+    message: Annotated[
+        meta.Message, Doc("is why nothing is sent, or how many copies have answered.", _AGENT)
+    ] = ""

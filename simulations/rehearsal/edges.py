@@ -1,0 +1,77 @@
+"""Edges that answer a message with a function call."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+from collections.abc import Callable
+from pathlib import Path
+
+from flwr.app import Array, Message
+
+from edge_agent.client import worker
+from edge_agent.datasets import offers
+from edge_agent.gate import routes
+from edge_agent.gate.filtering import drafts, reading
+from edge_agent.gate.filters import chain, replies
+from edge_agent.gate.privacy import step
+from edge_agent.parts import division
+from federation.flower import messages
+from federation.wire import codec
+from federation.wire import hanse_pb2 as pb
+from simulations.local.errors import SimulationError
+
+Edge = Callable[[codec.OutgoingMessage], Message]
+NewWorker = Callable[[Path], worker.Worker]
+"""Returns the app beside the data in this directory."""
+
+
+def plain(app: worker.Worker) -> Edge:
+    def answer(message: codec.OutgoingMessage) -> Message:
+        def array_of(entry: pb.ArrayEntry) -> Array:
+            return _array(entry, b"".join(drafts.chunks_of(message.arrays[entry.digest])))
+
+        return app.answer(messages.to_flower(message.header, array_of)).reply
+
+    return answer
+
+
+def private(route: routes.Route, offer: offers.Offer, new_worker: NewWorker, directory: Path) -> Edge:
+    """Return an edge with a new division and a new budget, both in `directory`."""
+    terms, release = route.privacy, route.release
+    assert terms is not None
+    assert release is not None
+    order = division.Order(
+        source=offers.place(offer, directory),
+        privacy=terms.privacy,
+        secret=secrets.token_hex(),
+        named_files=offers.named_files(offer),
+        targets={part: directory / str(part) for part in range(terms.privacy.parts)},
+    )
+    division.divide(order)
+    copies = [plain(new_worker(part)) for part in order.targets.values()]
+    gate, filters = step.PrivacyStep(route, terms, directory), chain.load(release)
+
+    def answer(message: codec.OutgoingMessage) -> Message:
+        is_last_round = reading.round_of(message.header) == route.rounds
+
+        async def ask(copy: int) -> replies.Reply:
+            return chain.apply(
+                filters, reading.reply_of(request, messages.to_wire(copies[copy](message), "reply"))
+            )
+
+        try:
+            request = reading.request_of(
+                message, release, examples=offer.examples or 1, is_last_round=is_last_round
+            )
+            draft = drafts.plain(request, asyncio.run(gate.combine(request, ask)))
+        except replies.Refused as error:
+            raise SimulationError(f"a gate would refuse this training: {error}") from error
+        contents = iter(draft.contents)
+        return messages.to_flower(draft.header, lambda entry: _array(entry, b"".join(next(contents))))
+
+    return answer
+
+
+def _array(entry: pb.ArrayEntry, content: bytes) -> Array:
+    return Array(entry.dtype, tuple(entry.shape), entry.serialization, content)

@@ -1,0 +1,101 @@
+"""A private data set on a real edge: its copies as pods, and its budget over the edge's life."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import pytest
+
+from tests.cluster.federation import trainings
+from tests.cluster.federation.trainings import HUB, Clusters, eventually
+from tests.fakes import private_data
+from tests.process import federations
+
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
+
+NAME = "private"
+TABLE = {"table": "$(MOUNT_PATH)/visits.csv"}
+
+
+def declare(clusters: Clusters, name: str, node_config: dict[str, str], **privacy: Any) -> None:
+    edge, volume = clusters.edges[0], {"configMap": {"name": NAME}}
+    clusters.offer(edge, name, node_config, files={"visits.csv": private_data.TABLE}, volume=volume)
+    privacy |= {
+        "recordKey": "patient",
+        "parts": 2,
+        "epsilon": "5",
+        "replyTime": "WhenReady",
+        "turnSeconds": 600,
+    }
+    privacy["metrics"] = [{"name": "accuracy"}]
+    patch = json.dumps({"spec": {"privacy": privacy, "declare": {"examples": 20}}})
+    clusters.kubectl(edge, "patch", "edgedataset", name, "-n", "hanse", "--type=merge", "-p", patch)
+
+
+def train(clusters: Clusters, name: str) -> None:
+    clusters.train(
+        name,
+        client_app=private_data.CLIENT_APP,
+        server_app=federations.INITIAL_ARRAYS,
+        pyproject=federations.WITHOUT_SERVER_APP,
+        strategy=federations.strategy(1),
+        clusters={"minimum": 1},
+        round={"deadlineSeconds": 1500},
+        privacy={"differentialPrivacy": {"epsilon": "3"}},
+    )
+
+
+@pytest.mark.promise("A data set's budget survives its renaming, and leaving and joining")
+def test_pods_see_only_their_part_and_the_budget_outlives_everything(clusters: Clusters) -> None:
+    edge, renamed = clusters.edges[0], f"{NAME}-renamed"
+    owner, selector = clusters.lab.kubeconfig(edge), f"hanse.dev/training={NAME}"
+
+    def kubectl(*arguments: str) -> str:
+        return clusters.kubectl(edge, "-n", "hanse", *arguments, check=False)
+
+    def parts() -> list[list[int]]:
+        return private_data.parts_in(kubectl("logs", "-l", selector, "--tail=-1"), call=1)
+
+    def await_budget(name: str, *columns: str) -> None:
+        eventually(
+            lambda: tuple(kubectl("get", "edgedatasets", name).split()[-2:]) == columns,
+            lambda: kubectl("get", "edgedatasets", name, "-o", "yaml"),
+        )
+
+    declare(clusters, NAME, TABLE | {"until": "/tmp/let-go"})
+    await_budget(NAME, "0", "5")
+    train(clusters, NAME)
+    eventually(
+        lambda: len(parts()) == 2, lambda: f"two copies of {clusters.status(NAME)}: {kubectl('get', 'pods')}"
+    )
+    assert private_data.is_division(parts())
+    look = "import os; print(*sorted(os.listdir('/hanse')), *os.listdir('/data')); open('/tmp/let-go', 'x')"
+    for pod in kubectl("get", "pods", "-l", selector, "-o", "name").split():
+        assert (
+            kubectl("exec", pod, "--", "python3", "-c", look) == "app config credentials state visits.csv\n"
+        )
+    status = clusters.ended(NAME)
+    assert status["phase"] == "Completed"
+    assert private_data.SECRET not in json.dumps(status)
+    await_budget(NAME, "3", "3.68")
+
+    kubectl("delete", "edgedataset", NAME)
+    try:
+        trainings.hanse("leave", kubeconfig=owner)
+        assert f"name/{NAME}/" in kubectl("get", "configmap", "hanse-privacy-budgets", "-o", "yaml")
+    finally:
+        clusters.join(edge)
+    declare(clusters, renamed, TABLE, copiesAtOnce=1)
+    await_budget(renamed, "3", "3.68")
+    train(clusters, renamed)
+    assert clusters.ended(renamed)["phase"] == "Completed"
+    train(clusters, renamed)
+    clusters.until(
+        renamed, lambda status: trainings.of_cluster(status, edge).get("reason") == "PrivacyBudgetExceeded"
+    )
+    assert "4.47" in trainings.hanse("datasets", "budget", kubeconfig=owner)
+    eventually(
+        lambda: "client-private" not in kubectl("get", "pvc,jobs"), "the end of the copies and their claims"
+    )
+    clusters.kubectl(HUB, "delete", "ft", NAME, renamed, "-n", trainings.NAMESPACE)

@@ -1,0 +1,78 @@
+"""Private data sets in whole simulations."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import simulations
+from tests.fakes import private_data
+from tests.process import federations
+
+pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
+
+HOSPITALS = Path(simulations.__file__).with_name("hospitals")
+
+
+def hanse(place: Path, *arguments: object) -> dict[str, Any]:
+    argv = [sys.executable, "-m", "coordinator.cli.main", *map(str, arguments), "-o", "json"]
+    done = subprocess.run(argv, cwd=place, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return dict(json.loads(done.stdout))
+
+
+@pytest.mark.promise("Each copy of an app sees only its own persons, and the hub sees none of its failures")
+def test_copies_take_turns_with_their_state_while_the_aggregator_dies(tmp_path: Path) -> None:
+    scenario = federations.Federation(
+        federations.honest(1),
+        {"strategy": federations.strategy(3), "clusters": {"minimum": 1}},
+        federations.INITIAL_ARRAYS,
+        private_data.CLIENT_APP,
+        federations.WITHOUT_SERVER_APP,
+    ).write(tmp_path / "scenario")
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data" / "visits.csv").write_text(private_data.TABLE)
+    dataset = federations.dataset(tmp_path / "data", {"table": "$(MOUNT_PATH)/visits.csv"})
+    privacy = {
+        "recordKey": "patient",
+        "parts": 3,
+        "copiesAtOnce": 2,
+        "replyTime": "WhenReady",
+        "turnSeconds": 600,
+    }
+    dataset["spec"]["privacy"] = privacy
+    federations.write_yaml(scenario / "edges" / "edge-1" / "dataset.yaml", dataset)
+
+    outcome = hanse(tmp_path, "simulate", scenario, "--drill", "aggregator@2")
+
+    results = Path(outcome["results"])
+    log = (results / "logs" / "edge-1.client.log").read_text()
+    assert len(parts := private_data.parts_in(log, call=3)) == 3
+    assert private_data.is_division(parts)
+    assert private_data.SECRET in log
+    for name in ("rounds.jsonl", "report.json", "logs/aggregator.log", "logs/coordinator.log"):
+        assert private_data.SECRET not in (results / name).read_text()
+    assert outcome["privacy"]["budgets"][0]["spentEpsilon"] == "3"
+    assert [entry["round"] for entry in outcome["metrics"] if "accuracy" in entry["values"]] == [3]
+
+
+@pytest.mark.promise("The hospitals train with epsilon 3 for each patient")
+def test_the_hospitals_learn_with_120_copies(tmp_path: Path) -> None:
+    privacy = hanse(tmp_path, "simulate", HOSPITALS, "--private")["privacy"]
+    assert [(budget["spentEpsilon"], budget["leftEpsilon"]) for budget in privacy["budgets"]] == [
+        ("3", "0")
+    ] * 4
+    assert "64%" in privacy["meaning"]
+    assert privacy["withoutPrivacy"]["accuracy"] > 0.8
+    assert privacy["exactMetrics"]["accuracy"] > 0.6, "guessing the commoner answer gives 0.55"
+
+
+def test_a_plan_has_the_runs_of_each_epsilon(tmp_path: Path) -> None:
+    options = ("--epsilon", 100, "--runs", 2, "--set", "spec.app.runConfig.num-server-rounds=5")
+    (entry,) = hanse(tmp_path, "datasets", "budget", "--plan", HOSPITALS, *options)["epsilons"]
+    assert [run["accuracy"] > 0.65 for run in entry["runs"]] == [True, True]

@@ -1,0 +1,292 @@
+"""The guarantee for one person against any app and any hub, and the budget that pays for it."""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import math
+import shutil
+import statistics
+
+import numpy as np
+import pytest
+
+from edge_agent.clients import workloads
+from edge_agent.copies import admission, pinning
+from edge_agent.gate import routes
+from edge_agent.gate.filtering import reading
+from edge_agent.gate.filters import replies
+from edge_agent.gate.privacy import mechanism, notes, step, turns
+from federation.api import dataset
+from federation.api.release import Release
+from federation.policy import decision
+from federation.privacy import accountant, budget, grid
+from federation.wire import assignments
+from tests.fakes import filtered_edge
+
+DELTA = 1e-5
+
+
+def protection(name="rows", path="/srv/rows", **privacy) -> budget.Protection:
+    privacy = {"unit": "Record", "parts": 4, "replyTime": "WhenReady"} | privacy
+    spec = {"name": name, "volume": {"hostPath": {"path": path}}, "privacy": privacy}
+    return budget.protection_of(dataset.EdgeDatasetSpec.model_validate(spec))
+
+
+class Edge:
+    """The agent's admission and the gate's step on one state directory."""
+
+    def __init__(self, state, witnessed=None):
+        self.state, self.witnessed, self.assigned = state, dict(witnessed or {}), {}
+        self.admission = admission.Admission(state, self.witnessed)
+
+    def decide(self, uid, data, *, epsilon=None, release=None, rounds=2, **changes):
+        assignment = self.assigned[uid] = assignments.Assignment(uid, "lab", uid, "rows", "")
+        promise = {"differentialPrivacy": {"epsilon": epsilon}}
+        request = decision.Request("hub", "north", "lab", uid, "rows", "", "", rounds=rounds, privacy=promise)
+        request = dataclasses.replace(request, **{"declared_examples": 40} | changes)
+        allowed = decision.Allowed("rule", release=release)
+        return self.admission.restrict(assignment, request, allowed, data, self.assigned.values())
+
+    def training(self, uid="a", data=None, rounds=2, **options):
+        """Return a function that answers a message, as a newly started gate does."""
+        allowed = self.decide(uid, data or protection(), rounds=rounds, **options)
+        route = routes.Route(
+            name=uid, namespace="lab", training=uid, uid=uid, rounds=rounds, dataset="rows", rule="rule",
+            aggregator_address="", aggregator_server_name="", credential_directory=self.state,
+        )  # fmt: skip
+        gate = step.PrivacyStep(route, allowed.privacy, self.state)
+
+        async def answer(message_id, change=0.0, *, kind="train", size=3, is_last_round=True):
+            message = filtered_edge.message(message_id, {"weights": np.zeros(size)}, kind)
+            request = reading.request_of(message, allowed.release, examples=40, is_last_round=is_last_round)
+
+            async def ask(copy):
+                reply = request.unchanged.with_changes(lambda zeros: zeros + change)
+                return dataclasses.replace(
+                    reply, metrics={"accuracy": change, "loss": 7.0}, claimed_examples=3
+                )
+
+            return await gate.combine(request, ask)
+
+        return answer
+
+    def spent(self, data=None):
+        return self.admission.status(data or protection()).spent_epsilon
+
+
+@pytest.fixture
+def edge(tmp_path):
+    return Edge(tmp_path / "gate")
+
+
+def values(reply):
+    return np.concatenate(list(reply.changes()))
+
+
+def changes_question(size=1):
+    message = filtered_edge.message("m", {"weights": np.zeros(size)})
+    request = reading.request_of(message, Release(arrays=("*",)), examples=1, is_last_round=False)
+    return mechanism.Changes(request.unchanged, 0.1)
+
+
+@pytest.mark.parametrize(
+    ("cost", "delta", "epsilon"),
+    [(1.0, 1e-5, 4.377178), (20 / 36, 1e-9, 4.474694), (500 / 6400, 1e-3, 0.676003)],
+)
+def test_the_accountant_gives_the_epsilons_of_dp_accounting(cost, delta, epsilon):
+    assert accountant.epsilon_of(cost, delta) == pytest.approx(epsilon, abs=1e-6)
+    assert accountant.cost_of(epsilon, delta) == pytest.approx(cost, rel=1e-5)
+
+
+def test_no_change_is_longer_than_the_clipping_norm_after_rounding():
+    rng = np.random.default_rng(1)
+    for _ in range(300):
+        change = rng.normal(size=rng.choice([1, 2, 31, 5000])) * 10.0 ** rng.choice([-320, -2, 0, 200, 307])
+        steps = grid.clipped(change, 0.1)
+        assert int(steps @ steps) <= grid.STEPS**2
+    assert grid.clipped(np.array([0.025, -0.05]), 0.1).tolist() == [grid.STEPS // 4, -grid.STEPS // 2]
+    assert not any(grid.clipped(np.array([1.0, value]), 0.1).any() for value in (math.nan, math.inf))
+
+
+def test_noise_is_gaussian_and_belongs_to_one_secret_message_and_sum():
+    zeros = np.zeros(100_000, np.int64)
+    noise = mechanism.noisy_sum(zeros, 1e5, b"secret", b"m")
+    for deviations in (-3, -1, 0, 2):
+        assert np.mean(noise < deviations * 1e5) == pytest.approx(
+            statistics.NormalDist().cdf(deviations), abs=0.004
+        )
+    assert (mechanism.noisy_sum(zeros, 1e5, b"secret", b"m") == noise).all()
+    for arguments in (
+        (zeros + 1, 1e5, b"secret", b"m"),
+        (zeros, 2e5, b"secret", b"m"),
+        (zeros, 1e5, b"x", b"m"),
+    ):
+        assert abs(np.corrcoef(noise, mechanism.noisy_sum(*arguments))[0, 1]) < 0.02
+
+
+@pytest.mark.promise("No app tells two versions of a person apart better than epsilon allows")
+@pytest.mark.parametrize("kind", ["arrays", "metrics"])
+@pytest.mark.parametrize(("noise_factor", "is_broken"), [(1.0, False), (0.8, True)])
+def test_the_best_attack_on_neighbouring_data_sets(kind, noise_factor, is_broken):
+    """The person's copy pulls as far as it can, in a direction that shows the person's secret bit."""
+    trials, cost = 5000, accountant.cost_of(3, DELTA)
+    question = (
+        changes_question()
+        if kind == "arrays"
+        else mechanism.Metrics(replies.Reply(), protection().privacy.metrics)
+    )
+    sigma, right = mechanism.sigma_of(cost) * noise_factor, 0
+    for pull in (-1e30, 1e30):
+        reply = question.unchanged.with_changes(lambda zeros, pull=pull: zeros + pull)
+        total = question.contribution(dataclasses.replace(reply, metrics={"accuracy": pull}))
+        right += sum(
+            mechanism.noisy_sum(total, sigma, b"%d" % trial, b"m")[0] * pull > 0 for trial in range(trials)
+        )
+    advantage = right / (2 * trials) - accountant.best_guess(cost)
+    margin = 3 * 0.5 / math.sqrt(2 * trials)
+    assert advantage > -margin, "the attack is as strong as any"
+    assert (advantage > margin) == is_broken
+
+
+async def test_the_noise_that_leaves_is_what_was_charged(edge):
+    answer, size = edge.training(release=Release(arrays=("*",), metrics="Never", clip_norm="2")), 100_000
+    sent = [values(await answer(message_id, size=size)) for message_id in "ab"]
+    observed_cost = sum((2 * 2 / 4 / change.std()) ** 2 for change in sent)
+    assert accountant.epsilon_of(observed_cost, DELTA) == pytest.approx(3, rel=0.02)
+    assert edge.spent() == "3"
+
+
+@pytest.mark.looptime
+@pytest.mark.parametrize("fault", ["none", "fails", "raises", "nan", "hangs", "slow"])
+async def test_a_copy_changes_neither_the_time_nor_the_other_copies(tmp_path, fault):
+    question, clock, asked = changes_question(), asyncio.get_running_loop().time, {}
+    began = clock()
+
+    async def ask(copy):
+        asked[copy] = round(clock() - began, 3), notes.read(tmp_path, notes.TURN)
+        behaviour = fault if copy == 0 else "none"
+        await asyncio.sleep({"hangs": 1e6, "slow": 9}.get(behaviour, 1))
+        if behaviour == "raises":
+            raise OSError("its reply is unreadable")
+        change = math.nan if behaviour == "nan" else 5.0
+        return None if behaviour == "fails" else question.unchanged.with_changes(lambda zeros: zeros + change)
+
+    schedule = turns.Turns(protection(replyTime="Fixed", turnSeconds=10, copiesAtOnce=3), tmp_path)
+    total = await schedule.total(question, ask)
+    await schedule.until_reply_time()
+    assert clock() - began == pytest.approx(20 + turns.FINISHING_SECONDS)
+    assert asked == {0: (0, 0), 1: (0, 0), 2: (0, 0), 3: (10, 1)}
+    assert values(question.reply(total, 4)) == pytest.approx(0.1 if fault in ("none", "slow") else 0.075)
+
+
+async def test_a_repeated_message_gets_the_same_reply_for_free_whatever_the_app_says(edge):
+    first, spent = values(await edge.training()("m", 1.0)), edge.spent()
+    assert (values(await edge.training()("m", -1.0)) == first).all()
+    shutil.rmtree(routes.state_of(edge.state))
+    with pytest.raises(replies.Refused, match="answered before"):
+        await edge.training()("m", 1.0)
+    assert edge.spent() == spent
+
+
+async def test_a_hub_gets_only_the_stated_rounds_and_metrics_once(edge):
+    answer = edge.training()
+    assert not (await answer("early", kind="evaluate", is_last_round=False)).metrics
+    assert edge.spent() == "0"
+    for message_id in "ab":
+        reply = await answer(message_id)
+        assert (reply.metrics, reply.claimed_examples) == ({}, None)
+    assert list((await answer("last", math.nan, kind="evaluate")).metrics) == ["accuracy"]
+    for kind, cause in (("train", "no further"), ("evaluate", "no further"), ("query", "no queries")):
+        with pytest.raises(replies.Refused, match=cause):
+            await edge.training(rounds=50)("invented", kind=kind)
+    assert edge.spent() == "3"
+
+
+async def test_the_gate_keeps_the_budget_even_if_too_many_trainings_were_admitted(edge):
+    trainings = [Edge(edge.state).training(uid, rounds=1) for uid in "abc"]
+    outcomes = await asyncio.gather(*(answer("m") for answer in trainings), return_exceptions=True)
+    assert sorted(type(outcome).__name__ for outcome in outcomes) == ["Refused", "Refused", "Reply"]
+
+
+@pytest.mark.promise("A training that would exceed a data set's budget is refused before it starts")
+async def test_a_refusal_names_what_fits_beside_a_running_training(edge):
+    data = protection(epsilon="4")
+    await edge.training("a", data, release=Release(arrays=("*",), epsilon="3"))("m")
+    restarted = Edge(edge.state)
+    restarted.assigned = edge.assigned
+    for agent in (edge, restarted):
+        refusal = agent.decide("b", data, epsilon="3", rounds=20)
+        assert refusal.reason == "PrivacyBudgetExceeded"
+        assert "allows 13 of 20 rounds" in refusal.message
+    assert edge.decide("b", data, epsilon=refusal.message.split('"')[1], rounds=13).privacy
+    assert edge.decide("c", data, epsilon="1").reason == "PrivacyBudgetExceeded"
+    del edge.assigned["a"]
+    assert edge.decide("c", data, epsilon="1").privacy, "what a deleted training has not spent is free"
+
+
+async def test_a_new_name_or_volume_is_no_new_budget(edge):
+    await edge.training(epsilon="1")("m")
+    await edge.training("b", protection("renamed"), epsilon="1")("m")
+    spent = edge.spent()
+    for name, path in (
+        ("rows", "/moved"),
+        ("renamed", "/moved"),
+        ("new", "/srv//rows/2026"),
+        ("new", "/srv"),
+    ):
+        assert Edge(edge.state).spent(protection(name, path)) == spent != "0"
+    assert edge.spent(protection("rows-2", "/srv/rows-2")) == "0"
+
+
+@pytest.mark.promise("A lost budget file stops sending")
+@pytest.mark.parametrize("loss", ["file", "volume", "older copy", "damage"])
+async def test_nothing_leaves_after_a_loss_until_the_owner_states_what_was_spent(edge, loss):
+    answer, file = edge.training(rounds=5), edge.state / budget.FILE
+    await answer("a")
+    older = file.read_bytes()
+    await answer("b")
+    spent = edge.spent()
+    if loss == "volume":
+        shutil.rmtree(edge.state)
+    elif loss == "file":
+        file.unlink()
+    else:
+        file.write_bytes(older if loss == "older copy" else b"{}")
+    with pytest.raises(replies.Refused, match="owner restores"):
+        await answer("c")
+    restarted = Edge(edge.state, edge.witnessed if loss in ("volume", "older copy") else {})
+    assert restarted.decide("b", protection("renamed"), epsilon="1").reason == "PrivacyBudgetLost"
+    assert restarted.admission.status(protection()).left_epsilon == "0"
+    file.unlink(missing_ok=True)
+    await restarted.training("b", protection(spentBefore=spent), epsilon="1")("m")
+    assert float(restarted.spent(protection(spentBefore=spent))) > float(spent)
+
+
+@pytest.mark.parametrize(
+    ("options", "cause"),
+    [
+        ({"rounds": 0}, "num-server-rounds"),
+        ({"use": decision.Use.EVALUATION}, "no model service"),
+        ({"training": "compare-rows"}, "statistics do not leave"),
+        ({"declared_examples": None}, "public weight"),
+        *(({"epsilon": text}, "at least 0.01") for text in ("nan", "-1", "0", [3])),
+        ({"epsilon": "1e99"}, "0 of 2 rounds"),
+    ],
+)
+def test_what_cannot_be_private_is_refused(edge, options, cause):
+    assert cause in edge.decide("a", protection(), **options).message
+
+
+def test_an_epsilon_that_nothing_would_enforce_is_refused(edge):
+    assert "has no spec.privacy" in edge.decide("a", None, release=Release(epsilon="3")).message
+    edge.admission = admission.Admission(edge.state, {}, "the gate has no claim")
+    assert "cannot be stored: the gate has no claim" in edge.decide("a", protection()).message
+
+
+def test_a_training_keeps_its_division_and_its_data_set(edge):
+    directory = routes.state_of(edge.state, workloads.name_of("a", "a"))
+    pinning.write(directory, pinning.Pin(settings=pinning.settings_of(protection())))
+    assert edge.decide("a", protection(epsilon="5", copiesAtOnce=1)).privacy
+    for changed in (None, protection(parts=5), protection(recordKey="id"), protection("other")):
+        assert "start another training" in edge.decide("a", changed).message

@@ -1,0 +1,137 @@
+"""Dividing a private data set: no part depends on a person of another part."""
+
+import gzip
+import random
+from pathlib import Path
+
+import pytest
+from arro3 import core, io
+
+from edge_agent.parts import division, persons
+from federation.api import dataset_privacy
+
+PARTS = 5
+
+
+def divided(directory: Path, files: dict[str, str | bytes], *, named=(), digest=None, **privacy):
+    """Return the files of each part."""
+    for name, content in files.items():
+        path = directory / "data" / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(content.encode() if isinstance(content, str) else content)
+    order = division.Order(
+        source=directory / "data",
+        privacy=dataset_privacy.DatasetPrivacy(parts=PARTS, **privacy),
+        secret="of this test",
+        named_files=named,
+        targets={part: directory / str(part) for part in range(PARTS)},
+        numbered_digest=digest,
+    )
+    division.divide(order)
+    return [
+        {str(path.relative_to(target)): path.read_bytes() for path in target.rglob("*") if path.is_file()}
+        for target in order.targets.values()
+    ]
+
+
+@pytest.mark.parametrize(
+    "spellings",
+    [
+        ["1007", "001007", "1007.0", "1,007", " P-1007 ", "p_01007", "'1007", "\uff11007"],
+        ["Müller, Anna", "anna mueller", "ANNA  MULLER", "Anna Mu\u0308ller"],
+    ],
+)
+def test_spellings_of_a_key_are_one_person(spellings):
+    assert len(set(map(persons.canonical, spellings))) == 1
+
+
+def clinic(directory: Path, patients: list[int]) -> dict[str, str | bytes]:
+    directory.mkdir()
+    names = core.Array([f"name of {patient}" for patient in patients], core.DataType.string())
+    categories = core.DataType.dictionary(core.DataType.int32(), core.DataType.string())
+    columns = {
+        "ID": core.Array(list(map(float, patients)), core.DataType.float64()),
+        "name": names.cast(categories),
+        "__index_level_0__": core.Array(list(range(len(patients))), core.DataType.int64()),
+    }
+    io.write_parquet(
+        core.Table.from_pydict(columns, metadata={"rows": str(len(patients))}), directory / "lab"
+    )
+    visits = "".join(f"P-{patient:04};{patient * visit}\r\n" for visit in (1, 2) for patient in patients)
+    return {
+        "visits.csv": f"{len(patients)} patients\r\n\r\nId;cost\r\n{visits}Total;{3 * sum(patients)}\r\n",
+        "lab.parquet": (directory / "lab").read_bytes(),
+        "codes/icd.json": "{}",
+        ".index": str(patients),
+        **{f"scans/ill/patient_{patient}/1.png": str(patient) for patient in patients},
+        **{f"voices/{patient}.mp3": str(patient) for patient in patients},
+        **{f"diaries/{patient}.csv": f"id,mood\n{patient},3\n" for patient in patients},
+    }
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_person_in_several_files_changes_exactly_one_part(tmp_path, seed):
+    patients = random.Random(seed).sample(range(1, 3000), 15)
+    settings = {"record_key": "id", "person_folders": ("scans/*", "voices"), "shared_files": ("codes",)}
+    with_person, without = (
+        divided(tmp_path / name, clinic(tmp_path / name, present), named=("lab.parquet",), **settings)
+        for name, present in (("with", patients), ("without", patients[1:]))
+    )
+    assert sum(before != after for before, after in zip(with_person, without, strict=True)) == 1
+    assert all("codes/icd.json" in files for files in without)
+    tables = [
+        io.read_parquet(tmp_path / "with" / str(part) / "lab.parquet").read_all() for part in range(PARTS)
+    ]
+    assert sorted(key for table in tables for key in table["ID"].to_pylist()) == sorted(patients)
+
+
+@pytest.mark.parametrize("seed", range(24))
+def test_parts_keep_the_format_and_have_each_row_once(tmp_path, seed):
+    rng = random.Random(seed)
+    separator, end = rng.choice(",;\t|"), rng.choice(["\n", "\r\n", "\r"])
+    encoding = rng.choice(["utf-8", "utf-8-sig", "cp1252", "utf-16"])
+    name, pack, unpack = rng.choice([("t.csv", bytes, bytes), ("t.csv.gz", gzip.compress, gzip.decompress)])
+    header = separator.join(["Größe", '"Patient ID"', "note"]) + end
+    notes = ["é", f'"a{separator}b"', f'"two{end}lines"', ""]
+    rows = [separator.join([str(150 + row), str(row % 9), rng.choice(notes)]) + end for row in range(30)]
+    content = pack((header + "".join(row + end * rng.randrange(2) for row in rows)).encode(encoding))
+    parts = divided(tmp_path, {name: content}, named=(name,), record_key=rng.choice(["patient id", None]))
+    texts = [unpack(files[name]).decode(encoding) for files in parts]
+    assert all(text == header + "".join(row for row in rows if row in text) for text in texts)
+    assert all(sum(row in text for text in texts) == 1 for row in rows)
+
+
+def test_the_content_of_a_record_does_not_choose_its_part(tmp_path):
+    rows = "".join(f"{age},1\n" for age in range(40, 60))
+    before = divided(tmp_path / "a", {"t.csv": f"age,ill\n30,0\n{rows}"})
+    after = divided(tmp_path / "b", {"t.csv": f"age,ill\n99,1\n{rows}"})
+    assert sum(old != new for old, new in zip(before, after, strict=True)) == 1
+
+
+@pytest.mark.parametrize(
+    ("files", "settings", "cause"),
+    [
+        ({"t.csv": "id,x\n1,2\n,3\n"}, {"record_key": "id"}, "t.csv, line 3, column id: .* key is missing"),
+        ({"t.csv": "id,x\n1.23457E+11,2\n"}, {"record_key": "id"}, "spreadsheet has rounded"),
+        ({"t.csv": "nr,x\n1,2\n"}, {"record_key": "id"}, "has no column id"),
+        ({"t.csv": "id,id\n1,2\n"}, {"record_key": "id"}, "two columns id"),
+        ({"t.csv": "x,id\na,1\nb,c,2\n"}, {"record_key": "id"}, "3 values for 2 columns"),
+        ({"t.csv": "anna,ill,61\nbert,well,50\n"}, {}, "may be a record"),
+        ({"all.npz": "x"}, {}, "all.npz is no CSV or Parquet file"),
+        ({"t.csv": "a,b\n1,2\n"}, {"person_folders": ("scans",)}, "name their column"),
+        ({"t.csv": "a,b\n1,2\n"}, {"shared_files": ("*",)}, "no records"),
+        ({"t.csv": "a,b\n1,2\n"}, {"digest": "of other rows"}, "has changed during the training"),
+    ],
+)
+def test_data_whose_person_is_unclear_are_refused_with_the_cause(tmp_path, files, settings, cause):
+    with pytest.raises(persons.NotDivisible, match=cause):
+        divided(tmp_path, files, **settings)
+
+
+def test_links_of_a_config_map_are_followed_and_those_out_of_the_volume_refused(tmp_path):
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data/t.csv").symlink_to("..data/t.csv")
+    assert {"t.csv": b"a,b\n1,2\n"} in divided(tmp_path, {"..data/t.csv": "a,b\n1,2\n"})
+    (tmp_path / "data/more").symlink_to(tmp_path)
+    with pytest.raises(persons.NotDivisible, match="leads to no file of the volume"):
+        divided(tmp_path, {})
