@@ -71,6 +71,8 @@ class Alone:
 def read(directory: Path, resource: Mapping[str, Any]) -> Run:
     """Read the results of a simulation, or a fetched model. Raises: ModelUnreadable, AppError, OSError."""
     card = stored_models.read_card(directory) if (directory / stored_models.CARD).exists() else {}
+    if card and not {"round", "sha256"} <= card.keys():
+        raise stored_models.ModelUnreadable(f"{directory / stored_models.CARD} is damaged; restore it")
     packed = directory / stored_models.APP
     app = bundle.read_file(packed, card.get("app_digest", "")) if card and packed.exists() else None
     return Run(directory, resource, card, app, _kept_phases(directory, card))

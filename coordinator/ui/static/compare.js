@@ -98,7 +98,7 @@ export class ComparePage {
 
   metricsCard() {
     const { metrics } = this.listing;
-    const rows = metrics.map(({ name, values }) => row(words.seriesName(name), values.map((value) => words.value(value))));
+    const rows = metrics.map(({ name, values }) => row(words.seriesName(name), values.map((value) => (values.every((other) => Number.isInteger(other ?? 0)) ? (value ?? "–") : words.value(value)))));
     return el(
       "section",
       { class: "card", id: "all-metrics", hidden: !metrics.length },
