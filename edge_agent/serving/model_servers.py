@@ -187,8 +187,8 @@ class ModelServers:
                 _log.warning("model servers not changed", error=str(error))
                 await asyncio.sleep(STARTING_SECONDS)
                 continue
-            is_due = declared.policies != policies
-            policies = declared.policies
+            is_due = (declared.policies, declared.config_maps) != policies
+            policies = (declared.policies, declared.config_maps)
             for key, server in tuple(self._servers.items()):
                 if is_due or loop.time() >= server.due_at:
                     soon = server.due_at = loop.time() + STARTING_SECONDS
