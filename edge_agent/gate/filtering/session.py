@@ -194,7 +194,7 @@ class Filtering:
             return await waiting.in_thread(self._filtered, request, path)
         except TimeoutError:
             cause = f"no reply within release.replyDeadlineSeconds ({self._release.reply_deadline_seconds})"
-        except Exception as error:  # whatever one copy sends, the others count
+        except Exception as error:  # no reply of one copy may stop the others
             cause = str(error)[: limits.MAX_REASON_CHARACTERS]
         _log.warning(
             "reply of the app stopped", name=self._route.name, message_id=entry.message_id, detail=cause
@@ -233,10 +233,10 @@ class Filtering:
             await waiting.until_tick(began_at, self._release.reply_interval_seconds)
 
         def audit_hold(hold: holds.Hold) -> None:
-            held = dataclasses.replace(
+            stop_event = dataclasses.replace(
                 event, kind=events.Kind.STOPPED, reason=hold.reason, message=hold.message
             )
-            self._outlet.audit.append(held)
+            self._outlet.audit.append(stop_event)
 
         await self._outlet.egress.spend(reply.total_bytes(), audit_hold)
         await waiting.in_thread(self._outlet.audit.append, event)
