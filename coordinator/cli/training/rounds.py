@@ -64,6 +64,8 @@ def show(
     elif rounds:
         hidden = () if form is Output.WIDE else ("SENT", "RECEIVED", "DRIFT")
         typer.echo(tables.of_rows(list(map(_row, rounds)), hidden))
+        for sentence in _filter_sentences(rounds):
+            output.note(tables.plain(sentence))
     elif not gap:
         output.note(f"{training} has no finished round yet")
     if gap:
@@ -144,6 +146,16 @@ def _row(record: round_history.Round) -> tables.Row:
             if reply.outcome != "Reported"
         ),
     }
+
+
+def _filter_sentences(rounds: Sequence[round_history.Round]) -> Iterator[str]:
+    clusters: dict[tuple[str, ...], set[str]] = {}
+    for phase in (phase for record in rounds for phase in record.phases.values()):
+        for name, reply in phase.clusters.items():
+            if reply.filters:
+                clusters.setdefault(reply.filters, set()).add(name)
+    for filters, names in clusters.items():
+        yield f"replies of {sentences.listed(sorted(names))} passed the filters {', '.join(filters)}"
 
 
 def _metrics(record: round_history.Round) -> str:

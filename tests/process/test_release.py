@@ -1,0 +1,83 @@
+"""Federations of processes whose owners have rules with `release`."""
+
+import json
+import os
+import shutil
+import signal
+from pathlib import Path
+
+import pytest
+import yaml
+from typer import testing
+
+from coordinator.cli import hanse
+from federation.telemetry import round_history
+from tests.fakes import waiting
+from tests.process import counting, hubs, running
+
+pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
+
+RELEASES = {
+    "cleveland": {"arrays": ["weights", "bias"], "clipNorm": "1", "roundTo": "0.001"},
+    "budapest": {"arrays": ["weights"], "metrics": "Never"},
+    "zurich": {"arrays": ["*"]},
+}
+
+
+def test_edges_with_different_rules_train_together_and_an_error_stays_at_its_edge(tmp_path: Path) -> None:
+    example = shutil.copytree(running.ROOT / "simulations" / "hospitals", tmp_path / "hospitals")
+    for edge, release in RELEASES.items():
+        file = example / "edges" / edge / "policy.yaml"
+        policy = yaml.safe_load(file.read_text())
+        policy["spec"]["rules"][0]["release"] = release | {"replyIntervalSeconds": 1}
+        file.write_text(yaml.safe_dump(policy))
+    training, app = example / "training.yaml", example / "app" / "heart" / "client_app.py"
+    training.write_text(training.read_text().replace("rounds: 20", "rounds: 4"))
+    fault = "    if 'zurich.csv' in path:\n        raise ValueError('lovelace'.upper())\n"
+    app.write_text(app.read_text().replace("    train, held_out =", fault + "    train, held_out ="))
+
+    run = running.simulate(tmp_path, example)
+
+    assert run.process.returncode == 0, run.diagnostics()
+    results = Path(run.report["results"])
+    first, *_, last = round_history.read((results / round_history.FILE).read_text().splitlines())
+    assert last.phases["Evaluate"].metrics["accuracy"] > 0.7
+    for record, measuring in ((first, {"long-beach"}), (last, {"long-beach", "cleveland"})):
+        assert {
+            name for name, reply in record.phases["Evaluate"].clusters.items() if reply.metrics
+        } == measuring
+    replies = last.phases["Train"].clusters
+    assert replies["cleveland"].filters == ("arrays", "clipNorm", "roundTo", "metrics")
+    assert (replies["cleveland"].examples, replies["long-beach"].filters) == (303, ())
+    assert replies["zurich"].outcome == "ReplyStopped"
+    assert replies["zurich"].message.startswith("the gate stopped the reply: the app failed")
+    knowing = {
+        file.name for file in results.rglob("*") if file.is_file() and b"LOVELACE" in file.read_bytes()
+    }
+    assert knowing == {"zurich.client.log", "zurich.gate.log"}
+    table = testing.CliRunner().invoke(hanse.app, ["trainings", "rounds", str(results)]).output
+    assert "cleveland passed the filters arrays, clipNorm, roundTo, metrics" in table
+
+
+async def test_a_new_release_and_killed_processes_change_no_allowed_value(tmp_path: Path) -> None:
+    undisturbed, disturbed = tmp_path / "undisturbed", tmp_path / "disturbed"
+    undisturbed.mkdir()
+    disturbed.mkdir()
+    async with hubs.federation(undisturbed, 4, minimum=2) as federation:
+        reference = await federation.completed()
+    async with hubs.federation(disturbed, 4, ("edge-1.train-2", "edge-1.train-3"), minimum=2) as federation:
+        await federation.at_work()
+        federation.rule("edge-1", release={"arrays": ["*"], "replyIntervalSeconds": 1})
+        routes = disturbed / "edge-1-state" / "gate" / "routes"
+        await waiting.until_async(lambda: list(routes.glob("*/spool")))
+        (federation.signals / "edge-1.train-2").unlink()
+        await waiting.until_async(lambda: "train-3" in (federation.signals / "edge-1.calls").read_text())
+        lines = [line for log in disturbed.glob("logs/edge-1*") for line in log.read_text().splitlines()]
+        (gate_pid,) = (json.loads(line)["pid"] for line in lines if '"gate started"' in line)
+        os.kill(gate_pid, signal.SIGKILL)
+        federation.kill_aggregator()
+        (federation.signals / "edge-1.train-3").unlink()
+        status = await federation.completed()
+        await waiting.until_async(lambda: not any(routes.iterdir()))
+    assert status["model"]["sha256"] == reference["model"]["sha256"]
+    counting.assert_no_call_repeated(federation.signals)
