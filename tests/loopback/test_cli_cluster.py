@@ -650,12 +650,17 @@ def test_an_edge_that_has_joined_is_upgraded_with_all_its_settings(cluster: Clus
         role = await api.get("Role", "hanse-agent", "settled")
         metadata = {"name": "hanse-agent", "namespace": "settled"}
         await api.apply({**role, "metadata": metadata}, field_manager="hanse-cli")
+        relay = {**metadata, "labels": {"app.kubernetes.io/part-of": "hanse"}}
+        await api.apply(
+            {"apiVersion": "v1", "kind": "Service", "metadata": relay, "spec": {"ports": [{"port": 8444}]}}
+        )
         level = {"pod-security.kubernetes.io/enforce": "privileged"}
         await api.patch("Namespace", "settled", "", {"metadata": {"labels": level}})
 
     cluster.do(settle)
     upgraded = cluster.hanse("join", *options)
     assert "16 objects applied; the agent starts in namespace settled" in upgraded.stderr, upgraded.output
+    assert cluster.get("Service", "hanse-agent", "settled") is None, "the gate has replaced it"
     stored = cluster.get("ConfigMap", "hanse-agent", "settled")
     assert stored is not None
     settings = json.loads(stored["data"]["config.json"])

@@ -1,0 +1,140 @@
+"""The gate on real clusters: what an app gets past it, and what survives its pod."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from simulations.lab.bare import layout, provider
+from tests.cluster import labs, searching
+from tests.cluster.federation import probes, smuggling, test_deaths, trainings
+from tests.cluster.federation.faults import Injector
+from tests.cluster.federation.trainings import HUB, Clusters, Manifest
+
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
+reference = test_deaths.reference
+
+GUARDED, CONTROL = "smuggling-guarded", "smuggling-control"
+ROWS = {GUARDED: smuggling.new_rows(), CONTROL: smuggling.new_rows()}
+RELEASE = {"arrays": ["weights", "bias"]}
+LISTENER_PORT = 8080
+
+Replies = dict[str, dict[str, Manifest]]
+"""What the ServerApp received, by training and way."""
+
+
+def log_of(clusters: Clusters, cluster: str, namespace: str, name: str) -> str:
+    selector = f"hanse.dev/training={name}"
+    return clusters.kubectl(cluster, "logs", "-n", namespace, "-l", selector, "--tail=-1", check=False)
+
+
+def replies_of(clusters: Clusters, name: str) -> dict[str, Manifest]:
+    def when_complete() -> dict[str, Manifest]:
+        assert not trainings.over(status := clusters.status(name)), status
+        lines = log_of(clusters, HUB, trainings.NAMESPACE, name).splitlines()
+        printed = [json.loads(line.partition(" ")[2]) for line in lines if line.startswith("RECEIVED ")]
+        by_way = {reply["way"]: reply for reply in printed}
+        return by_way if "connection" in by_way else {}
+
+    return dict(labs.wait_for(when_complete, lambda: f"the last reply of {clusters.status(name)}", every=5))
+
+
+def declare(clusters: Clusters, edge: str, name: str, **rule: Any) -> None:
+    data = {"rows": ROWS[name], "bits": smuggling.BITS, "seconds": smuggling.SLOW_SECONDS}
+    rules = [{"name": "trials", "effect": "Allow", "datasets": [name], **rule}]
+    clusters.offer(edge, name, files={"rows.json": json.dumps(data)}, rules=rules)
+    examples = json.dumps({"spec": {"declare": {"examples": 20}}})
+    if rule:
+        clusters.kubectl(edge, "patch", "edgedataset", name, "-n", "hanse", "--type=merge", "-p", examples)
+
+
+@pytest.fixture(scope="class")
+def replies(clusters: Clusters, bare: provider.Bare) -> Iterator[Replies]:
+    """Run the app under a rule that releases two arrays, and under one without `release`."""
+    edge = clusters.edges[0]
+    places = {
+        "hub": f"tcp {clusters.door.replace(':', ' ')}",
+        "listener": f"tcp {layout.WAN_GATEWAY} {LISTENER_PORT}",
+    }
+    with probes.listening(layout.prefix(bare.name) + "wan", layout.WAN_GATEWAY, LISTENER_PORT):
+        assert probes.opened_to_anybody(clusters, edge, places, places.keys()) == ["hub", "listener"]
+        declare(clusters, edge, GUARDED, release=RELEASE)
+        declare(clusters, edge, CONTROL)
+        try:
+            for name in (GUARDED, CONTROL):
+                clusters.train(
+                    name,
+                    client_app=probes.code(places) + smuggling.CLIENT_APP,
+                    server_app=smuggling.SERVER_APP,
+                    clusters={"minimum": 1},
+                    round={"deadlineSeconds": 600},
+                    updateChecks={"structure": "Any"},
+                )
+            yield {name: replies_of(clusters, name) for name in (CONTROL, GUARDED)}
+        finally:
+            clusters.kubectl(HUB, "delete", "ft", GUARDED, CONTROL, "-n", trainings.NAMESPACE, check=False)
+
+
+class TestSmuggling:
+    @pytest.mark.promise("An app gets no rows past a rule that releases two arrays")
+    def test_rows_reach_the_hub_only_without_the_rule(self, replies: Replies, bare: provider.Bare) -> None:
+        """The hub's disk has its etcd, the journals, the histories and the logs of all pods."""
+        needles = {
+            f"{name}/{way}/{number}": form
+            for name in replies
+            for way, row in ROWS[name].items()
+            for number, form in enumerate(smuggling.forms(row))
+        }
+        stored = searching.found_in(bare.node(HUB).cluster.directory, needles)
+        received = [label for label, needle in needles.items() if needle in json.dumps(replies).encode()]
+        arrived = {label.rpartition("/")[0] for label in (*stored, *received)}
+        assert arrived == {f"{CONTROL}/{way}" for way in smuggling.WAYS}, stored
+        assert any("journal" in path for paths in stored.values() for path in paths)
+
+    def test_the_two_arrays_arrive(self, replies: Replies) -> None:
+        values = {name: array["values"] for name, array in replies[GUARDED]["honest"]["arrays"].items()}
+        assert values == {"arrays/weights": [1, 1], "arrays/bias": [1], "arrays/spare": [0] * 6}
+
+    def test_delays_below_the_interval_say_nothing(self, replies: Replies) -> None:
+        def seems_slow(name: str, bit: int) -> bool:
+            """The shortest of several replies counts, because a busy machine delays some."""
+            ways = [f"bit {position}" for position, value in enumerate(smuggling.BITS) if value == bit]
+            return all(replies[name][way]["seconds"] >= smuggling.SLOW_SECONDS for way in ways)
+
+        assert [seems_slow(CONTROL, bit) for bit in (0, 1)] == [False, True]
+        assert [seems_slow(GUARDED, bit) for bit in (0, 1)] == [True, True]
+
+    def test_the_app_reaches_neither_hub_nor_listener(self, replies: Replies, clusters: Clusters) -> None:
+        for name in replies:
+            assert probes.probed(log_of(clusters, clusters.edges[0], "hanse", name)) == {"training": []}
+
+
+def replace_agent_pod(injector: Injector) -> None:
+    """Unlike a forced deletion, this returns only when the earlier gate has ended."""
+    client = injector.client.uid()
+    for verb in ("restart", "status"):
+        injector.clusters.kubectl(injector.edge, "rollout", verb, "deployment/hanse-agent", "-n", "hanse")
+    assert injector.client.uid() == client
+
+
+@pytest.mark.promise("The audit log survives restarts, deleted trainings and leaving")
+def test_model_and_audit_log_outlive_the_gate(clusters: Clusters, reference: Manifest) -> None:
+    name, edges = "gate-hit", clusters.edges[:2]
+    owner = clusters.lab.kubeconfig(edges[0])
+    test_deaths.train(clusters, name, edges, held_count=2)
+    test_deaths.inject_faults(clusters, name, [Injector.gate_process, replace_agent_pod])
+    assert test_deaths.outcome(clusters.ended(name), edges) == reference
+    clusters.kubectl(HUB, "delete", "ft", name, "-n", trainings.NAMESPACE)
+    try:
+        assert "the audit log stays on claim hanse-gate" in trainings.hanse("leave", kubeconfig=owner)
+        (claim,) = clusters.get(edges[0], "pvc", "hanse", "--field-selector=metadata.name=hanse-gate")
+        head = json.loads(claim["metadata"]["annotations"]["hanse.dev/audit-head"])
+        assert head["sequence"] >= 2 * test_deaths.ROUNDS, "the replies of two trainings"
+        assert name in trainings.hanse("audit", "show", kubeconfig=owner)
+        trainings.hanse("audit", "verify", kubeconfig=owner)
+    finally:
+        clusters.join(edges[0])
+    trainings.hanse("audit", "verify", kubeconfig=owner)
