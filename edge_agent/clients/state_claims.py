@@ -26,6 +26,7 @@ _log = logs.get_logger(__name__)
 LABELS = kube_objects.labels("client-state")
 """Labels of all state claims and of no other objects."""
 
+_DATASET_LABEL = "hanse.dev/dataset"
 _SUFFIX = "-state"
 _KEY = workloads.STATE_KEY_NAME
 
@@ -58,7 +59,12 @@ class StateClaims:
         name = workload + _SUFFIX
         try:
             claim = await self._claim(name, labels)
-            if claim["metadata"].get("deletionTimestamp"):
+            # A hub can reuse a uid. An app must not carry rows to a data set whose rule releases more.
+            dataset = (claim["metadata"].get("labels") or {}).get(_DATASET_LABEL)
+            is_foreign = dataset not in (None, labels.get(_DATASET_LABEL))
+            if is_foreign:
+                await self.remove(workload)
+            if is_foreign or claim["metadata"].get("deletionTimestamp"):
                 raise port.RuntimeUnavailable(
                     f"the claim {name} of an earlier client is still being deleted; this ends when no pod "
                     "mounts it"

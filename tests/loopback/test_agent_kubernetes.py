@@ -23,13 +23,13 @@ import yaml
 
 from edge_agent.agent import config as configs
 from edge_agent.agent import credentials, departure, hub_link, identity_secret, on_kubernetes, owner_watch
-from edge_agent.clients import workloads
+from edge_agent.clients import state_claims, workloads
 from edge_agent.gate import passes, routes
 from federation.api import leaving
 from federation.audit import events, writer
 from federation.audit import files as audit_files
 from federation.kube import client, errors
-from federation.runtime import tasks
+from federation.runtime import port, tasks
 from federation.trust import certificates, tls
 from federation.wire import denials, protocol
 from tests.fakes import controlplane
@@ -327,6 +327,14 @@ async def test_what_a_client_keeps_outlives_its_pod_and_goes_with_the_training(
         while await kept(cluster):
             agent.hub.want()
             await asyncio.sleep(0.05)
+
+
+async def test_saved_state_does_not_pass_to_a_client_of_another_data_set(cluster: Cluster) -> None:
+    claims = state_claims.StateClaims(cluster.api, state_claims.Settings(cluster.namespace, "1Gi"))
+    await claims.provide("client-a", {"hanse.dev/dataset": "patients"})
+    with pytest.raises(port.RuntimeUnavailable, match="of an earlier client"):
+        await claims.provide("client-a", {"hanse.dev/dataset": "weather"})
+    assert await kept(cluster) == {}
 
 
 async def test_a_cluster_without_storage_keeps_it_in_the_pod(cluster: Cluster, agent: Agent) -> None:
