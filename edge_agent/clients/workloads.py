@@ -17,11 +17,9 @@ from typing import Any
 from edge_agent import kube_objects
 from edge_agent.client import config
 from edge_agent.datasets import offers
-from edge_agent.gate import passes
 from federation.policy import decision, rules
 from federation.runtime import pods as runtime_pods
 from federation.runtime import port
-from federation.trust import directory as credential_files
 from federation.wire import addresses, assignments
 
 CONFIG_NAME = "config.json"
@@ -249,7 +247,7 @@ def pod(
         assignment,
         cluster=settings.cluster,
         aggregator_address=addresses.join(prepared.gate.ip, prepared.gate.port),
-        aggregator_server_name=passes.SERVER_NAME,
+        aggregator_server_name=addresses.GATE_SERVER_NAME,
         credential_directory=pathlib.Path(CREDENTIALS),
         app_bundle=pathlib.Path(APP) if prepared.bundle is not None else None,
         app_digest=assignment.app_digest if prepared.bundle is not None else "",
@@ -353,7 +351,7 @@ def completed(assignment: assignments.Assignment, client_config: bytes) -> assig
 
 def gate_mark(gate: port.Destination, pass_files: Mapping[str, bytes]) -> str:
     """Return the gate's address and a digest of its authority. A client can use no other gate."""
-    authority = hashlib.sha256(pass_files[credential_files.BUNDLE_NAME]).hexdigest()[:16]
+    authority = hashlib.sha256(pass_files["ca.crt"]).hexdigest()[:16]
     return f"{addresses.join(gate.ip, gate.port)} {authority}"
 
 

@@ -19,9 +19,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from federation.trust import certificates, directory, keys
+from federation.wire import addresses
 
-SERVER_NAME = "gate.hanse.internal"
-"""The DNS name in the gate's certificate. It is never resolved."""
+SERVER_NAME = addresses.GATE_SERVER_NAME
 
 _URI = re.compile(r"hanse://pass/([a-z0-9-]+)/([0-9]+)/([0-9a-f]+)")
 _AUTHORITY = "Hanse edge authority"

@@ -46,6 +46,9 @@ HUB_PODS = {"app.kubernetes.io/name": "hanse", "app.kubernetes.io/component": "c
 HUB_POD_PORT = 8443
 """The port at which a hub's pods accept edges. NetworkPolicies apply to this port, not to the Service's."""
 
+GATE_SERVER_NAME = "gate.hanse.internal"
+"""The DNS name in the certificate of an edge's gate. It is never resolved."""
+
 EVERYWHERE = frozenset({"0.0.0.0", "::"})  # noqa: S104
 """Hosts that mean all addresses of a machine."""
 

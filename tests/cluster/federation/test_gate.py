@@ -134,7 +134,7 @@ def test_model_and_audit_log_outlive_the_gate(clusters: Clusters, reference: Man
         head = json.loads(claim["metadata"]["annotations"]["hanse.dev/audit-head"])
         assert head["sequence"] >= 2 * test_deaths.ROUNDS, "the replies of two trainings"
         assert name in trainings.hanse("audit", "show", kubeconfig=owner)
-        trainings.hanse("audit", "verify", kubeconfig=owner)
+        assert "contain the published head" in trainings.hanse("audit", "verify", kubeconfig=owner)
     finally:
         clusters.join(edges[0])
-    trainings.hanse("audit", "verify", kubeconfig=owner)
+    assert "contain the published head" in trainings.hanse("audit", "verify", kubeconfig=owner)
