@@ -129,7 +129,11 @@ class KubernetesBackend(backends.Backend):
         )
         name = workloads.name_of(assignment.uid, assignment.name)
         state, state_key = await self._state(name, assignment, needs_claim=offer.protection is None)
-        models = None if self.servers is None else await self.servers.kept_model(assignment)
+        models = (
+            None
+            if self.servers is None
+            else await self.servers.kept_model(assignment, is_filtered=allowed.release is not None)
+        )
         prepared = workloads.Prepared(pass_files, archive, gate, state_key, state, models, exit_addresses)
         return workloads.pod(hub, assignment, allowed, offer, prepared, self._settings)
 

@@ -310,8 +310,23 @@ def pod(
             node_selector=dict(settings.node_selector),
             tolerations=settings.tolerations,
             restarts_in_place=assignment.maximum_restarts,
+            check=None
+            if allowed.release is None
+            else _network_check(client_config, settings, resources(assignment, allowed)),
         ),
     )
+
+
+def _network_check(
+    client: config.ClientConfig, settings: Settings, resources: port.Resources
+) -> port.Preparation:
+    """resources: those of the client, which a quota admits and the pod has anyway."""
+    argv = (
+        *("python3", "-P", "-m", "edge_agent.client.network_check"),
+        *("--gate", client.aggregator_address, "--nodes", json.dumps(client.node_addresses)),
+        *client.closed_addresses,
+    )
+    return port.Preparation(settings.agent_image or settings.default_image, argv, resources=resources)
 
 
 def _configuration(assignment: assignments.Assignment, **fields: Any) -> config.ClientConfig:

@@ -43,7 +43,8 @@ class Record:
     hub: the hub that sent it, for the owner's policy.
     serves: the model that answers; empty if none does.
     stored: the models on the claim. A model is named TRAINING.VERSION.
-    is_filtered: a client under a `release` has stored one. That stays true if the hub changes the service.
+    is_filtered: a client under a `release` has mounted it. That stays true if the hub changes the service.
+    datasets: those whose clients have mounted the claim.
     """
 
     hub: str
@@ -51,6 +52,7 @@ class Record:
     serves: str = ""
     stored: Mapping[str, Evaluation] = dataclasses.field(default_factory=dict)
     is_filtered: bool = False
+    datasets: tuple[str, ...] = ()
 
 
 _RECORD = pydantic.TypeAdapter(Record)

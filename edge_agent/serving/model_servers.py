@@ -108,19 +108,30 @@ class ModelServers:
         self._changed.set()
 
     async def kept_model(
-        self, assignment: assignments.Assignment
+        self, assignment: assignments.Assignment, *, is_filtered: bool
     ) -> tuple[str, client_config.KeptModel] | None:
         """Return the claim for a client that evaluates a model, and what it should store there. None if the
         client only takes part in a training, or if this edge does not serve the model any more.
 
-        Raises: port.RuntimeUnavailable.
+        Raises: port.RuntimeFailure; a port.RuntimeUnavailable may be retried.
         """
         evaluated = assignment.evaluates
         server = None if evaluated is None else self._servers.get((assignment.namespace, evaluated.service))
         if evaluated is None or server is None:
             return None
         async with self._lock:
-            record = server.record
+            record = dataclasses.replace(
+                server.record,
+                is_filtered=is_filtered or server.record.is_filtered,
+                datasets=tuple(sorted({*server.record.datasets, assignment.dataset})),
+            )
+            if record.is_filtered and len(record.datasets) > 1:
+                # An app could carry rows on the claim to the data set whose rule releases more.
+                raise port.RuntimeFailure(
+                    "under a release, the models of one service stay with one data set; create another "
+                    f"ModelService for {assignment.dataset}"
+                )
+            server.record = record
             try:
                 await self._ensure_claim(server)
             except errors.KubernetesError as error:

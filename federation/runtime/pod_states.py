@@ -32,7 +32,8 @@ DEADLINE_EXCEEDED = "DeadlineExceeded"
 REMOVED = "Removed"
 
 PREPARATION = "preparation"
-"""The name of a pod's init container."""
+CHECK = "check"
+"""The names of a pod's init containers."""
 
 CONTAINER = "main"
 """The name of the workload's own container in its pod."""
@@ -184,7 +185,7 @@ def _unfinished_preparation(status: Object) -> Object | None:
     for container in containers:
         state = container.get("state") or {}
         has_failed = (state.get("terminated") or {}).get("exitCode")
-        if container.get("name") == PREPARATION and ("waiting" in state or has_failed):
+        if container.get("name") in (CHECK, PREPARATION) and ("waiting" in state or has_failed):
             return container
     return None
 

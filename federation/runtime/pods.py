@@ -484,6 +484,10 @@ def _pod_spec(workload: port.Workload, platform: Platform) -> Object:
         ],
         "volumes": volumes,
     }
+    if workload.pod.check is not None:
+        _add_preparation(spec, workload.name, workload.pod.check)
+        host_ip = {"name": "HOST_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}}
+        spec["initContainers"][0] |= {"name": pod_states.CHECK, "env": [host_ip]}
     if workload.pod.preparation is not None:
         _add_preparation(spec, workload.name, workload.pod.preparation)
     if workload.pod.environment_from:
@@ -529,6 +533,7 @@ def _add_preparation(spec: Object, workload: str, preparation: port.Preparation)
         mounts.append({"name": name, "mountPath": str(mount.path), "readOnly": mount.read_only, **part})
     resources = preparation.resources
     spec["initContainers"] = [
+        *spec.get("initContainers", ()),
         {
             "name": pod_states.PREPARATION,
             "image": preparation.image,
@@ -537,7 +542,7 @@ def _add_preparation(spec: Object, workload: str, preparation: port.Preparation)
             "resources": {"requests": requests_of(resources), "limits": dict(resources.limits)},
             "securityContext": main["securityContext"],
             "volumeMounts": mounts,
-        }
+        },
     ]
 
 

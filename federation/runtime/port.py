@@ -191,6 +191,8 @@ class Pod:
     environment_from: tuple[Mapping[str, Any], ...] = ()
     restarts_in_place: int = 0
     preparation: Preparation | None = None
+    check: Preparation | None = None
+    """Runs before `preparation`. It has no files and mounts, and finds its node's address in HOST_IP."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -221,3 +221,27 @@ async def the_hub_rests() -> None:
     with contextlib.suppress(TimeoutError):
         async with asyncio.timeout(0.1):
             await asyncio.Event().wait()
+
+
+async def test_the_claim_of_a_filtered_client_goes_to_no_other_data_set(
+    cluster: edges.Cluster, agent: edges.Agent
+) -> None:
+    spec = {"name": "weather", "volume": {"configMap": {"name": "heart-rows"}}}
+    await cluster.apply("EdgeDataset", "weather", "hanse.dev/v1alpha1", spec=spec)
+    allow = {"effect": "Allow", "serve": "Allow"}
+    rules = [
+        {**allow, "name": "strict", "datasets": ["heart-disease"], "release": {}},
+        {**allow, "name": "lax", "datasets": ["weather"]},
+    ]
+    await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": rules})
+    evaluated = hanse_pb2.EvaluatedModel(service="heart", training="hospitals", version="20")
+    strict, lax = (agent.hub.assignment(evaluates=evaluated) for _ in range(2))
+    lax.uid, lax.dataset = "u2", "weather"
+    async with agent.working():
+        await agent.hub.hear("datasets")
+        serve(agent.hub, "20")
+        await hear(agent.hub, "WaitingForModel")
+        agent.hub.want(strict)
+        await cluster.pod()
+        agent.hub.want(strict, lax)
+        assert "stay with one data set" in (await agent.hub.hear_state("FAILED")).message

@@ -10,9 +10,15 @@ from collections.abc import Iterator
 
 import pytest
 
-from edge_agent.client import app, network
+from edge_agent.client import app, network, network_check
 from edge_agent.client import config as client_config
+from edge_agent.clients import workloads
+from federation.api import release
 from federation.apps import bundle, errors
+from federation.policy import decision
+from federation.runtime import pod_states, pods, port
+from federation.wire import addresses
+from tests.unit.edge_agent.clients import test_pods
 
 
 class Clock:
@@ -157,6 +163,27 @@ def test_a_client_in_an_open_network_touches_nothing_and_says_why(
     words = json.loads((tmp_path / "words").read_text())
     assert words["reason"] == "NetworkNotRestricted"
     assert api in words["message"]
+
+
+def test_under_a_release_an_open_network_stops_the_pod_before_the_trainings_image(
+    tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setitem(network.wait_until_restricted.__kwdefaults__, "patience_seconds", 0.0)
+    with listener() as (_, hub), listener() as (_, gate):
+        workload = test_pods.make(
+            allowed=decision.Allowed("rule", release=release.Release()),
+            settings=workloads.Settings("zurich", "hanse", "client:1", agent_image="agent:1"),
+            gate=port.Destination(*addresses.split(gate)),
+            exit_addresses=(hub,),
+        )
+        (check,) = pods.pod(workload)["spec"]["initContainers"]
+        assert (check["image"], check["volumeMounts"]) == ("agent:1", [])
+        assert network_check.main([*check["command"][4:], "--termination-log", str(tmp_path / "words")]) == 1
+    ended = {"terminated": {"exitCode": 1, "message": (tmp_path / "words").read_text()}}
+    status = {"phase": "Failed", "initContainerStatuses": [{"name": check["name"], "state": ended}]}
+    state = pod_states.read(pods.job(workload), pods.pod(workload) | {"status": status})
+    assert isinstance(state, pod_states.Ended)
+    assert state.reason == "NetworkNotRestricted" and hub in state.message
 
 
 def packed(tmp_path: pathlib.Path) -> bytes:

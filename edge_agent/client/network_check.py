@@ -1,0 +1,41 @@
+"""Checks a pod's network in an init container with the agent's image.
+
+The client's own check does not suffice for an app that nobody has read: a training can name an image without
+it, and an app can leave code in its home directory that Python runs at the next start.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import pathlib
+import sys
+from collections.abc import Sequence
+
+from edge_agent.client import network
+from federation.api import reasons
+from federation.runtime import port
+from federation.telemetry import logs
+
+
+def main(argv: Sequence[str]) -> int:
+    parser = argparse.ArgumentParser(prog="python -m edge_agent.client.network_check")
+    parser.add_argument("closed", nargs="*", help="addresses that must be blocked, as IP:PORT")
+    parser.add_argument("--gate", required=True, help="the gate's IP:PORT")
+    parser.add_argument("--nodes", type=json.loads, default={}, help="see ClientConfig.node_addresses")
+    parser.add_argument("--termination-log", type=pathlib.Path, default=str(port.TERMINATION_LOG))
+    arguments = parser.parse_args(argv)
+    closed = network.of_other_nodes(arguments.closed, arguments.nodes, os.environ.get("HOST_IP", ""))
+    try:
+        network.wait_until_restricted(closed, arguments.gate)
+    except network.NotRestricted as error:
+        reason = reasons.ClusterReason.NETWORK_NOT_RESTRICTED
+        arguments.termination_log.write_text(port.termination_message(reason, str(error)))
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    logs.configure("client")
+    sys.exit(main(sys.argv[1:]))
