@@ -126,6 +126,7 @@ spec:
           emptyDir: {sizeLimit: 256Mi}
         # The gate's settings and routes, which the agent writes. Where the cluster has storage, the agent adds the claim
         # hanse-gate to both containers at /var/lib/hanse-gate/claim, unless you mount a volume there yourself.
+        # If the claim is lost, delete this Deployment and apply it again.
         - name: gate
           emptyDir: {sizeLimit: 10Gi}
         - name: gate-tmp

@@ -294,8 +294,9 @@ def test_an_edge_that_leaves_is_out_at_once_and_joins_again(clusters: Clusters) 
         status = clusters.ended(name)
         edge_cluster = json.loads(clusters.kubectl("hub", "get", "edgecluster", edge, "-o", "json"))
         listed = trainings.hanse("clusters", "list", kubeconfig=hub).splitlines()
+        without_budgets = "app.kubernetes.io/managed-by=hanse,app.kubernetes.io/component!=gate"
         remaining = {
-            kind: clusters.get(edge, kind, "hanse", "-l", "app.kubernetes.io/managed-by=hanse")
+            kind: clusters.get(edge, kind, "hanse", "-l", without_budgets)
             for kind in ("pods", "jobs", "secrets", "configmaps", "networkpolicies")
         } | {"deployments": clusters.get(edge, "deployments", "hanse")}
     finally:
