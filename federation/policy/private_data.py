@@ -51,6 +51,9 @@ def restrict(
     if allowance > available + budget.TOLERANCE:
         message = f"{title} {_shortfall(request.rounds, allowance, available, protection.delta)}"
         return decision.Refused(_Reason.PRIVACY_BUDGET_EXCEEDED, allowed.rule, message)
+    if protection.privacy.reply_time is dataset_privacy.ReplyTime.FIXED and not rule.reply_interval_seconds:
+        # After the turns, the gate removes the copies' files. The grid hides how long that takes.
+        rule = rule.model_copy(update={"reply_interval_seconds": 1})
     names = tuple(metric.name for metric in protection.privacy.metrics if metric.name in rule.app_metrics)
     return dataclasses.replace(
         allowed,

@@ -169,6 +169,7 @@ class Simulation:
             (self._options.results / _INTERIM_MODELS).mkdir(mode=0o700, exist_ok=True)
             try:
                 outcome = await self._run(state, logs)
+                outcome.privacy = private.report(self._plan, state, logs)
             finally:
                 self._take_interim_model()
                 for sentence in results.take_audit_logs(state, self._options.results):
@@ -177,7 +178,6 @@ class Simulation:
             self._add_earlier_parts(outcome)
             outcome.peakMemoryBytes = self._memory.by_process()
             self._collect(outcome)
-            outcome.privacy = private.report(self._plan, state)
             if outcome.succeeded and self._options.resumed:
                 self._options.resumed.remove()
             files = self._options.results / results.FILES

@@ -22,6 +22,8 @@ from simulations.local.errors import SimulationError
 
 FILE = f"{scenario.EDGES}/privacy.yaml"
 _DEFAULT = {"unit": "Record", "replyTime": "WhenReady", "turnSeconds": 300}
+_MISSING_REPLY = b"copy counts as no change"
+"""An event in a gate's log."""
 _SPARE_SECONDS = 10
 
 
@@ -75,7 +77,7 @@ def protections(plan: scenario.Scenario) -> Iterator[tuple[str, budget.Protectio
                 yield edge.name, data
 
 
-def report(plan: scenario.Scenario, state: Path) -> dict[str, Any]:
+def report(plan: scenario.Scenario, state: Path, logs: Path) -> dict[str, Any]:
     """Return `Outcome.privacy` from the gates' budget files; empty if nothing was spent."""
     budgets, costs = [], []
     for edge, protection in protections(plan):
@@ -85,6 +87,7 @@ def report(plan: scenario.Scenario, state: Path) -> dict[str, Any]:
             budgets.append(
                 {
                     "cluster": edge,
+                    "missingReplies": (logs / f"{edge}.gate.log").read_bytes().count(_MISSING_REPLY),
                     "epsilon": protection.privacy.epsilon,
                     "delta": protection.privacy.delta,
                     "spentEpsilon": accountant.spent_text(costs[-1], protection.delta),

@@ -9,10 +9,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import yaml
 
 import simulations
-from tests.fakes import private_data
-from tests.process import federations
+from tests.fakes import private_data, waiting
+from tests.process import federations, hubs
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
 
@@ -58,6 +59,7 @@ def test_copies_take_turns_with_their_state_while_the_aggregator_dies(tmp_path: 
     for name in ("rounds.jsonl", "report.json", "logs/aggregator.log", "logs/coordinator.log"):
         assert private_data.SECRET not in (results / name).read_text()
     assert outcome["privacy"]["budgets"][0]["spentEpsilon"] == "3"
+    assert outcome["privacy"]["budgets"][0]["missingReplies"] >= 3
     assert [entry["round"] for entry in outcome["metrics"] if "accuracy" in entry["values"]] == [3]
 
 
@@ -76,3 +78,25 @@ def test_a_plan_has_the_runs_of_each_epsilon(tmp_path: Path) -> None:
     options = ("--epsilon", 100, "--runs", 2, "--set", "spec.app.runConfig.num-server-rounds=5")
     (entry,) = hanse(tmp_path, "datasets", "budget", "--plan", HOSPITALS, *options)["epsilons"]
     assert [run["accuracy"] > 0.65 for run in entry["runs"]] == [True, True]
+
+
+async def test_a_running_client_gives_way_to_copies_and_never_returns(tmp_path: Path) -> None:
+    manifest = tmp_path / "scenario" / "edges" / "edge-1" / "dataset.yaml"
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data" / "visits.csv").write_text(private_data.TABLE)
+
+    def declare(**privacy: Any) -> None:
+        node_config = yaml.safe_load(manifest.read_text())["spec"]["nodeConfig"] | {"data": "$(MOUNT_PATH)"}
+        dataset = federations.dataset(tmp_path / "data", node_config)
+        dataset["spec"] |= {"privacy": privacy} if privacy else {}
+        federations.write_yaml(tmp_path / "new.yaml", dataset)
+        (tmp_path / "new.yaml").replace(manifest)
+
+    async with hubs.federation(tmp_path, 4, ("edge-1.train-2", "edge-2.train-4"), minimum=1) as running:
+        client = await running.at_work()
+        declare(recordKey="patient", parts=2, turnSeconds=1)
+        await running.ended(client)
+        await waiting.until_async(lambda: any((tmp_path / "edge-1-state").glob("clients/*/copy-1")))
+        declare()
+        status = await running.until(lambda status: status["clusters"][0]["state"] == "Refused")
+    assert "start another training" in status["clusters"][0]["message"]

@@ -174,6 +174,8 @@ def _privacy(privacy: dict[str, Any]) -> Iterator[tuple[str, str]]:
     yield from (
         ("budget", f"{text} at {sentences.listed(names)}") for text, names in clusters_by_text.items()
     )
+    if missing := sum(budget["missingReplies"] for budget in privacy.get("budgets", ())):
+        yield "copies", f"{missing} replies failed and counted as no change; logs/*.gate.log has the causes"
     if "meaning" in privacy:
         yield "meaning", privacy["meaning"]
 

@@ -12,6 +12,7 @@ import pathlib
 import numpy as np
 
 from edge_agent.gate.filtering import steps
+from edge_agent.gate.filters import replies
 from edge_agent.gate.privacy import mechanism, notes
 from federation.api import dataset_privacy
 from federation.privacy import budget, grid
@@ -41,9 +42,10 @@ class Turns:
             try:
                 async with asyncio.timeout_at(self._ends_at):
                     reply = await ask(copy)
-                if reply is not None:
-                    total += question.contribution(reply)
-                    answered += 1
+                if reply is None:
+                    raise replies.Stopped("its reply was stopped")
+                total += question.contribution(reply)
+                answered += 1
             except Exception as error:
                 _log.warning(
                     "copy counts as no change", name=f"{self._directory.name}-{copy}", error=repr(error)

@@ -290,3 +290,9 @@ def test_a_training_keeps_its_division_and_its_data_set(edge):
     assert edge.decide("a", protection(epsilon="5", copiesAtOnce=1)).privacy
     for changed in (None, protection(parts=5), protection(recordKey="id"), protection("other")):
         assert "start another training" in edge.decide("a", changed).message
+
+
+def test_each_copy_gets_the_rule_with_a_time_grid_and_without_the_minimum(edge):
+    rule = Release(arrays=("weights",), minimum_examples=11, reply_interval_seconds=0)
+    applied = edge.decide("a", protection(replyTime="Fixed"), release=rule).release
+    assert applied == Release(arrays=("weights",), metric_names=("accuracy",), reply_interval_seconds=1)
