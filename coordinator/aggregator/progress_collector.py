@@ -99,7 +99,7 @@ class Collector:
         """The phase of the last replies, also while they are aggregated."""
         self._message = self._reason = ""
         self._obstacle = ("", "")
-        self._needs = hub_messages.Needs()
+        self._quorum_round: instructions.ReportRound | None = None
         self._diverged = ""
         self._round_started_at = 0.0
         self._metrics: dict[tuple[int, str], Mapping[str, float]] = {}
@@ -150,11 +150,12 @@ class Collector:
             if report.phase in _OF_REPLIES:
                 self._reply_phase = report.phase
             checked = report.phase is instructions.Phase.TRAIN and report.needed > 0
-            self._needs = (
-                hub_messages.Needs(report.asked, report.reported, frozenset(report.awaited))
-                if checked
-                else hub_messages.Needs()
-            )
+            self._quorum_round = report if checked else None
+
+    def _needs(self) -> hub_messages.Needs:
+        if (report := self._quorum_round) is None:
+            return hub_messages.Needs()
+        return hub_messages.Needs(report.asked, report.reported, frozenset(report.awaited))
 
     def set_obstacle(self, reason: str, message: str) -> None:
         """Set why the training cannot continue now, a reason of TrainingReason; empty if it can."""
@@ -346,5 +347,5 @@ class Collector:
                 bytes_sent=sum(entry.bytes_sent for entry in self._clusters.values()),
                 bytes_received=sum(entry.bytes_received for entry in self._clusters.values()),
                 phase_seconds=dict(self._seconds),
-                needs=self._needs,
+                needs=self._needs(),
             )

@@ -89,6 +89,7 @@ class Batches(records.Ledger):
             self._numbers += 1
             self._messages[message.message_id] = message
             batch.add(message)
+        batch.pending = {message.node: self._node(message.node).name for message in batch.in_order()}
         if not self._live:
             self._abandon(batch, *self._end)
             return

@@ -316,39 +316,46 @@ class RoundMachine(batches.Batches):
 
     # -- Before the app starts --------------------------------------------------------------------
 
-    def _expected_nodes(self) -> tuple[list[records.NodeRecord], list[records.NodeRecord]]:
-        """Return the expected nodes that are connected, and those that are not."""
-        expected = [node for node in self._all_nodes() if node.wanted]
-        connected = [node for node in expected if node.state is transitions.Node.CONNECTED]
-        return connected, [node for node in expected if node.state is not transitions.Node.CONNECTED]
+    @property
+    def _connected_count(self) -> int:
+        return self._node_counts[transitions.Node.CONNECTED]
+
+    @property
+    def _expected_count(self) -> int:
+        return self._connected_count + len(self._absent_ids)
+
+    def _absences(self) -> list[tuple[str, str]]:
+        """Return name and reason of each absent node, then of each removed one."""
+        removed = [node for node in self._all_nodes() if node.removed]
+        absent = map(self._node, self._absent_ids)
+        return [(node.name, node.why or "never connected") for node in (*absent, *removed)]
 
     def _check_start(self) -> None:
         if self._run is not transitions.Run.GATHERING or not self._roster_known:
             return
-        connected, absent = self._expected_nodes()
         quorum = self._rules.quorum
-        if len(connected) < quorum:
+        if self._connected_count < quorum:
             self._quorum_since = None
             # A roster that never had enough clusters may still grow. One that has lost clusters will not
             # recover.
-            removed = [node for node in self._all_nodes() if node.removed]
-            expected = len(connected) + len(absent)
-            if expected < quorum <= expected + len(removed):
+            removed = self._node_counts[transitions.Node.REMOVED] + self._node_counts[transitions.Node.BARRED]
+            if self._expected_count < quorum <= self._expected_count + removed:
                 self._fail_start(None)
             return
         if self._quorum_since is None:
             self._quorum_since = self._now
-        if not absent or self._now >= self._quorum_since + self._rules.start_grace_seconds:
+        if not self._absent_ids or self._now >= self._quorum_since + self._rules.start_grace_seconds:
             self._step_run(RunFact.ENOUGH_CONNECTED)
             self._emit(instructions.StartApp())
 
     def _fail_start(self, waited: float | None) -> None:
-        connected, absent = self._expected_nodes()
-        removed = [node for node in self._all_nodes() if node.removed]
-        missing = [(node.name, node.why or "never connected") for node in (*absent, *removed)]
-        expected = len(connected) + len(absent)
         message = sentences.quorum_not_reached(
-            self.training, len(connected), expected, self._rules.quorum, missing, waited
+            self.training,
+            self._connected_count,
+            self._expected_count,
+            self._rules.quorum,
+            self._absences(),
+            waited,
         )
         self._fail(reasons.TrainingReason.QUORUM_NOT_REACHED, message)
 
@@ -386,16 +393,14 @@ class RoundMachine(batches.Batches):
         if not aside:
             self._unchanged_asks, self._asked_at = self._unchanged_asks + 1, self._now
         waited, deadline = self._now - self._asking_since, self._rules.deadline_seconds
-        nobody_to_come = sum(node.wanted for node in self._nodes.values()) < self._rules.quorum
+        nobody_to_come = self._expected_count < self._rules.quorum
         over = nobody_to_come if deadline is None else waited >= deadline
         if self._asks >= _ASKS_OF_A_WAITING_APP and over:
-            connected, absent = self._expected_nodes()
-            removed = [node for node in self._all_nodes() if node.removed]
             message = sentences.still_asking(
                 self.training,
                 waited,
-                [node.name for node in connected],
-                [(node.name, node.why or "never connected") for node in (*absent, *removed)],
+                [node.name for node in self._all_nodes() if node.state is transitions.Node.CONNECTED],
+                self._absences(),
             )
             self._fail(reasons.TrainingReason.QUORUM_NOT_REACHED, message)
 
@@ -459,13 +464,12 @@ class RoundMachine(batches.Batches):
 
     def _round_report(self) -> instructions.ReportRound | None:
         if self._run is transitions.Run.GATHERING:
-            connected, absent = self._expected_nodes()
             message = sentences.gathering(
                 self.training,
-                len(connected),
-                len(connected) + len(absent),
+                self._connected_count,
+                self._expected_count,
                 self._rules.quorum,
-                [node.name for node in absent],
+                [self._node(node).name for node in self._absent_ids[: sentences.MAXIMUM_NAMES]],
             )
             return instructions.ReportRound(0, instructions.Phase.WAITING_FOR_CLIENTS, message)
         if self._run is transitions.Run.RESUMING:
@@ -505,7 +509,7 @@ class RoundMachine(batches.Batches):
                 len(last.reported),
                 last.needed,
             )
-        waiting = [self._node(node).name for node in newest.pending]
+        waiting = tuple(newest.pending.values())
         message = sentences.round_progress(
             newest.round,
             newest.title,
@@ -522,7 +526,7 @@ class RoundMachine(batches.Batches):
             newest.recipients,
             len(newest.reported),
             newest.needed,
-            awaited=tuple(waiting),
+            awaited=waiting,
         )
 
     def _schedule_timer(self) -> None:

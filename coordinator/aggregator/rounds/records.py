@@ -5,6 +5,8 @@
 
 from __future__ import annotations
 
+import bisect
+import collections
 import dataclasses
 import heapq
 from collections.abc import Iterable
@@ -62,6 +64,10 @@ class NodeRecord:
         """Return whether the roster expects the node, connected or not."""
         return not self.removed and self.state not in (transitions.Node.UNKNOWN, transitions.Node.EARLY)
 
+    @property
+    def is_absent(self) -> bool:
+        return self.wanted and self.state is not transitions.Node.CONNECTED
+
 
 @dataclasses.dataclass(slots=True)
 class MessageRecord:
@@ -107,6 +113,8 @@ class BatchRecord:
     reported: set[int] = dataclasses.field(default_factory=set)
     failed: dict[int, round_rules.Failure] = dataclasses.field(default_factory=dict)
     unreplayed: set[str] = dataclasses.field(default_factory=set)  # messages whose replies are delivered next
+    # The names of the nodes whose replies are missing and that have not failed, by ascending node id.
+    pending: dict[int, str] = dataclasses.field(default_factory=dict)
     _left: dict[int, int] = dataclasses.field(default_factory=dict)
 
     def add(self, message: MessageRecord) -> None:
@@ -118,6 +126,8 @@ class BatchRecord:
         """Count the result of a message that was open until now."""
         self.unsettled -= 1
         self._left[message.node] -= 1
+        if failure is not None or self._left[message.node] == 0:
+            self.pending.pop(message.node, None)
         if failure is not None:
             self.failed.setdefault(message.node, failure)
         elif self._left[message.node] == 0 and message.node not in self.failed:
@@ -153,11 +163,6 @@ class BatchRecord:
         """Return whether at least one cluster has reported, and as many as the rules need."""
         return self.may_close_early and len(self.reported) >= max(1, self.rules.needed(self.recipients))
 
-    @property
-    def pending(self) -> list[int]:
-        """Return the nodes whose replies are missing and that have not failed, by node id."""
-        return sorted(node for node, left in self._left.items() if left and node not in self.failed)
-
     def in_order(self) -> list[MessageRecord]:
         """Return the messages by node id, then in the order in which they were sent."""
         return sorted(self.messages, key=lambda message: (message.node, message.number))
@@ -184,6 +189,9 @@ class Ledger:
         self._run = transitions.Run.GATHERING if resumes_in is None else transitions.Run.RESUMING
         self._end: tuple[str, str] = ("", "")  # why the run ended
         self._nodes: dict[int, NodeRecord] = {}
+        # With these two, a connecting client costs the same among ten clients and among thousands.
+        self._node_counts: collections.Counter[transitions.Node] = collections.Counter()
+        self._absent_ids: list[int] = []  # ascending
         self._messages: dict[str, MessageRecord] = {}
         self._open_batches: dict[str, BatchRecord] = {}
         self._round = resumes_in or 0
@@ -224,6 +232,7 @@ class Ledger:
         record = self._nodes.get(node)
         if record is None:
             record = self._nodes[node] = NodeRecord(node)
+            self._node_counts[record.state] += 1
         return record
 
     def _all_nodes(self) -> Iterable[NodeRecord]:
@@ -233,7 +242,14 @@ class Ledger:
         self._run = transitions.step(transitions.RUN, f"training {self.training}", self._run, fact)
 
     def _step_node(self, node: NodeRecord, fact: NodeFact) -> None:
-        node.state = transitions.step(transitions.NODE, node.name, node.state, fact)
+        before, was_absent = node.state, node.is_absent
+        node.state = transitions.step(transitions.NODE, node.name, before, fact)
+        self._node_counts[before] -= 1
+        self._node_counts[node.state] += 1
+        if node.is_absent and not was_absent:
+            bisect.insort(self._absent_ids, node.node)
+        elif was_absent and not node.is_absent:
+            del self._absent_ids[bisect.bisect_left(self._absent_ids, node.node)]
 
     def _step_message(self, message: MessageRecord, fact: MessageFact) -> None:
         message.state = transitions.step(

@@ -8,7 +8,7 @@ from federation.api import sentences
 from federation.api.failures import restart_on_hub
 
 # A condition's message may be long, but a thousand names are too many to read.
-_MAXIMUM_NAMES = 8
+MAXIMUM_NAMES = 8
 _MAXIMUM_CLAUSE = 240
 
 APP_FAILED = "its ClientApp failed"
@@ -38,21 +38,21 @@ def because(reason: str, message: str) -> str:
     return ": ".join(part for part in (reason, brief(message)) if part)
 
 
-def names(entries: Sequence[str]) -> str:
-    """Return the names in the given order, at most eight of them."""
-    listed = " ".join(entries[:_MAXIMUM_NAMES])
-    return listed if len(entries) <= _MAXIMUM_NAMES else f"{listed} and {len(entries) - _MAXIMUM_NAMES} more"
+def names(entries: Sequence[str], total: int = 0) -> str:
+    """Return at most eight names in their order. total: their number, if `entries` are only the first."""
+    listed, unlisted = " ".join(entries[:MAXIMUM_NAMES]), max(total, len(entries)) - MAXIMUM_NAMES
+    return f"{listed} and {unlisted} more" if unlisted > 0 else listed
 
 
 def names_with_reasons(entries: Sequence[tuple[str, str]]) -> str:
     """Return `edge-04 and edge-05 (link lost ...), edge-09 (...)`, with at most eight names."""
     by_reason: dict[str, list[str]] = {}
-    for name, why in entries[:_MAXIMUM_NAMES]:
+    for name, why in entries[:MAXIMUM_NAMES]:
         by_reason.setdefault(brief(why), []).append(name)
     listed = ", ".join(
         f"{' and '.join(group)} ({why})" if why else ", ".join(group) for why, group in by_reason.items()
     )
-    return listed if len(entries) <= _MAXIMUM_NAMES else f"{listed} and {len(entries) - _MAXIMUM_NAMES} more"
+    return listed if len(entries) <= MAXIMUM_NAMES else f"{listed} and {len(entries) - MAXIMUM_NAMES} more"
 
 
 def round_of(round_: int, training: str) -> str:
@@ -61,8 +61,8 @@ def round_of(round_: int, training: str) -> str:
 
 
 def gathering(training: str, connected: int, expected: int, quorum: int, missing: Sequence[str]) -> str:
-    """Return which clusters the start is waiting for."""
-    waiting = f", waiting for {names(missing)}" if missing else ""
+    """Return which clusters the start is waiting for. missing: the first of them."""
+    waiting = f", waiting for {names(missing, expected - connected)}" if missing else ""
     return (
         f"{training} waits to start: {connected} of {clusters(expected)} connected, "
         f"quorum is {quorum}{waiting}"
