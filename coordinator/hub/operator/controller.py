@@ -129,6 +129,7 @@ class Controller:
         self._caches = {TRAINING: self._trainings, edge_clusters.KIND: self._clusters}
         self._unlisted_kinds = set(self._caches)
         self._deleted: dict[tuple[str, str], float] = {}
+        self._expelled: frozenset[str] = frozenset()
         self._slots = cache.SlotUse()
         self._matching = cache.Matching()
         self._outcomes: dict[str, _Outcome] = {}
@@ -215,7 +216,10 @@ class Controller:
             self._end_session_later(name)
         self.notify_cluster(name)  # for the trainings that its old labels matched
         self._matching.cluster(name, None if is_deleted else snapshot.selectable(change.object))
-        self._apply_revocations()
+        is_expelled = change.object["spec"].get("acceptance") == cluster_api.Acceptance.EXPELLED
+        if (is_expelled and not is_deleted) != (name in self._expelled):
+            self._expelled ^= {name}
+            self._apply_revocations()
         self.notify_cluster(name)
 
     async def _loop(self) -> None:
@@ -507,11 +511,7 @@ class Controller:
         self._deleted = {name: until for name, until in self._deleted.items() if until > now}
         self._revoke(
             authorisation.Revocations(
-                clusters=frozenset(
-                    entry.name
-                    for entry, resource in self._clusters.items()
-                    if resource["spec"].get("acceptance") == cluster_api.Acceptance.EXPELLED
-                ),
+                clusters=self._expelled,
                 trainings=frozenset(self._deleted.keys() - alive),
             )
         )
