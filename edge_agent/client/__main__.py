@@ -17,7 +17,8 @@ def main() -> None:
     arguments = parser.parse_args()
     lifeline.hold()
     lifeline.exit_on_sigterm()
-    allocator.return_large_blocks(arenas=None)  # threads of an app keep their own arenas
+    # The threads of an app keep their own arenas.
+    allocator.return_large_blocks(arenas=None, kept_free_bytes=allocator.CLIENT_KEPT_FREE_BYTES)
     tls.require()  # before flwr, which imports grpc
 
     from edge_agent.client import app, config

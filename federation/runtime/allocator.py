@@ -21,6 +21,9 @@ larger.
 KEPT_FREE_BYTES = 64 * 1024 * 1024
 """How much free memory may remain at the end of the heap."""
 
+CLIENT_KEPT_FREE_BYTES = 8 * 1024 * 1024
+"""The same for each of a client's heaps. 64 MiB would raise its peak by half a model of 100 MB."""
+
 ARENAS = 1
 """The number of heaps in an aggregator. With one heap, the app's thread can reuse what the event loop has
 freed. Rounds take as long as with two (1 and 100 MB).
@@ -31,7 +34,7 @@ _M_MMAP_THRESHOLD = -3
 _M_ARENA_MAX = -8
 
 
-def return_large_blocks(arenas: int | None = ARENAS) -> bool:
+def return_large_blocks(arenas: int | None = ARENAS, kept_free_bytes: int = KEPT_FREE_BYTES) -> bool:
     """Apply the limits above to this process. arenas: the number of heaps; None for the library's default.
 
     Returns whether the limits are in force.
@@ -40,7 +43,7 @@ def return_large_blocks(arenas: int | None = ARENAS) -> bool:
         mallopt = ctypes.CDLL(None).mallopt
     except (OSError, AttributeError):
         return False
-    settings = [(_M_TRIM_THRESHOLD, KEPT_FREE_BYTES), (_M_MMAP_THRESHOLD, MAPPED_BLOCK_BYTES)]
+    settings = [(_M_TRIM_THRESHOLD, kept_free_bytes), (_M_MMAP_THRESHOLD, MAPPED_BLOCK_BYTES)]
     if arenas is not None:
         settings.append((_M_ARENA_MAX, arenas))
     return all([mallopt(name, value) for name, value in settings])
