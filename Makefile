@@ -69,7 +69,7 @@ generate:  ## write the generated files again: gRPC stubs, CRDs, docs/reference,
 promises:  ## list what Hanse promises its users, and the tests that show it
 	@$(PYTHON) tests/tools/promises.py
 
-bench:  ## measure Hanse and stock Flower side by side, and write docs/contribute/benchmarks.md
+bench:  ## measure Hanse and stock Flower side by side, and write docs/reference/benchmarks.md
 	@$(ENVIRONMENT) .venv-bench bench dev
 	.venv-bench/bin/python -m tests.bench $(ARGS)
 

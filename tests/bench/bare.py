@@ -1,4 +1,4 @@
-"""Measuring the bare channel: its processes started, its rounds read."""
+"""Starts the processes of `channel` or `floor`, and reads the times of their rounds."""
 
 from __future__ import annotations
 
@@ -14,11 +14,10 @@ CLIENTS = 2
 _START_SECONDS = 60.0
 
 
-def rounds(
-    directory: Path, *, model_bytes: int, number: int, timeout_seconds: float
+def no_op(
+    directory: Path, *, program: str, model_bytes: int, rounds: int, timeout_seconds: float
 ) -> list[dict[str, float]]:
-    """Move the bytes of `number` rounds over gRPC with mutual TLS, between a server and CLIENTS client
-    processes.
+    """Run the module `program` as a server and as CLIENTS clients, with mutual TLS.
 
     Raises: BenchError.
     """
@@ -28,7 +27,7 @@ def rounds(
     port_file = directory / "port"
     config = {
         "clients": CLIENTS,
-        "rounds": number,
+        "rounds": rounds,
         "model_bytes": model_bytes,
         "credentials": str(directory / "server"),
         "port_file": str(port_file),
@@ -39,7 +38,7 @@ def rounds(
         def start(name: str, role: str, settings: dict[str, object]) -> None:
             file = directory / f"{name}.json"
             file.write_text(json.dumps(settings), encoding="utf-8")
-            group.start(name, [sys.executable, "-m", "tests.bench.channel", role, str(file)])
+            group.start(name, [sys.executable, "-m", program, role, str(file)])
 
         start("server", "server", config)
         group.wait_until(
@@ -51,7 +50,7 @@ def rounds(
             authority.client(directory / name, name)
             start(name, "client", config | {"credentials": str(directory / name), "address": address})
         group.wait_until(
-            lambda: len(_lines(group.said("server"))) >= number,
+            lambda: len(_lines(group.said("server"))) >= rounds,
             "the channel's rounds",
             timeout_seconds,
             may_end=("server", *names),

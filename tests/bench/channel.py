@@ -1,7 +1,6 @@
 """The bare channel: the bytes of a round over grpc.aio with mutual TLS, and nothing else.
 
-It is the floor under every host of federated learning in this language and on this machine. One server
-process and two client processes, as in a federation; a round sends each client the model to train, takes a
+It has one server process and two client processes. A round sends each client the model to train, takes a
 model back, and sends the model again to be evaluated, which is what a host does that keeps nothing. Chunks
 are raw bytes of one MiB: no protobuf, no checksum, no disk.
 
@@ -15,7 +14,7 @@ import asyncio
 import json
 import sys
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +33,11 @@ OPTIONS = (
 SERVER_NAME = "channel.bench.local"
 ACKNOWLEDGED = b"\x01"
 
+NewServer = Callable[[int, int, int], Callable[[AsyncIterator[bytes], Any], Awaitable[None]]]
+"""Takes clients, rounds and model bytes. Returns the handler of each client's call."""
+Client = Callable[[AsyncIterator[bytes], Any, int, int], Awaitable[None]]
+"""Takes the server's frames, the call, rounds and model bytes."""
+
 
 class _Server:
     """Holds rounds with a number of clients."""
@@ -42,28 +46,22 @@ class _Server:
         self._barrier = asyncio.Barrier(clients)
         self._rounds = rounds
         self._model = bytes(model_bytes)
-        self._left = clients
-        self.done = asyncio.Event()
 
-    async def session(self, requests: AsyncIterator[bytes], context: Any) -> None:
-        stream = aiter(requests)
+    async def __call__(self, stream: AsyncIterator[bytes], context: Any) -> None:
         for _ in range(self._rounds):
             first = await self._barrier.wait() == 0
             began = time.perf_counter()
-            await _send(context.write, self._model)
+            await send(context.write, self._model)
             await _receive(stream, len(self._model))
             await self._barrier.wait()
-            await _send(context.write, self._model)
+            await send(context.write, self._model)
             await _receive(stream, len(ACKNOWLEDGED))
             await self._barrier.wait()
             if first:
                 print(json.dumps({"seconds": time.perf_counter() - began}), flush=True)
-        self._left -= 1
-        if not self._left:
-            self.done.set()
 
 
-async def _send(write: Any, data: bytes) -> None:
+async def send(write: Any, data: bytes) -> None:
     view = memoryview(data)
     for offset in range(0, len(view), CHUNK_BYTES):
         await write(bytes(view[offset : offset + CHUNK_BYTES]))
@@ -74,24 +72,37 @@ async def _receive(stream: AsyncIterator[bytes], length: int) -> None:
         length -= len(await anext(stream))
 
 
-async def serve(config: dict[str, Any], announce: Callable[[int], object]) -> None:
-    """Serve until every client has finished its rounds. `announce` is called with the port."""
+async def _client(stream: AsyncIterator[bytes], call: Any, rounds: int, model_bytes: int) -> None:
+    model = bytes(model_bytes)
+    for _ in range(rounds):
+        await _receive(stream, len(model))
+        await send(call.write, model)
+        await _receive(stream, len(model))
+        await call.write(ACKNOWLEDGED)
+
+
+async def _serve(config: dict[str, Any], new_server: NewServer) -> None:
+    """Serve until every client has finished its rounds."""
     server = grpc.aio.server(options=OPTIONS)
-    sessions = _Server(config["clients"], config["rounds"], config["model_bytes"])
-    handler = grpc.stream_stream_rpc_method_handler(sessions.session)
+    hold_rounds = new_server(config["clients"], config["rounds"], config["model_bytes"])
+    finished = asyncio.Barrier(config["clients"] + 1)
+
+    async def session(requests: AsyncIterator[bytes], context: Any) -> None:
+        await hold_rounds(aiter(requests), context)
+        await finished.wait()
+
+    handler = grpc.stream_stream_rpc_method_handler(session)
     server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(SERVICE, {"Session": handler}),))
     own = credentials.CredentialDirectory(Path(config["credentials"]))
     port = server.add_secure_port("127.0.0.1:0", own.server_credentials())
     await server.start()
-    announce(port)
-    await sessions.done.wait()
+    await asyncio.to_thread(Path(config["port_file"]).write_text, str(port), encoding="ascii")
+    await finished.wait()
     await server.stop(1.0)
 
 
-async def take_part(config: dict[str, Any]) -> None:
-    """Answer every model with a model, and every other one with a byte."""
+async def _take_part(config: dict[str, Any], client: Client) -> None:
     own = credentials.CredentialDirectory(Path(config["credentials"]))
-    model = bytes(config["model_bytes"])
     async with own.channel(config["address"], SERVER_NAME, OPTIONS) as channel:
         call = channel.stream_stream(METHOD)(wait_for_ready=True)
 
@@ -100,20 +111,16 @@ async def take_part(config: dict[str, Any]) -> None:
                 yield frame
 
         stream = frames()
-        for _ in range(config["rounds"]):
-            await _receive(stream, len(model))
-            await _send(call.write, model)
-            await _receive(stream, len(model))
-            await call.write(ACKNOWLEDGED)
+        await client(stream, call, config["rounds"], config["model_bytes"])
         await call.done_writing()
         async for _ in stream:
             pass
 
 
+def main(new_server: NewServer, client: Client) -> None:
+    config = json.loads(Path(sys.argv[2]).read_text(encoding="utf-8"))
+    asyncio.run(_serve(config, new_server) if sys.argv[1] == "server" else _take_part(config, client))
+
+
 if __name__ == "__main__":
-    settings = json.loads(Path(sys.argv[2]).read_text(encoding="utf-8"))
-    port_file = Path(settings["port_file"])
-    if sys.argv[1] == "server":
-        asyncio.run(serve(settings, lambda port: port_file.write_text(str(port), encoding="ascii")))
-    else:
-        asyncio.run(take_part(settings))
+    main(_Server, _client)

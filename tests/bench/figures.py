@@ -6,6 +6,18 @@ import dataclasses
 import statistics
 from collections.abc import Sequence
 
+MB = 1_000_000
+
+
+def duration(seconds: float) -> str:
+    return f"{seconds * 1000:.1f} ms" if seconds < 1 else f"{seconds:.2f} s"
+
+
+def number(value: float | None) -> str:
+    if value is None:
+        return ""
+    return f"{value:.0f}" if value >= 100 else f"{value:.3g}"
+
 
 @dataclasses.dataclass(frozen=True)
 class Spread:
@@ -15,6 +27,11 @@ class Spread:
     lowest: float
     highest: float
     number: int
+
+    @property
+    def durations(self) -> tuple[str, ...]:
+        """Median, lowest and highest seconds as cells of a table."""
+        return tuple(map(duration, (self.median, self.lowest, self.highest)))
 
 
 def spread(values: Sequence[float]) -> Spread:
@@ -40,13 +57,15 @@ class Target:
     limit: float
     value: float | None
     unit: str
+    at_least: bool = False
 
     @property
     def verdict(self) -> str:
         """Whether the target was met."""
         if self.value is None:
             return "not measured"
-        return "met" if self.value <= self.limit else "not met"
+        is_met = self.value >= self.limit if self.at_least else self.value <= self.limit
+        return "met" if is_met else "not met"
 
 
 @dataclasses.dataclass(frozen=True)

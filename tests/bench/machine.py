@@ -20,7 +20,7 @@ def describe(now: dt.datetime) -> dict[str, str]:
         "cores": str(len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()),
         "memory": _memory(),
         "system": f"{platform.system()} {platform.release()}",
-        "load before the run": f"{os.getloadavg()[0]:.1f}",
+        "load": f"{os.getloadavg()[0]:.1f}",
         "python": platform.python_version(),
         "hanse": _version("hanse"),
     }

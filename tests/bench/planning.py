@@ -23,6 +23,7 @@ from coordinator.hub.storage import app_bundles
 from coordinator.hub.trainings import workloads
 from federation.kube import events, memory
 from federation.runtime import port as runtimes
+from tests.bench import parts
 from tests.fakes.runtime import FakeRuntime
 
 SETTLED_SECONDS = 3 * controller.BURST_SECONDS
@@ -175,3 +176,14 @@ async def change_seconds(size: Size, number: int = 20) -> float:
         running.cancel()
         with contextlib.suppress(asyncio.CancelledError):
             await running
+
+
+def _measure(run: parts.Run) -> None:
+    trainings = 2 if run.quick else 100
+    size = Size(trainings=trainings, clusters=10 * trainings, clusters_each=10)
+    text = f"a change at a hub with {size.trainings} trainings and {size.clusters:,} clusters"
+    with run.step(text):
+        run.target(text, 5, asyncio.run(change_seconds(size)) * 1000, "ms")
+
+
+PART = parts.Part("planning", "Planning", 15, _measure)

@@ -57,6 +57,7 @@ MADE = (
     *PRINTED,
     *COPIED,
 )
+MEASURED = "docs/reference/benchmarks.md"  # by `make bench`
 
 
 def generate(where: Path) -> None:
@@ -84,7 +85,7 @@ def made(where: Path) -> dict[str, str]:
         str(path.relative_to(where)): path.read_text(encoding="utf-8")
         for pattern in MADE
         for path in sorted(where.glob(pattern))
-        if path.is_file()
+        if path.is_file() and path != where / MEASURED
     }
 
 

@@ -1,112 +1,80 @@
 """The benchmark's own arithmetic: a table is only worth reading if it says what was measured."""
 
-from typing import Any
+import os
+import signal
 
 import pytest
 
-from tests.bench import report
-
-MB = report.MB
-
-
-def entry(model_bytes: int, median: float) -> dict[str, Any]:
-    return {
-        "model_bytes": model_bytes,
-        "median": median,
-        "lowest": median / 2,
-        "highest": median * 2,
-        "number": 9,
-    }
+from tests.bench import figures, memory, parts, report, rounds, runner
+from tests.bench.figures import MB
 
 
-GATE = {"model_bytes": 100 * MB, "round_seconds": 0.5, "seconds_per_gb": 2.5, "peak_bytes": 95 * MB}
-
-
-def results(**changes: Any) -> dict[str, Any]:
-    """A run that met every target."""
-    spread = {"median": 2.0, "lowest": 1.9, "highest": 2.1, "number": 3}
-    figures: dict[str, Any] = {
-        "machine": {"date": "2026-01-01", "cores": "2"},
-        "round_seconds": {
-            "hanse": [entry(MB, 0.014), entry(100 * MB, 0.7)],
-            "flower": [entry(MB, 12.0), entry(100 * MB, 20.0)],
-            "channel": [entry(MB, 0.010), entry(100 * MB, 0.6)],
-            "nothing_kept": [entry(MB, 0.016), entry(100 * MB, 0.75)],
-            "not_recorded": [entry(MB, 0.020), entry(100 * MB, 1.0)],
-        },
-        "aggregator_peak_bytes": [
-            {"model_bytes": MB, "clients": 2, "peak_bytes": 130 * MB},
-            {"model_bytes": 10 * MB, "clients": 2, "peak_bytes": 170 * MB},
-            {"model_bytes": 10 * MB, "clients": 32, "peak_bytes": 175 * MB},
-            {"model_bytes": 100 * MB, "clients": 2, "peak_bytes": 270 * MB},
-        ],
-        "client_peak_bytes": [
-            {"model_bytes": MB, "peak_bytes": 130 * MB},
-            {"model_bytes": 100 * MB, "peak_bytes": 340 * MB},
-        ],
-        "gate": [GATE],
-        "many_processes": spread | {"clients": 40, "median": 0.09},
-        "hospitals": {"first_round_seconds": spread, "rounds_seconds": spread | {"median": 0.5}},
-        "growth": {
-            name: {"rounds": 100, "seconds": 1.1, "memory": 1.1} for name in ("short_rounds", "many_clusters")
-        },
-        "change_seconds": 0.004,
-        "left_out": [],
-    }
-    return figures | changes
-
-
-def verdicts(measured: dict[str, Any]) -> dict[str, str]:
-    return {target.text: target.verdict for target in report.targets(measured)}
+def verdicts(run: parts.Run) -> dict[str, str]:
+    return {target.text: target.verdict for target in run.targets}
 
 
 @pytest.mark.parametrize(
-    "changes, missed",
+    ("size", "other", "fast", "slow", "text"),
     [
-        ({"gate": [GATE | {"seconds_per_gb": 3.1}]}, "a gate's processor time"),
-        ({"gate": [GATE | {"peak_bytes": 111 * MB}]}, "a gate's memory"),
-        (
-            {
-                "round_seconds": results()["round_seconds"]
-                | {"hanse": [entry(MB, 0.016), entry(100 * MB, 0.7)]}
-            },
-            "a round at 1 MB, against the bare channel",
-        ),
-        (
-            {
-                "round_seconds": results()["round_seconds"]
-                | {"hanse": [entry(MB, 0.014), entry(100 * MB, 0.73)]}
-            },
-            "a round at 100 MB, against the bare channel",
-        ),
-        (
-            {
-                "aggregator_peak_bytes": [
-                    {"model_bytes": MB, "clients": 2, "peak_bytes": 130 * MB},
-                    {"model_bytes": 100 * MB, "clients": 8, "peak_bytes": 279 * MB},
-                ]
-            },
-            "the aggregator's memory for a model of 100 MB",
-        ),
+        (MB, rounds.FLOOR, 2.1, 2.3, "a round at 1 MB, against the floor"),
+        (100 * MB, rounds.FLOOR, 1.3, 1.5, "a round at 100 MB, against the floor"),
+        (100 * MB, rounds.FLOWER, 0.08, 0.09, "stock Flower's round at 100 MB, against Hanse's"),
     ],
 )
-def test_a_missed_target_is_said_to_be_missed(changes: dict[str, Any], missed: str) -> None:
-    """No figure beyond its limit is called met."""
-    assert verdicts(results(**changes))[missed] == "not met"
+def test_a_slow_round_misses_its_target(size: int, other: str, fast: float, slow: float, text: str) -> None:
+    for seconds, verdict in ((fast, "met"), (slow, "not met")):
+        run = parts.Run()
+        rounds.judge(
+            run, {(rounds.HANSE, size): figures.spread([seconds]), (other, size): figures.spread([1])}
+        )
+        assert verdicts(run)[text] == verdict
+
+
+def test_the_highest_peak_decides_about_memory() -> None:
+    run = parts.Run()
+    memory.judge(run, {(MB, 2): 130 * MB, (100 * MB, 2): 270 * MB, (100 * MB, 8): 279 * MB}, {})
+    assert verdicts(run)["the aggregator's memory for a model of 100 MB"] == "not met"
 
 
 def test_what_was_not_measured_is_not_called_met() -> None:
-    """A measurement that was left out has no verdict but that."""
-    names = ("hanse", "nothing_kept", "not_recorded", "flower", "channel")
-    bare: dict[str, Any] = {name: [] for name in names}
-    nothing: dict[str, Any] = {
-        "aggregator_peak_bytes": [],
-        "client_peak_bytes": [],
-        "gate": [],
-        "many_processes": {},
-        "hospitals": {},
-        "growth": {},
-        "change_seconds": None,
-    }
-    judged = verdicts(results(round_seconds=bare, **nothing))
-    assert set(judged.values()) == {"not measured"}
+    run = parts.Run()
+    rounds.judge(run, {})
+    memory.judge(run, {}, {})
+    assert set(verdicts(run).values()) == {"not measured"}
+
+
+def test_a_part_without_new_figures_keeps_its_figures_and_their_date() -> None:
+    def measured(date: str, seconds: float | None) -> parts.Run:
+        return parts.Run(machine={"date": date}, targets=[figures.Target("a wait", 5, seconds, "s")])
+
+    all_parts = [parts.Part(name, name.title(), 1, print) for name in ("skipped", "repeated", "failed")]
+    page = report.updated("", all_parts, {part.name: measured("Monday", 4) for part in all_parts})
+    runs = {"repeated": measured("Friday", 6), "failed": measured("Friday", None)}
+
+    _, skipped, repeated, failed = report.updated(page, all_parts, runs).split("## ")
+
+    assert all("4 s | met" in section and "Monday" in section for section in (skipped, failed))
+    assert "6 s | not met" in repeated and "Friday" in repeated
+    assert report.updated(page, all_parts, {}) == page
+
+
+def fail_twice(run: parts.Run) -> None:
+    with run.step("first"):
+        raise KeyError("port")
+    run.target("a wait", 5, 4, "s")
+    raise OSError("no space")
+
+
+def crash(run: parts.Run) -> None:
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+@pytest.mark.full
+def test_failures_of_a_part_are_reported_with_what_it_has_measured() -> None:
+    crashed, failed = (
+        runner.measure(parts.Part("part", "Part", 1, measure), quick=True, timeout_seconds=600)
+        for measure in (crash, fail_twice)
+    )
+    assert crashed.failures == ["its process ended without a result"]
+    assert failed.failures == ["first: KeyError: 'port'", "OSError: no space"]
+    assert verdicts(failed) == {"a wait": "met"}

@@ -1,0 +1,116 @@
+"""The seconds of a round with two clients, beside the floor, the bare channel and stock Flower.
+
+Repetitions alternate between the systems, so that a busy minute affects all of them.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+
+from tests.bench import bare, figures, hanse, parts, stock
+from tests.bench.figures import MB
+
+FLOOR_LIMITS = {MB: 2.2, 100 * MB: 1.4}
+FLOWER_LIMITS = {MB: 363.0, 100 * MB: 11.9}
+"""The ratios of the version without gates."""
+
+HANSE, FLOOR, CHANNEL, FLOWER = "Hanse", "floor", "bare channel", "stock Flower"
+NO_JOURNAL, NO_HISTORY = "without journal and kept replies", "without the history of rounds"
+
+_ROUNDS_BY_SIZE = {MB: 60, 100 * MB: 8}
+
+Timings = dict[tuple[str, int], figures.Spread]
+"""By system and model bytes."""
+
+
+def _hanse(
+    directory: Path, *, model_bytes: int, rounds: int, timeout_seconds: float, without: str = ""
+) -> list[dict[str, float]]:
+    return hanse.no_op(
+        directory,
+        clients=2,
+        model_bytes=model_bytes,
+        rounds=rounds,
+        timeout_seconds=timeout_seconds,
+        without=without,
+    ).rounds
+
+
+_SYSTEMS: dict[str, Callable[..., list[dict[str, float]]]] = {
+    HANSE: _hanse,
+    FLOOR: functools.partial(bare.no_op, program="tests.bench.floor"),
+    CHANNEL: functools.partial(bare.no_op, program="tests.bench.channel"),
+    FLOWER: stock.no_op,
+    NO_JOURNAL: functools.partial(_hanse, without=hanse.NOTHING_KEPT),
+    NO_HISTORY: functools.partial(_hanse, without=hanse.NOT_RECORDED),
+}
+
+
+def _time(
+    run: parts.Run, systems: Sequence[str], rounds_by_size: Mapping[int, int], repetitions: int = 1
+) -> Timings:
+    if run.quick:
+        rounds_by_size, repetitions = {MB: 2}, 1
+    samples: dict[tuple[str, int], list[float]] = {}
+    for size, rounds in list(rounds_by_size.items()) * repetitions:
+        for system in systems:
+            with run.step(f"{system}, {size // MB} MB") as directory:
+                lines = _SYSTEMS[system](directory, model_bytes=size, rounds=rounds, timeout_seconds=180)
+                samples.setdefault((system, size), []).extend(line["seconds"] for line in lines[1:])
+    return {key: figures.spread(seconds) for key, seconds in samples.items() if seconds}
+
+
+def _ratio(timings: Timings, system: str, other: str, size: int) -> float | None:
+    if (system, size) in timings and (other, size) in timings:
+        return timings[system, size].median / timings[other, size].median
+    return None
+
+
+def _tabulate(run: parts.Run, timings: Timings) -> None:
+    run.table(
+        ("", "model", "median", "lowest", "highest", "rounds", "Hanse / this"),
+        (
+            (
+                system,
+                f"{size // MB} MB",
+                *timing.durations,
+                timing.number,
+                figures.number(_ratio(timings, HANSE, system, size)),
+            )
+            for (system, size), timing in sorted(timings.items(), key=lambda entry: entry[0][1])
+        ),
+    )
+
+
+def judge(run: parts.Run, timings: Timings) -> None:
+    for size, limit in FLOOR_LIMITS.items():
+        text = f"a round at {size // MB} MB, against the floor"
+        run.target(text, limit, _ratio(timings, HANSE, FLOOR, size), "times")
+    for size, limit in FLOWER_LIMITS.items():
+        text = f"stock Flower's round at {size // MB} MB, against Hanse's"
+        run.target(text, limit, _ratio(timings, FLOWER, HANSE, size), "times", at_least=True)
+
+
+def _beside_others(run: parts.Run) -> None:
+    timings = _time(run, (HANSE, FLOOR), _ROUNDS_BY_SIZE, repetitions=2)
+    try:
+        timings |= _time(run, (CHANNEL,), _ROUNDS_BY_SIZE)
+        timings |= _time(run, (FLOWER,), dict.fromkeys(_ROUNDS_BY_SIZE, 2))  # they vary by 1 %
+    finally:
+        judge(run, timings)
+        _tabulate(run, timings)
+
+
+def _recording(run: parts.Run) -> None:
+    _tabulate(run, _time(run, (HANSE, NO_JOURNAL, NO_HISTORY), _ROUNDS_BY_SIZE, repetitions=2))
+
+
+def _gigabyte(run: parts.Run) -> None:
+    _tabulate(run, _time(run, (HANSE, FLOOR), {1000 * MB: 3}))
+
+
+PART = parts.Part("rounds", "A round with two clients", 180, _beside_others)
+RECORDING_PART = parts.Part("recording", "The cost of journal and history", 200, _recording)
+GIGABYTE_PART = parts.Part("gigabyte", "A model of 1 GB", 110, _gigabyte)
