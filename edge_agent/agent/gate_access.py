@@ -67,13 +67,13 @@ class GateAccess:
             examples=None if allowed.release is None else offer.examples,
         )
 
-    def publish(self, wanted: Sequence[routes.Route]) -> None:
+    def publish(self, open_routes: Sequence[routes.Route]) -> None:
         """Make these the only routes. If one cannot be written, its earlier version does not stay open."""
         published = self._routes.read()
-        for name in published.keys() - {route.name for route in wanted}:
+        for name in published.keys() - {route.name for route in open_routes}:
             self._routes.withdraw(name)
         changed = []
-        for route in wanted:
+        for route in open_routes:
             earlier = published.get(route.name)
             if not route.aggregator_address and earlier is not None:
                 # A restarted hub does not know the address at first, while the aggregator continues.

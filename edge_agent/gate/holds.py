@@ -53,7 +53,7 @@ class HoldFile:
     def show(self, hold: Hold) -> None:
         if hold != self.read():
             _log.warning("route held", name=self._route.name, reason=hold.reason, message=hold.message)
-            with contextlib.suppress(OSError):  # the route waits even if only the log says why
+            with contextlib.suppress(OSError):  # the route waits even if only the log has the reason
                 durable.replace(self._path, _STORED.dump_json((self._route.terms, hold)))
 
     def clear(self, reason: reasons.ClusterReason) -> None:

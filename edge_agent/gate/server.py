@@ -56,7 +56,7 @@ async def _session(serve: Serve, _requests: object, context: grpc.aio.ServicerCo
     try:
         client = passes.read(bytes(context.auth_context()["x509_pem_cert"][0]))
         if client is None:
-            raise denials.Denied(denials.Reason.UNKNOWN_IDENTITY, detail="it is no pass of this gate")
+            raise denials.Denied(denials.Reason.UNKNOWN_IDENTITY, detail="it is not a pass")
         await serve(client, sessions.ClientCall(context, client.copy))
     except denials.Denied as error:
         denial = error.denial

@@ -190,12 +190,12 @@ def test_each_part_of_an_interrupted_reply_has_its_line(edge: Edge, proxy: proxi
     lines, (reply,) = edge.lines("train"), edge.replies
     assert [line.kind for line in lines] == ["Sending", "Sent", "Sending", "Sent"]
     assert {(line.round, line.examples) for line in lines} == {(7, 31)}
-    first, rest = lines[1::2]
-    offset = int(rest.details["offset"])
+    first, resumed = lines[1::2]
+    offset = int(resumed.details["offset"])
     assert 0 < offset <= (first.size_bytes or 0)
     assert first.reason == "Interrupted"
     assert first.sha256 == hashlib.sha256(reply[: first.size_bytes]).hexdigest()
-    assert rest.sha256 == hashlib.sha256(reply[offset:]).hexdigest()
+    assert resumed.sha256 == hashlib.sha256(reply[offset:]).hexdigest()
 
 
 @pytest.mark.parametrize(
