@@ -15,6 +15,7 @@ import queue
 import random
 import secrets
 import shutil
+from collections.abc import Callable
 
 from flwr.app import Message
 from flwr.clientapp import ClientApp
@@ -49,12 +50,16 @@ def run(config: client_config.ClientConfig) -> int:
     """Run until the training ends. Return the exit code: 0 after the aggregator's goodbye, 1 for
     a failure.
     """
-    # The secret is not saved. Equal noise on two different results would reveal their difference.
-    generators = randomness.Randomness(
-        secrets.token_bytes(randomness.SECRET_BYTES), is_promised=config.promises_privacy
-    )
+    generators = new_randomness(config)
     with generators.installed():
         return _run(config, generators)
+
+
+def new_randomness(config: client_config.ClientConfig) -> randomness.Randomness:
+    # The secret is not saved. Equal noise on two different results would reveal their difference.
+    return randomness.Randomness(
+        secrets.token_bytes(randomness.SECRET_BYTES), is_promised=config.promises_privacy
+    )
 
 
 def _run(config: client_config.ClientConfig, generators: randomness.Randomness) -> int:
@@ -66,10 +71,7 @@ def _run(config: client_config.ClientConfig, generators: randomness.Randomness) 
         network.wait_until_restricted(closed, config.aggregator_address)
     except network.NotRestricted as error:
         return _leave(config, reasons.ClusterReason.NETWORK_NOT_RESTRICTED, str(error))
-    training = f"{config.training_namespace}/{config.training_name}"
-    node_id = node_ids.node_id(config.training_namespace, config.training_name, config.cluster)
-    run_id = node_ids.run_id(config.training_namespace, config.training_name)
-    host.prepare_process(run_id, node_id, home=config.state_directory / "flwr")
+    prepare_process(config)
     logs.adopt("flwr")
     inbox: queue.Queue[Message | link.End] = queue.Queue()
     saved, withdrawn, process = _saved_state(config), message_handler.Withdrawn(), shutdown.Shutdown()
@@ -89,50 +91,97 @@ def _run(config: client_config.ClientConfig, generators: randomness.Randomness) 
         rng=random.Random(),  # noqa: S311  (spreads retries, not used for security)
     )
     try:
-        client_app, run_config = _load(config)
-    except (host.AppNotLoadable, app_errors.AppError) as error:
-        log.error("client app not loadable", detail=str(error), exc_info=True)
-        frames = failures.app_frames("\n".join(_app_code(config).traceback(error.__cause__ or error)))
-        location = f" ({frames[-1].location})" if frames else ""
-        return _refuse(exchange, reasons.ClusterReason.APP_NOT_LOADABLE, f"{error}{location}")
-    try:
-        state = saved.open() if saved is not None else None
-    except saved_state.StateLost as error:
-        log.error("state of the client app lost", detail=str(error))
-        return _refuse(exchange, reasons.ClusterReason.STATE_LOST, str(error))
-    except OSError as error:
-        log.error("state of the client app not read", detail=str(error))
-        if durable.is_full(error):
-            return _refuse(exchange, reasons.ClusterReason.STORAGE_FULL, str(error))
-        return 1  # the disk may work again at the next start
-    context = host.make_context(run_id, node_id, config.node_config, run_config, state)
-    app = older_clients.adapted(client_app)
-    models = None if config.kept_model is None else kept_models.KeptModels(config.kept_model, config)
-    answers = worker.Worker(
-        process.interruptible(app if models is None else models.around(app)), context, _app_code(config)
-    )
-    leftovers = _results(config)
-    handler = message_handler.MessageHandler(
-        answers,
-        saved,
-        send=exchange.send,
-        send_log=exchange.send_log,
-        withdrawn=withdrawn,
-        adds_noise=lambda: generators.protects,
-    )
-    log.info("client app loaded", training=training, node_id=node_id)
-    failpoints.reach("client.app-loaded")
+        client = Client(config, generators, exchange, saved, withdrawn, process.interruptible)
+    except CannotWork as error:
+        return _refuse(exchange, error.reason, str(error)) if error.reason else 1
     exchange.start()
     while isinstance(item := inbox.get(), Message):
-        handler.take(item)
-        leftovers.save(answers.state)
-        is_large = flower_messages.array_bytes(item) >= flower_arrays.SPOOL_FROM_BYTES
+        client.take(item)
+        needs_collection = is_large(item)
         del item  # frees its arrays before those of the next message arrive
-        if is_large:  # what Flower's `array_records` returns refers to itself, and keeps the arrays
+        if needs_collection:
             gc.collect()
     process.acknowledge()
     log.info("training over", reason=item.reason, detail=item.message)
     return item.exit_status
+
+
+class CannotWork(Exception):
+    """The client ends before its first message. reason: for the aggregator; None if a restart may help."""
+
+    def __init__(self, reason: reasons.ClusterReason | None, message: str) -> None:
+        super().__init__(message)
+        self.reason = reason
+
+
+class Client:
+    """A loaded ClientApp with its state and its results."""
+
+    def __init__(
+        self,
+        config: client_config.ClientConfig,
+        generators: randomness.Randomness,
+        exchange: link.ExchangeLink,
+        saved: saved_state.SavedState | None,
+        withdrawn: message_handler.Withdrawn,
+        around_app: Callable[[shutdown.App], shutdown.App] = lambda app: app,
+    ) -> None:
+        """Import the app, change to its directory, and open `saved`. Raises: CannotWork."""
+        try:
+            client_app, run_config = _load(config)
+        except (host.AppNotLoadable, app_errors.AppError) as error:
+            log.error("client app not loadable", detail=str(error), exc_info=True)
+            frames = failures.app_frames("\n".join(_app_code(config).traceback(error.__cause__ or error)))
+            location = f" ({frames[-1].location})" if frames else ""
+            raise CannotWork(reasons.ClusterReason.APP_NOT_LOADABLE, f"{error}{location}") from error
+        try:
+            state = saved.open() if saved is not None else None
+        except saved_state.StateLost as error:
+            log.error("state of the client app lost", detail=str(error))
+            raise CannotWork(reasons.ClusterReason.STATE_LOST, str(error)) from error
+        except OSError as error:
+            log.error("state of the client app not read", detail=str(error))
+            reason = reasons.ClusterReason.STORAGE_FULL if durable.is_full(error) else None
+            raise CannotWork(reason, str(error)) from error
+        run_id, node_id = _run_and_node(config)
+        context = host.make_context(run_id, node_id, config.node_config, run_config, state)
+        app = older_clients.adapted(client_app)
+        models = None if config.kept_model is None else kept_models.KeptModels(config.kept_model, config)
+        self._worker = worker.Worker(
+            around_app(app if models is None else models.around(app)), context, _app_code(config)
+        )
+        self._results = _results(config)
+        self._handler = message_handler.MessageHandler(
+            self._worker,
+            saved,
+            send=exchange.send,
+            send_log=exchange.send_log,
+            withdrawn=withdrawn,
+            adds_noise=lambda: generators.protects,
+        )
+        training = f"{config.training_namespace}/{config.training_name}"
+        log.info("client app loaded", training=training, node_id=node_id)
+        failpoints.reach("client.app-loaded")
+
+    def take(self, message: Message) -> None:
+        """Answer a message. Raises: as `MessageHandler.take`."""
+        self._handler.take(message)
+        self._results.save(self._worker.state)
+
+
+def is_large(message: Message) -> bool:
+    """Whether to collect garbage after it: Flower's `array_records` refers to itself and to the arrays."""
+    return flower_messages.array_bytes(message) >= flower_arrays.SPOOL_FROM_BYTES
+
+
+def prepare_process(config: client_config.ClientConfig) -> None:
+    """Make this client the node for which Flower builds messages."""
+    host.prepare_process(*_run_and_node(config), home=config.state_directory / "flwr")
+
+
+def _run_and_node(config: client_config.ClientConfig) -> tuple[int, int]:
+    training = config.training_namespace, config.training_name
+    return node_ids.run_id(*training), node_ids.node_id(*training, config.cluster)
 
 
 def _app_code(config: client_config.ClientConfig) -> tracebacks.AppCode:

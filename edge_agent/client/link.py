@@ -94,11 +94,13 @@ class ExchangeLink:
         on_confirmed: Callable[[str], None] = lambda _: None,
         on_withdrawn: Callable[[str], None] = lambda _: None,
         rng: random.Random,
+        loop: asyncio.AbstractEventLoop | None = None,
     ) -> None:
         """Store the callbacks. They are called on the link's thread and must not block.
 
         on_confirmed: receives the transfer id of each reply that the aggregator has confirmed.
         on_withdrawn: receives the id of each message whose reply is no longer needed.
+        loop: one that many links share. The caller then awaits `run` on it, in place of `start`.
         """
         self._address = address
         self._server_name = server_name
@@ -114,7 +116,7 @@ class ExchangeLink:
         )
         self._outbox = outbox.Outbox(receiver_holds=False)
         self._frame_queue = outbox.FrameQueue(self._outbox, lambda begin: pb.ClientFrame(begin=begin))
-        self._loop = asyncio.new_event_loop()
+        self._loop = loop or asyncio.new_event_loop()
         self._wake = asyncio.Event()
         self._failure: pb.ClientFailure | None = None
         self._retry_seconds = FIRST_RETRY_SECONDS
@@ -164,16 +166,21 @@ class ExchangeLink:
 
     # -- the thread ------------------------------------------------------------------------------
 
+    async def run(self) -> End:
+        """Keep a session open. Return why it has ended permanently."""
+        self._sessions = asyncio.create_task(self._run_sessions())
+        try:
+            return await self._sessions
+        except asyncio.CancelledError:
+            return End("Stopped", "the client was stopped")
+        except Exception as error:  # an error in this thread must not leave the process waiting for ever
+            log.exception("link failed")
+            return End("InternalError", f"the client's link failed: {error}", failed=True)
+
     def _run_thread(self) -> None:
         asyncio.set_event_loop(self._loop)
         try:
-            self._sessions = self._loop.create_task(self._run_sessions())
-            end = self._loop.run_until_complete(self._sessions)
-        except asyncio.CancelledError:
-            end = End("Stopped", "the client was stopped")
-        except Exception as error:  # an error in this thread must not leave the process waiting for ever
-            log.exception("link failed")
-            end = End("InternalError", f"the client's link failed: {error}", failed=True)
+            end = self._loop.run_until_complete(self.run())
         finally:
             if leftovers := asyncio.all_tasks(self._loop):  # tasks of gRPC, which end by themselves
                 self._loop.run_until_complete(asyncio.wait(leftovers, timeout=calls.STATUS_SECONDS))

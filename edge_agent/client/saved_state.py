@@ -125,16 +125,22 @@ class SavedState:
     """
 
     def __init__(
-        self, directory: pathlib.Path, key: bytes, *, sync: Callable[[int], None] = os.fsync
+        self,
+        directory: pathlib.Path,
+        key: bytes,
+        *,
+        sync: Callable[[int], None] = os.fsync,
+        has_thread: bool = True,
     ) -> None:
         """Store the settings; `open` reads the files.
 
         key: the key of this training on this cluster, encrypted_files.KEY_BYTES long.
         sync: writes a file to the disk, given its descriptor.
+        has_thread: without one, old files are removed after each commit, and nothing is synced later.
 
         Raises: ValueError if the key has another length.
         """
-        self._directory = directory
+        self._directory, self._has_thread = directory, has_thread
         self._files = numbered_files.Files(directory, key, sync)
         self._lock = threading.Lock()
         self._removing = threading.Lock()  # acquire it before `_lock`
@@ -175,7 +181,8 @@ class SavedState:
             # Nothing has been saved yet that a power failure could destroy.
             log.warning("disk not reliable", path=str(self._directory), detail=str(error))
         self._files.remove(*(set(names) - self._valid_files()))
-        self._thread.start()
+        if self._has_thread:
+            self._thread.start()
         return state
 
     def replies(self) -> list[codec.OutgoingMessage]:
@@ -331,6 +338,8 @@ class SavedState:
                 self._durable = number
         if not sent:
             send()
+        if not self._has_thread:
+            self._prune()
         self._has_work.set()
 
     def confirmed(self, transfer_id: str) -> None:
@@ -345,7 +354,8 @@ class SavedState:
         """Finish the work in the background."""
         self._closing.set()
         self._has_work.set()
-        self._thread.join()
+        if self._has_thread:
+            self._thread.join()
 
     def _write_reply(self, saved: _SavedReply, *, durable: bool) -> None:
         # otherwise the background thread could remove the new file as one of an earlier try
