@@ -18,6 +18,7 @@ _READER = Path(comparison.__file__).parent / "dataset_statistics"
 _READER_FILES = ("notation.py", "table_files.py", "table_formats.py", "tables.py")
 
 _RUN_CONFIG = """
+      num-server-rounds: 10
       label: {label}  # the column to predict (default: the last one)
       ignore: {ignore}  # columns that the model must not see, separated by commas"""
 _TEST_SET = """\

@@ -7,6 +7,7 @@ import base64
 import contextlib
 import csv
 import gzip
+import hashlib
 import io
 import json
 import re
@@ -388,3 +389,18 @@ def test_a_training_on_the_hub_comes_before_its_simulation(hub: Hub) -> None:
     assert "there is no training" in hub.hanse(*describe, "--context", "test").stderr
     hub.put(training("hospitals"))
     assert "has no model yet, it is Running" in hub.hanse(*describe).stderr
+
+
+def test_a_report_is_made_of_the_stored_card(hub: Hub, tmp_path: Path) -> None:
+    sha256 = hashlib.sha256(b"model").hexdigest()
+    evaluation = {"clusters": {"ulm": {"outcome": "Reported", "metrics": {"auc": 0.75}}}}
+    (tmp_path / "model.safetensors").write_bytes(b"model")
+    (tmp_path / "card.json").write_text(
+        json.dumps({"round": 2, "sha256": sha256, "kept_metrics": {"Evaluate": evaluation}})
+    )
+    status = {"phase": "Completed", "model": {"uri": tmp_path.as_uri(), "sha256": sha256, "round": 2}}
+    hub.put(yaml.safe_load((HOSPITALS / "training.yaml").read_text()) | {"status": status})
+    written = hub.hanse("report", "cardiology/hospitals")
+    assert written.exit_code == 0, written.output
+    page = (tmp_path / "hospitals-report.html").read_text()
+    assert all(text in page for text in ("ulm</th><td>0.750", "No comparison", "hanse apply ."))
