@@ -50,7 +50,11 @@ def test_the_values_of_a_column_become_edges_and_the_model_ignores_it() -> None:
         "bern": 15,
         "unknown": 15,
     }
-    assert scenario.read(study).training.spec.app.run_config == {"label": "class", "ignore": "town"}
+    assert scenario.read(study).training.spec.app.run_config == {
+        "num-server-rounds": 10,
+        "label": "class",
+        "ignore": "town",
+    }
     grouped = parts(hanse.new("grouped", partition="people.csv", by="town", edges=2))
     assert parts(study)["zurich"] in grouped.values()
 
