@@ -46,5 +46,5 @@ def public_key(private_key: bytes) -> bytes:
 
 def agree(private_key: bytes, other_public_key: bytes) -> bytes:
     """Return the secret of two X25519 keys. Raises: ValueError for a key that would make it predictable."""
-    other = x25519.X25519PublicKey.from_public_bytes(other_public_key)
-    return x25519.X25519PrivateKey.from_private_bytes(private_key).exchange(other)
+    peer_key = x25519.X25519PublicKey.from_public_bytes(other_public_key)
+    return x25519.X25519PrivateKey.from_private_bytes(private_key).exchange(peer_key)

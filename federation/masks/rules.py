@@ -35,8 +35,8 @@ class Round:
         self.grid = ring.Grid(view.offers)
         self.partners: dict[int, set[int]] = {member: set() for member in self.offers}
         for member, offer in self.offers.items():
-            others = (set(offer.holders) & self.offers.keys()) - {member}
-            circle = sorted(others, key=lambda other: (other < member, other))
+            holders = (set(offer.holders) & self.offers.keys()) - {member}
+            circle = sorted(holders, key=lambda holder: (holder < member, holder))
             reach = max(PARTNERS_EACH_SIDE, offer.known_members - 1)
             for partner in circle[:reach] + circle[-reach:]:
                 self.partners[member].add(partner)

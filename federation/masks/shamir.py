@@ -31,7 +31,7 @@ def combine(shares: Mapping[int, bytes]) -> bytes:
     """Return the secret. Too few or wrong shares give other bytes."""
     secret = 0
     for holder, share in shares.items():
-        others = [other for other in shares if other != holder]
-        inverse = pow(math.prod(other - holder for other in others), -1, _PRIME)
-        secret += int.from_bytes(share) * math.prod(other + 1 for other in others) * inverse
+        peers = [peer for peer in shares if peer != holder]
+        inverse = pow(math.prod(peer - holder for peer in peers), -1, _PRIME)
+        secret += int.from_bytes(share) * math.prod(peer + 1 for peer in peers) * inverse
     return (secret % _PRIME).to_bytes(SHARE_BYTES)[-keys.SECRET_BYTES :]

@@ -48,9 +48,9 @@ def opposite_masks(
 
 def sums(masked_arrays: Sequence[ring.Source], masker: ring.Masker) -> Iterator[ring.Values]:
     """Yield the blocks of one array's unmasked sum."""
-    first, *others = map(ring.blocks, masked_arrays)
+    first, *streams = map(ring.blocks, masked_arrays)
     for block in first:
         total = block.copy()
-        for other in others:
-            total += next(other)
+        for stream in streams:
+            total += next(stream)
         yield masker.apply(total)

@@ -8,12 +8,13 @@ import sys
 import time
 
 import numpy as np
+from flwr.app import ArrayRecord, RecordDict
 
 from edge_agent.gate.filtering import drafts, reading
 from edge_agent.gate.masking import updates
+from federation.flower import messages as flower_messages
 from federation.masks import member, messages, unmasking
 from federation.policy import members
-from tests.fakes import filtered_edge
 
 VALUES = 25_000_000
 
@@ -53,7 +54,9 @@ def measure(count: int, request: reading.Request) -> tuple[float, float, float]:
 
 
 def main() -> None:
-    sent = filtered_edge.message("a", {"w": np.random.default_rng(1).standard_normal(VALUES, np.float32)})
+    model = ArrayRecord([np.random.default_rng(1).standard_normal(VALUES, np.float32)])
+    sent = flower_messages.content_to_wire(RecordDict({"arrays": model}))
+    sent.header.message_type = "train"
     request = reading.request_of(sent, members.UNLIMITED, examples=100, is_last_round=False)
     for count in (3, 4, 13, 40):
         steps, masked, plain = np.median([measure(count, request) for _ in range(3)], 0)

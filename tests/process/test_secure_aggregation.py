@@ -14,6 +14,7 @@ import pytest
 import yaml
 from safetensors.numpy import load_file
 
+from simulations.local import live_status
 from tests.process import deaths, federations, masked, patient, running
 
 EXAMPLES = {f"edge-{number}": 50 * number for number in range(1, 8)}
@@ -156,3 +157,31 @@ def test_a_cluster_whose_release_has_other_arrays_is_left_out(start: Starter, tm
     model = load_file(run.report["model"]["path"])
     assert np.abs(model["weights"] - masked.model([edges] * 2, EXAMPLES)).max() < 1e-5
     assert model["batches"] == 0
+
+
+@pytest.mark.full
+def test_gates_of_failed_apps_help_to_unmask_and_a_latecomer_is_no_member(
+    start: Starter, tmp_path: Path
+) -> None:
+    directory, results = (
+        scenario(tmp_path, 6, 2, ["1-End", "2-End"], policies={"edge-6": None}),
+        tmp_path / "results",
+    )
+    failing = masked.CLIENT_APP.replace(
+        "    seed =", '    assert context.node_config["name"] < "edge-4"\n    seed ='
+    )
+    (directory / "app" / "tiny" / "client_app.py").write_text(failing)
+    run = start("simulate", directory, "--keep", results, "-o", "json")
+    run.until((tmp_path / "1-End").exists, "the first round")
+    resources = results / "state" / "edges" / "edge-6" / "resources"
+    federations.write_yaml(resources / "late.yaml", federations.policy([masked.RULE]))
+
+    def is_ready() -> bool:
+        clusters = live_status.read(results)["training"]["status"]["clusters"]
+        return any((cluster["name"], cluster["state"]) == ("edge-6", "Ready") for cluster in clusters)
+
+    run.until(is_ready, "the latecomer")
+    kill_at(run, tmp_path / "1-End")
+    history = finish(run, tmp_path, [list(EXAMPLES)[:3]] * 2)
+    assert "edge-6" not in history[1]
+    assert run.cluster("edge-6")["reason"] == "NotAMember"
