@@ -35,10 +35,13 @@ def _handler_of(outlet: sessions.Outlet) -> sessions.RouteHandler:
 
     route_steps, copies = steps.Steps(), 1
     if (terms := outlet.route.privacy) is not None:
-        combine = privacy.PrivacyStep(outlet.route, terms, outlet.state_directory).combine
-        route_steps, copies = steps.Steps(combine=combine, waits_for_client=False), terms.privacy.parts
+        private = privacy.PrivacyStep(outlet.route, terms, outlet.state_directory)
+        route_steps = steps.Steps(
+            combine=private.combine, needed_noise=private.needed_noise, waits_for_client=False
+        )
+        copies = terms.privacy.parts
     if outlet.route.masks is not None:
-        route_steps = masking.Masking(outlet.route, outlet.state_directory).around(route_steps)
+        route_steps = masking.Masking(outlet.route, outlet.state_directory, route_steps).steps
     return session.Filtering(outlet, outlet.route.release, route_steps, copies)
 
 

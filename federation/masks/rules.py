@@ -6,6 +6,7 @@ do not count for it, and their masks do not hide it.
 
 from __future__ import annotations
 
+import dataclasses
 import math
 from collections.abc import Collection
 
@@ -23,6 +24,19 @@ def threshold(offer: messages.Offer) -> int:
 def noise_share(offer: messages.Offer) -> float:
     """Return the least variance that a member adds, in squared steps."""
     return 0.0 if offer.noise is None else offer.noise.sigma**2 / offer.known_members
+
+
+@dataclasses.dataclass(frozen=True)
+class SharedNoise:
+    """A member adds only `sigma` of the noise that it offered, in the round with this digest."""
+
+    offered: messages.Noise
+    sigma: float
+    round_digest: bytes
+
+    def own_sigma(self, needed: float) -> float:
+        """A need that has grown since the offer is the member's own to cover."""
+        return math.sqrt(self.sigma**2 + max(0.0, needed**2 - self.offered.sigma**2))
 
 
 class Round:
@@ -80,17 +94,17 @@ class Round:
         offers = (self.offers[member] for member in self.needed(arrived))
         return max([0, *(threshold(offer) - len(set(offer.holders) & set(answered)) for offer in offers)])
 
-    def sigma(self, member: int) -> float:
-        """Return the noise that a member adds on a shared grid, in steps.
+    def shared_noise(self, member: int) -> SharedNoise | None:
+        """Return the noise that a member adds; None unless the grid is shared.
 
         It suffices even if only the covers with the least noise arrive.
         """
         offer = self.offers[member]
-        assert offer.noise is not None
-        assert self.grid.is_shared
+        if offer.noise is None or not self.grid.is_shared:
+            return None
         shares = sorted(noise_share(self.offers[cover]) for cover in self.covers(member))
         lacking = offer.noise.sigma**2 - math.fsum(shares[: offer.known_members - 1])
-        return math.sqrt(max(noise_share(offer), lacking))
+        return SharedNoise(offer.noise, math.sqrt(max(noise_share(offer), lacking)), self.digest)
 
     def own_mask(self, seed: bytes) -> ring.Mask:
         return ring.Mask(keys.derive("own mask", seed, self.digest), is_added=True)

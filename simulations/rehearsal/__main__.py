@@ -119,7 +119,8 @@ class Federation:
             return edges.plain(new_worker(offers.place(offer, self._scratch)))
         if not offers.named_files(offer):
             raise SimulationError(f"spec.nodeConfig of {edge.name} must name the data with $(MOUNT_PATH)")
-        return edges.private(self._route(edge, offer, epsilon), offer, new_worker, directory)
+        shares = edges.noise_shares((self._route(*pair, epsilon) for pair in self._nodes.values()), directory)
+        return edges.private(self._route(edge, offer, epsilon), offer, new_worker, directory, shares)
 
     def _route(self, edge: scenario.Edge, offer: offers.Offer, epsilon: float) -> routes.Route:
         """Return the route that the edge's agent would publish if its budget were `epsilon`."""
@@ -134,7 +135,11 @@ class Federation:
             app_digest=self._packed.digest,
             image="",
             rounds=self._rounds,
-            privacy={"differentialPrivacy": {"clippingNorm": promise and promise.clipping_norm}},
+            privacy={
+                "differentialPrivacy": {"clippingNorm": promise and promise.clipping_norm},
+                "secureAggregation": training.spec.privacy.secure_aggregation,
+            },
+            config_maps={policy.KNOWN_MEMBERS: {str(node): f"sha256:{node:064x}" for node in self._nodes}},
             declared_examples=offer.examples,
         )
         policies = [resource for resource in edge.resources if isinstance(resource, policy.EdgePolicy)]
@@ -149,7 +154,10 @@ class Federation:
         protection = offer.protection.model_copy(
             update={"privacy": offer.protection.privacy.model_copy(update=changes)}
         )
-        allowed = decision.Allowed("", release=rule.model_copy(update={"epsilon": None}) if rule else None)
+        masks = decided.masks if isinstance(decided, decision.Allowed) else None
+        allowed = decision.Allowed(
+            "", masks=masks, release=rule.model_copy(update={"epsilon": None}) if rule else None
+        )
         restricted = private_data.restrict(request, allowed, protection, protection.limit)
         if isinstance(restricted, decision.Refused):
             raise SimulationError(restricted.message)
@@ -166,6 +174,7 @@ class Federation:
             credential_directory=self._scratch,
             release=restricted.release,
             privacy=restricted.privacy,
+            masks=restricted.masks,
         )
 
 

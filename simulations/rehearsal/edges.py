@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from flwr.app import Array, Message
@@ -17,6 +18,7 @@ from edge_agent.gate.filters import chain, replies
 from edge_agent.gate.privacy import step
 from edge_agent.parts import division
 from federation.flower import messages
+from federation.masks import rules
 from federation.wire import codec
 from federation.wire import hanse_pb2 as pb
 from simulations.local.errors import SimulationError
@@ -36,7 +38,21 @@ def plain(app: worker.Worker) -> Edge:
     return answer
 
 
-def private(route: routes.Route, offer: offers.Offer, new_worker: NewWorker, directory: Path) -> Edge:
+def noise_shares(all_routes: Iterable[routes.Route], directory: Path) -> int:
+    """Return among how many gates masks divide the noise; 1 if they do not. directory: has no budget."""
+    steps, demands = set(), []
+    for route in all_routes:
+        noise = route.privacy and step.PrivacyStep(route, route.privacy, directory).needed_noise()
+        if not noise or route.masks is None:
+            return 1
+        steps.add(noise.step)
+        demands.append(route.masks.known_members)
+    return min(demands) if len(steps) == 1 else 1
+
+
+def private(
+    route: routes.Route, offer: offers.Offer, new_worker: NewWorker, directory: Path, shares: int = 1
+) -> Edge:
     """Return an edge with a new division and a new budget, both in `directory`."""
     terms, release = route.privacy, route.release
     assert terms is not None
@@ -64,6 +80,9 @@ def private(route: routes.Route, offer: offers.Offer, new_worker: NewWorker, dir
             request = reading.request_of(
                 message, release, examples=offer.examples or 1, is_last_round=is_last_round
             )
+            if shares > 1 and reading.trains(message.header) and (noise := gate.needed_noise()):
+                shared = rules.SharedNoise(noise, noise.sigma / shares**0.5, b"")
+                request = dataclasses.replace(request, shared_noise=shared, examples=1)
             draft = drafts.plain(request, asyncio.run(gate.combine(request, ask)))
         except replies.Refused as error:
             raise SimulationError(f"a gate would refuse this training: {error}") from error

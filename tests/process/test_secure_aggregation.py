@@ -14,6 +14,7 @@ import pytest
 import yaml
 from safetensors.numpy import load_file
 
+from federation.privacy import accountant, budget
 from simulations.local import live_status
 from tests.process import deaths, federations, masked, patient, running
 
@@ -185,3 +186,35 @@ def test_gates_of_failed_apps_help_to_unmask_and_a_latecomer_is_no_member(
     history = finish(run, tmp_path, [list(EXAMPLES)[:3]] * 2)
     assert "edge-6" not in history[1]
     assert run.cluster("edge-6")["reason"] == "NotAMember"
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("are_known", [True, False])
+def test_shares_of_noise_suffice_after_a_drop_out_and_need_known_members(
+    start: Starter, tmp_path: Path, are_known: bool
+) -> None:
+    directory = scenario(tmp_path, 4, 1, ["1-View"], **({} if are_known else {"policies": {}}))
+    for edge in (directory / "edges").iterdir():
+        (edge / "data" / "rows.csv").write_text("a,b\n" + "1,2\n" * 40)
+        dataset = yaml.safe_load((edge / "dataset.yaml").read_text())
+        dataset["spec"] |= {
+            "declare": {"examples": 40},
+            "nodeConfig": {"name": edge.name, "table": "$(MOUNT_PATH)/rows.csv"},
+            "privacy": {
+                "unit": "Record",
+                "parts": 2,
+                "epsilon": "1",
+                "replyTime": "WhenReady",
+                "turnSeconds": 600,
+            },
+        }
+        federations.write_yaml(edge / "dataset.yaml", dataset)
+    (directory / "app" / "pyproject.toml").write_text(masked.PYPROJECT + "num-server-rounds = 1\n")
+    rounds = ("--set", "spec.app.runConfig.num-server-rounds=1")
+    run = start("simulate", directory, *rounds, "-o", "json", environment={patient.GRACE_VARIABLE: "2"})
+    kill_at(run, tmp_path / "1-View", "edge-4.gate", "edge-4")
+    assert run.wait() == 0, run.diagnostics()
+    sensitivity = 2 * 0.1 / 2
+    sigma = sensitivity / (accountant.cost_of(1, 1e-5) * (1 - budget.METRICS_SHARE)) ** 0.5
+    total = 3 * load_file(run.report["model"]["path"])["weights"]
+    assert total.std() == pytest.approx(sigma if are_known else sigma * 3**0.5, rel=0.04)

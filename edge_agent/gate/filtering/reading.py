@@ -29,6 +29,7 @@ class Request:
     examples: the weight of the reply.
     has_all_metrics: the owner's rule has no release, so metrics of any name leave.
     masked_round: of a Train message with secure aggregation.
+    shared_noise: other members add a part of the noise, so the reply must leave in that round's sum only.
     """
 
     message: codec.OutgoingMessage
@@ -38,6 +39,7 @@ class Request:
     examples: int
     has_all_metrics: bool = False
     masked_round: rules.Round | None = None
+    shared_noise: rules.SharedNoise | None = None
 
     def released(self, metrics: Mapping[str, float]) -> dict[str, float]:
         names = sorted(metrics.keys() - {api.EXAMPLES_METRIC}) if self.has_all_metrics else self.metric_names

@@ -8,6 +8,7 @@ from typing import TypeAlias
 
 from edge_agent.gate.filtering import drafts, reading
 from edge_agent.gate.filters import replies
+from federation.masks import messages as mask_messages
 from federation.wire import codec
 from federation.wire import hanse_pb2 as pb
 
@@ -36,6 +37,7 @@ class Steps:
     prepare: checks or changes a request before any copy gets it.
     combine: asks copies, for one message at a time. It is cancelled if the hub withdraws the message.
     encode: turns the combined reply into the message that leaves.
+    needed_noise: what `combine` would add to the next update, if masks may share that.
     greet: adds to the gate's hello.
     waits_for_client: the gate first connects to the hub when a client is ready, on the time grid.
     """
@@ -44,5 +46,6 @@ class Steps:
     prepare: Callable[[reading.Request], reading.Request] = lambda request: request
     combine: Callable[[reading.Request, Ask], Awaitable[replies.Reply]] = only_copy
     encode: Callable[[reading.Request, replies.Reply], drafts.Draft] = drafts.plain
+    needed_noise: Callable[[], mask_messages.Noise | None] = lambda: None
     greet: Callable[[pb.ClientHello], None] = lambda hello: None
     waits_for_client: bool = True

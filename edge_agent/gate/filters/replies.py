@@ -42,6 +42,8 @@ class Array:
     shape: tuple[int, ...]
     sent: Read
     values: Read
+    noisy_steps: npt.NDArray[np.int64] | None = None
+    """The change of a private reply, exactly as integers."""
 
     @property
     def size(self) -> int:

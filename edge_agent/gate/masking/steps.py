@@ -20,14 +20,13 @@ from federation.wire import hanse_pb2 as pb
 
 
 class Masking:
-    def __init__(self, route: routes.Route, state_directory: pathlib.Path) -> None:
+    def __init__(self, route: routes.Route, state_directory: pathlib.Path, inner: steps.Steps) -> None:
         assert route.masks is not None
         self._route, self._demands, self._state_directory = route, route.masks, state_directory
         self._path = routes.state_of(state_directory, route.name) / "masks.json"
         self._lock = threading.Lock()
-
-    def around(self, inner: steps.Steps) -> steps.Steps:
-        return dataclasses.replace(
+        self._needed_noise = inner.needed_noise
+        self.steps = dataclasses.replace(
             inner,
             answer=lambda message: self._answer(message.header) or inner.answer(message),
             prepare=lambda request: inner.prepare(self._prepare(request)),
@@ -79,7 +78,8 @@ class Masking:
                 case messages.Introduce():
                     answer = gate.introduce()
                 case messages.Invitation():
-                    answer = gate.offer(step, message.group_id, secrets.token_bytes(keys.SECRET_BYTES))
+                    secret = secrets.token_bytes(keys.SECRET_BYTES)
+                    answer = gate.offer(step, message.group_id, secret, self._needed_noise())
                 case messages.Arrivals():
                     answer = gate.confirm(step)
                 case messages.Unmask():
@@ -101,6 +101,9 @@ class Masking:
             raise replies.Refused("masks need arrays of floats or integers, sent with Flower's Message API")
         with self._member() as gate:
             accepted = gate.accept(messages.parse(messages.View, view), messages.question_of(header))
+        shared, needed = accepted.shared_noise(gate.index), self._needed_noise()
+        if shared is not None and (needed is None or needed.step != shared.offered.step):
+            raise replies.Refused("the owner has changed the privacy settings since the round began")
         for_app = pb.MessageHeader()
         for_app.CopyFrom(header)
         del for_app.records[:]
@@ -109,6 +112,7 @@ class Masking:
             request,
             message=codec.OutgoingMessage(for_app, request.message.arrays),
             masked_round=accepted,
+            shared_noise=shared,
         )
 
     def _encode(self, request: reading.Request, reply: replies.Reply) -> drafts.Draft:
@@ -123,10 +127,11 @@ class Masking:
                 gate.use_masks(accepted, update_digest + request.message.header.message_id.encode())
 
         with self._member(replies.Stopped) as gate:
+            weight = accepted.grid.weights[gate.index]
             return updates.masked(
                 drafts.plain(request, dataclasses.replace(reply, passed=(*reply.passed, "masks"))),
                 reply.arrays,
-                updates.weighted_changes(accepted.grid.weights[gate.index]),
+                updates.noisy_steps if accepted.grid.is_shared else updates.weighted_changes(weight),
                 grid=accepted.grid,
                 masks=gate.masks(accepted),
                 signature=gate.receipt(accepted),

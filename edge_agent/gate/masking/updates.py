@@ -34,6 +34,13 @@ def weighted_changes(weight: int) -> ToSteps:
     return to_steps
 
 
+def noisy_steps(array: replies.Array, content: Content, scale: ring.Scale) -> Iterator[ring.Values]:
+    """Shares of noise add up only if nothing is rounded before the sum."""
+    assert array.noisy_steps is not None
+    for start in range(0, array.size, ring.BLOCK):
+        yield ring.within_limit(array.noisy_steps[start : start + ring.BLOCK], 1, scale)
+
+
 def masked(
     plain: drafts.Draft,
     arrays: Sequence[replies.Array],

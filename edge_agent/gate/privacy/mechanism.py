@@ -9,6 +9,7 @@ divisor is the number of parts, and not the number of copies that answered.
 from __future__ import annotations
 
 import dataclasses
+import functools
 import hmac
 import math
 from collections.abc import Sequence
@@ -53,14 +54,20 @@ class Changes:
 
     def reply(self, noisy: grid.Integers, parts: int) -> replies.Reply:
         ends = np.cumsum([array.size for array in self.unchanged.arrays])
-        changes = np.split(noisy * (self.clip_norm / grid.STEPS / parts), ends[:-1])
+        changed = functools.partial(_changed, step_of(self.clip_norm, parts))
         return dataclasses.replace(
-            self.unchanged, arrays=tuple(map(_changed, self.unchanged.arrays, changes))
+            self.unchanged, arrays=tuple(map(changed, self.unchanged.arrays, np.split(noisy, ends[:-1])))
         )
 
 
-def _changed(array: replies.Array, change: grid.Reals) -> replies.Array:
-    return array.with_change(lambda start, stop: change[start:stop])
+def step_of(clip_norm: float, parts: int) -> float:
+    """Return the change of the average for one step of the sum."""
+    return clip_norm / grid.STEPS / parts
+
+
+def _changed(step: float, array: replies.Array, noisy: grid.Integers) -> replies.Array:
+    changed = array.with_change(lambda start, stop: noisy[start:stop] * step)
+    return dataclasses.replace(changed, noisy_steps=noisy)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -23,6 +23,7 @@ from edge_agent.gate.filters import replies, standard
 from edge_agent.gate.privacy import budget_file, mechanism, turns
 from federation import durable
 from federation.api import release
+from federation.masks import messages as mask_messages
 from federation.privacy import budget, grid
 from federation.wire import codec
 
@@ -59,6 +60,20 @@ class PrivacyStep:
         reply = standard.round_metrics(reply, {"decimals": str(request.release.metric_decimals)})
         return dataclasses.replace(reply, passed=(*reply.passed, "privacy"))
 
+    def needed_noise(self) -> mask_messages.Noise | None:
+        """Return the noise of the next update; None if masks cannot share it. Raises: replies.Refused."""
+        rule, masks = self._route.release, self._route.masks
+        # Strangers may add no noise. Rounding is private only after all noise was added.
+        if masks is None or masks.known_keys is None or rule is None or rule.round_to:
+            return None
+        try:
+            cost = self._cost(self._budgets.read(self._terms), "arrays", rule)
+        except budget_file.BudgetLost as error:
+            raise replies.Refused(str(error)) from error
+        step = mechanism.step_of(self._terms.clip_norm, self._terms.privacy.parts)
+        # `combine` refuses a spent budget, unless the message is the one that has spent it.
+        return mask_messages.Noise(step=step, sigma=mechanism.sigma_of(cost) if cost > 0 else 1.0)
+
     def _question(self, request: reading.Request) -> mechanism.Question:
         header = request.message.header
         if reading.trains(header):
@@ -83,10 +98,13 @@ class PrivacyStep:
         cost = self._cost(ledger, question.kind, request.release)
         self._check(ledger, cost)
         await waiting.in_thread(durable.make_directory, self._sums, 0o700)
+        sigma = mechanism.sigma_of(cost)
+        if request.shared_noise is not None:
+            sigma = request.shared_noise.own_sigma(sigma)
         schedule = turns.Turns(self._terms, self._directory)
         total = await schedule.total(question, ask)
         try:
-            noisy = mechanism.noisy_sum(total, mechanism.sigma_of(cost), self._secret, digest.encode())
+            noisy = mechanism.noisy_sum(total, sigma, self._secret, digest.encode())
             await waiting.in_thread(self._charge, question.kind, digest, cost, noisy)
         except Exception:
             await schedule.until_reply_time()
@@ -104,6 +122,7 @@ class PrivacyStep:
             [metric.manifest() for metric in self._terms.privacy.metrics],
             request.release.app_metrics,
             self._terms.clip_norm,
+            request.shared_noise,  # a sum with a share of noise must never leave in another way
         )
         return hashlib.sha256(repr(identity).encode()).hexdigest()[:32]
 

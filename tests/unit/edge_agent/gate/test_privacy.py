@@ -19,6 +19,7 @@ from edge_agent.gate.filters import replies
 from edge_agent.gate.privacy import mechanism, notes, step, turns
 from federation.api import dataset
 from federation.api.release import Release
+from federation.masks import messages, rules
 from federation.policy import decision
 from federation.privacy import accountant, budget, grid
 from federation.wire import assignments
@@ -57,9 +58,10 @@ class Edge:
         )  # fmt: skip
         gate = step.PrivacyStep(route, allowed.privacy, self.state)
 
-        async def answer(message_id, change=0.0, *, kind="train", size=3, is_last_round=True):
+        async def answer(message_id, change=0.0, *, kind="train", size=3, is_last_round=True, shared=None):
             message = filtered_edge.message(message_id, {"weights": np.zeros(size)}, kind)
             request = reading.request_of(message, allowed.release, examples=40, is_last_round=is_last_round)
+            request = dataclasses.replace(request, shared_noise=shared)
 
             async def ask(copy):
                 reply = request.unchanged.with_changes(lambda zeros: zeros + change)
@@ -296,3 +298,13 @@ def test_each_copy_gets_the_rule_with_a_time_grid_and_without_the_minimum(edge):
     rule = Release(arrays=("weights",), minimum_examples=11, reply_interval_seconds=0)
     applied = edge.decide("a", protection(replyTime="Fixed"), release=rule).release
     assert applied == Release(arrays=("weights",), metric_names=("accuracy",), reply_interval_seconds=1)
+
+
+async def test_a_sum_with_a_share_of_noise_is_repeated_only_for_its_own_round(edge):
+    answer = edge.training(rounds=3)
+    share = rules.SharedNoise(messages.Noise(step=1, sigma=1e9), 1000.0, b"first")
+    first = values(await answer("m", size=999, shared=share))
+    assert np.array_equal(values(await answer("m", size=999, shared=share)), first)
+    second = values(await answer("m", size=999, shared=dataclasses.replace(share, round_digest=b"second")))
+    assert not np.array_equal(second, first)
+    assert values(await answer("m", size=999)).std() > 100 * first.std()

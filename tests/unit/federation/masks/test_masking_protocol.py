@@ -276,7 +276,7 @@ def test_each_sum_that_may_be_unmasked_has_all_noise_from_known_members(sigmas: 
     claimed = enumerate((*sigmas, 10**6, 10**6))
     hub.invite(range(7), noise={index: messages.Noise(step=0.5, sigma=sigma) for index, sigma in claimed})
     for arrived in itertools.combinations(range(5), 3):
-        variance = sum(hub.round.sigma(index) ** 2 for index in arrived)
+        variance = sum(hub.round.shared_noise(index).sigma ** 2 for index in arrived)
         assert variance * (1 + 1e-12) >= max(sigmas[index] for index in arrived) ** 2
         assert len(set(sigmas)) > 1 or variance == pytest.approx(81)
 
