@@ -220,6 +220,8 @@ class Controller:
         if (is_expelled and not is_deleted) != (name in self._expelled):
             self._expelled ^= {name}
             self._apply_revocations()
+        elif self._deleted and min(self._deleted.values()) <= self._now():
+            self._apply_revocations()
         self.notify_cluster(name)
 
     async def _loop(self) -> None:

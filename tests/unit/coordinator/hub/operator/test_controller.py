@@ -104,6 +104,9 @@ class Edges:
         self.queried.append(cluster)
         return self.has_session(cluster)
 
+    def cannot_mask(self, cluster: str) -> bool:
+        return False
+
     def has_session(self, cluster: str) -> bool:
         return cluster not in self.lost
 
