@@ -54,7 +54,7 @@ def gather(
     resources = [entry for path in settings.resources for entry in _read(path)]
     if settings.resumed_uid and resources:
         resources[0]["metadata"]["uid"] = settings.resumed_uid
-    token_uses = TokenUses(state / "used-tokens.json")
+    token_uses = TokenUses(state)
     secrets = [token_uses.secret_of(token.record()) for token in settings.join_tokens]
 
     def on_change(change: stores.Change) -> None:
@@ -77,15 +77,20 @@ def gather(
 
 
 class TokenUses:
-    """A file with the uses of join tokens, so that a restart does not make them valid again.
+    """A file for each used join token, so that a restart does not make it valid again.
 
     Which tokens have a certificate is kept only in memory, like the EdgeClusters. After a restart the hub
     would otherwise treat earlier clusters as removed when they join again.
     """
 
-    def __init__(self, path: pathlib.Path) -> None:
-        self._path = path
-        self._uses: dict[str, dict[str, str]] = json.loads(path.read_text()) if path.exists() else {}
+    def __init__(self, state_directory: pathlib.Path) -> None:
+        self._directory = state_directory / "used-tokens"
+        processes.make_private_directory(self._directory)
+        combined = state_directory / "used-tokens.json"  # earlier versions wrote all uses into it
+        self._uses: dict[str, dict[str, str]] = json.loads(combined.read_bytes()) if combined.exists() else {}
+        self._uses |= {
+            file.stem: json.loads(file.read_bytes()) for file in self._directory.glob("[!.]*.json")
+        }
 
     def secret_of(self, record: tokens.TokenRecord) -> stores.Object:
         if use := self._uses.get(record.token_id):
@@ -100,16 +105,18 @@ class TokenUses:
     def save(self, change: stores.Change) -> None:
         """Write the use in a token's Secret. Raises: OSError."""
         record = token_secrets.record_of(change.object)
-        uses = {token_id: use for token_id, use in self._uses.items() if token_id != record.token_id}
+        use = {}
         if record.used_at is not None:
-            uses[record.token_id] = {
+            use = {
                 "cluster": record.used_by,
                 "key_sha256": record.used_key_sha256,
                 "at": record.used_at.isoformat(),
             }
-        if uses != self._uses:
-            processes.write_private_file(self._path, json.dumps(uses).encode())
-            self._uses = uses
+        if use != self._uses.get(record.token_id, {}):
+            processes.write_private_file(
+                self._directory / f"{record.token_id}.json", json.dumps(use).encode()
+            )
+            self._uses[record.token_id] = use
 
 
 def _read(path: pathlib.Path) -> list[dict[str, Any]]:

@@ -122,8 +122,8 @@ class Hub:
 
     async def until_used(self, token: int) -> None:
         """Wait until the token can admit no other cluster."""
-        used = self.directory / "state" / "used-tokens.json"
-        await waiting.until_async(lambda: used.exists() and self.tokens[token].token_id in used.read_text())
+        used = self.directory / "state" / "used-tokens" / f"{self.tokens[token].token_id}.json"
+        await waiting.until_async(lambda: used.exists() and "cluster" in used.read_text())
 
     async def aggregator(self) -> runtimes.Workload:
         """The aggregator's workload, once it was started."""
@@ -830,7 +830,7 @@ async def test_leaving_ends_a_membership_until_the_cluster_joins_again(hub: Hub)
                 e["message"] for e in after_leaving["conditions"] if e["type"] == type_
             )
         assert after_leaving["datasets"] == []
-        assert await denied(Agent(channel).call.read()) is denials.Reason.REVOKED
+        assert await denied(Agent(channel).hello()) is denials.Reason.REVOKED
         renewal = pb_grpc.EnrollmentStub(channel).Renew(
             pb.RenewRequest(csr_pem=keys.request(keys.generate()))
         )

@@ -1,7 +1,9 @@
 """Join tokens are used by one key, on a disk and as Secrets, also over a restart of the hub."""
 
 import datetime as dt
+import json
 import pathlib
+import shutil
 from collections.abc import Callable
 
 import pytest
@@ -37,7 +39,7 @@ def local_tokens(path: pathlib.Path) -> token_store.TokenStore:
 def opened(request: pytest.FixtureRequest, tmp_path: pathlib.Path) -> Open:
     """Opens the tokens with one token, as each start of a hub does."""
     if request.param == "files":
-        return lambda: local_tokens(tmp_path / "used.json")
+        return lambda: local_tokens(tmp_path)
     secrets = memory.MemoryStore([token_secrets.secret_of(RECORD, "hub")])
     return lambda: token_store.TokenStore(secrets, "hub")
 
@@ -104,16 +106,30 @@ async def test_unknown_malformed_and_expired_tokens_are_refused(opened: Open) ->
 
 async def test_uses_are_readable_by_this_user_only(tmp_path: pathlib.Path) -> None:
     """And hold no token."""
-    path = tmp_path / "used.json"
-    await local_tokens(path).redeem(TOKEN.text, "zurich", KEY, NOW)
+    await local_tokens(tmp_path).redeem(TOKEN.text, "zurich", KEY, NOW)
+    path = tmp_path / "used-tokens" / f"{TOKEN.token_id}.json"
     assert path.stat().st_mode & 0o777 == 0o600
     assert TOKEN.secret not in path.read_text()
 
 
+async def test_the_file_of_an_earlier_version_counts_and_is_not_rewritten(tmp_path: pathlib.Path) -> None:
+    uses = json.dumps({TOKEN.token_id: {"cluster": "zurich", "key_sha256": KEY, "at": NOW.isoformat()}})
+    (tmp_path / "used-tokens.json").write_text(uses)
+    tokens = local_tokens(tmp_path)
+    assert await reason(tokens, cluster="budapest") is denials.Reason.TOKEN_USED
+
+    await tokens.release(await tokens.redeem(TOKEN.text, "zurich", KEY, NOW))
+    await local_tokens(tmp_path).redeem(TOKEN.text, "budapest", OTHER_KEY, NOW)
+
+    assert await reason(local_tokens(tmp_path)) is denials.Reason.TOKEN_USED
+    assert (tmp_path / "used-tokens.json").read_text() == uses
+
+
 async def test_a_use_that_cannot_be_written_down_is_none(tmp_path: pathlib.Path) -> None:
     """Else the hub after this one would let another in with the same token."""
-    path = tmp_path / "away" / "used.json"
+    path = tmp_path / "away"
     tokens = local_tokens(path)
+    shutil.rmtree(path)
     for _ in range(2):
         with pytest.raises(FileNotFoundError):
             await tokens.redeem(TOKEN.text, "zurich", KEY, NOW)
