@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import argparse
 import os
-import resource
 from pathlib import Path
 
-from federation.runtime import allocator, lifeline
+from federation.runtime import allocator, lifeline, open_files
 from federation.telemetry import logs
 from federation.trust import tls
 from federation.wire import proxies
@@ -21,8 +20,7 @@ def main() -> None:
     lifeline.hold()
     lifeline.exit_on_sigterm()  # everything important is in the journal
     allocator.return_large_blocks()
-    _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))  # each 64 MB of replies need an open file
+    open_files.raise_limit()  # each 64 MB of replies need an open file
     tls.require()  # before flwr, which imports grpc
 
     from coordinator.aggregator import app, config

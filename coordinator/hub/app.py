@@ -17,7 +17,7 @@ from federation.trust import tls  # before grpc
 
 from coordinator.hub import server, suspension  # isort: skip
 from coordinator.hub import event_stream as publishing  # isort: skip
-from federation.runtime import hardening, lifeline, tasks
+from federation.runtime import hardening, lifeline, open_files, tasks
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -91,6 +91,7 @@ def main(config_path: pathlib.Path) -> int:
 
     tls.require()
     hardening.restrict_process()
+    open_files.raise_limit()
     try:
         settings = settings_files.read(config_path, config.CoordinatorConfig)
     except (OSError, ValueError) as error:

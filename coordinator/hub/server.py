@@ -54,6 +54,9 @@ SERVER_OPTIONS = (
     ("grpc.so_reuseport", 0),
     # An agent or an aggregator has one session, and a few short calls besides.
     ("grpc.max_concurrent_streams", 64),
+    # After a restart all agents call at once. By default gRPC cancels calls at random once 1,000 are waiting.
+    ("grpc.server.max_pending_requests", 10_000),
+    ("grpc.server.max_pending_requests_hard_limit", 12_000),
 )
 
 ENROLLMENT_OPTIONS = (

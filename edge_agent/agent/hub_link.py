@@ -83,6 +83,15 @@ class _SessionEnded(Exception):
     """The session has ended; a new one may be opened."""
 
 
+class _Deferred(Exception):
+    """The hub is greeting other agents, and has named a time to return."""
+
+    def __init__(self, delay_seconds: float) -> None:
+        self.delay_seconds = min(
+            max(delay_seconds, credentials.FIRST_BACKOFF_SECONDS), credentials.LONGEST_BACKOFF_SECONDS
+        )
+
+
 OnAssignments = Callable[[str, tuple[assignments.Assignment, ...]], None]
 """Receives the hub's name and its complete list of assignments."""
 
@@ -187,6 +196,10 @@ class Link:
                 async with self._session() as session:
                     failures = 0
                     await self._serve(*session)
+            except _Deferred as deferred:
+                failures = 0
+                _log.info("hub is busy", delay_seconds=round(deferred.delay_seconds, 3))
+                await self._back_off(deferred.delay_seconds)
             except (
                 _SessionEnded,
                 asyncio.InvalidStateError,  # of a write to a call that has ended
@@ -228,6 +241,7 @@ class Link:
                     agent_version=self._agent_version,
                     serves_models=self._on_served is not None,
                     masks_updates=True,
+                    returns_when_told=True,
                 )
                 async with asyncio.timeout(WELCOME_TIMEOUT_SECONDS):
                     await calls.admitted(call)
@@ -329,6 +343,8 @@ def _handle_goodbye(goodbye: hanse_pb2.Goodbye) -> None:
         raise PermanentlyDenied(
             goodbye.reason, goodbye.message or f"the hub closed the session: {goodbye.reason}"
         )
+    if goodbye.return_after_seconds > 0:
+        raise _Deferred(goodbye.return_after_seconds)
     raise _SessionEnded(goodbye.message or f"the hub closed the session: {goodbye.reason}")
 
 

@@ -106,16 +106,18 @@ class AgentMessage(_message.Message):
     def __init__(self, hello: _Optional[_Union[AgentHello, _Mapping]] = ..., datasets: _Optional[_Union[OfferedDatasets, _Mapping]] = ..., assignment: _Optional[_Union[AssignmentStatus, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., leaving: _Optional[_Union[Leaving, _Mapping]] = ..., serving: _Optional[_Union[ServingStatus, _Mapping]] = ...) -> None: ...
 
 class AgentHello(_message.Message):
-    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates")
+    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates", "returns_when_told")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     AGENT_VERSION_FIELD_NUMBER: _ClassVar[int]
     SERVES_MODELS_FIELD_NUMBER: _ClassVar[int]
     MASKS_UPDATES_FIELD_NUMBER: _ClassVar[int]
+    RETURNS_WHEN_TOLD_FIELD_NUMBER: _ClassVar[int]
     protocol: ProtocolRange
     agent_version: str
     serves_models: bool
     masks_updates: bool
-    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ...) -> None: ...
+    returns_when_told: bool
+    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ..., returns_when_told: _Optional[bool] = ...) -> None: ...
 
 class OfferedDatasets(_message.Message):
     __slots__ = ("datasets",)
@@ -363,14 +365,16 @@ class InstalledApp(_message.Message):
     def __init__(self, client_app: _Optional[str] = ..., server_app: _Optional[str] = ...) -> None: ...
 
 class Goodbye(_message.Message):
-    __slots__ = ("reason", "message", "may_return")
+    __slots__ = ("reason", "message", "may_return", "return_after_seconds")
     REASON_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     MAY_RETURN_FIELD_NUMBER: _ClassVar[int]
+    RETURN_AFTER_SECONDS_FIELD_NUMBER: _ClassVar[int]
     reason: str
     message: str
     may_return: bool
-    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., may_return: _Optional[bool] = ...) -> None: ...
+    return_after_seconds: float
+    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., may_return: _Optional[bool] = ..., return_after_seconds: _Optional[float] = ...) -> None: ...
 
 class IssueClientCertificateRequest(_message.Message):
     __slots__ = ("namespace", "name", "dataset", "csr_pem")

@@ -19,6 +19,7 @@ from tests.bench import (
     memory,
     parts,
     planning,
+    reconnect,
     report,
     rounds,
     runner,
@@ -29,6 +30,7 @@ RESULTS = hanse.ROOT / "bench-results"
 
 PARTS = (
     rounds.PART,
+    reconnect.PART,
     memory.PART,
     gate_cost.PART,
     hospitals.PART,

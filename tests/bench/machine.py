@@ -33,9 +33,14 @@ def _memory() -> str:
     return f"{int(kilobytes) / 1e6:.0f} GB" if kilobytes else ""
 
 
-def memory_bytes() -> int:
-    """What this process has in memory now."""
-    kilobytes = _first(Path("/proc/self/status"), r"^VmRSS:\s+(\d+) kB$")
+def processor_seconds(pid: int) -> float:
+    user_ticks, system_ticks = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[11:13]
+    return (int(user_ticks) + int(system_ticks)) / os.sysconf("SC_CLK_TCK")
+
+
+def memory_bytes(pid: int | None = None) -> int:
+    """What a process has in memory now; by default this one."""
+    kilobytes = _first(Path(f"/proc/{pid or 'self'}/status"), r"^VmRSS:\s+(\d+) kB$")
     return int(kilobytes or 0) * 1024
 
 

@@ -10,15 +10,17 @@ which have a schema, and to users' terminals.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import pathlib
+import random
 import re
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Any, NoReturn
 
 from coordinator.hub.enrollment import authority, edge_clusters, service
 from coordinator.hub.planning import snapshot
-from coordinator.hub.sessions import links
+from coordinator.hub.sessions import admission, links
 from coordinator.hub.storage import app_bundles
 from federation.api import cluster as api
 from federation.api import cluster as cluster_api
@@ -60,6 +62,20 @@ _EXPELLED = (
     "It was expelled: its certificate is revoked. To let it back in, approve it with "
     "`hanse clusters approve {}` and let its operator join again."
 )
+
+
+def _caller(context: Any) -> identities.ClusterIdentity:
+    identity = interceptors.peer_identity(context)
+    if not isinstance(identity, identities.ClusterIdentity):
+        raise denials.Denied(denials.Reason.NOT_AUTHORISED, identity=identity.uri, method="Control")
+    return identity
+
+
+def _goodbye_of(deferred: admission.Deferred) -> pb.Goodbye:
+    busy = denials.denial(denials.Reason.BUSY, detail=deferred)
+    return pb.Goodbye(
+        reason=busy.reason, message=busy.message, may_return=True, return_after_seconds=deferred.delay_seconds
+    )
 
 
 def _read_chunk(path: pathlib.Path, start: int) -> bytes:
@@ -112,26 +128,44 @@ class Control(pb_grpc.ControlServicer):
         self._now = now
         self._heartbeat_seconds = heartbeat_interval_seconds
         self._terms = terms
+        self._admission = admission.Admission(random.SystemRandom())
 
     async def Session(self, requests: AsyncIterator[pb.AgentMessage], context: Any) -> None:
         """Serve one agent until either side ends the session."""
-        name = await self._authorised_cluster(context)
         first = await links.hello(requests)
         if first.WhichOneof("body") != "hello":
             raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="the first message is no hello")
         version = protocol.agree(first.hello.protocol)
         if isinstance(version, denials.Denial):
             raise denials.Denied(version)
-        link = self._registry.open(
-            name, serves_models=first.hello.serves_models, masks_updates=first.hello.masks_updates
-        )
+        async with contextlib.AsyncExitStack() as turn:
+            # An older agent would take a deferral as a failure, and stay away for up to 30 seconds.
+            if first.hello.returns_when_told:
+                try:
+                    await turn.enter_async_context(self._admission.turn(_caller(context).cluster))
+                except admission.Deferred as deferred:
+                    await context.write(pb.HubMessage(goodbye=_goodbye_of(deferred)))
+                    return
+            await self._serve(first.hello, version, requests, context, end_turn=turn.aclose)
+
+    async def _serve(
+        self,
+        hello: pb.AgentHello,
+        version: int,
+        requests: AsyncIterator[pb.AgentMessage],
+        context: Any,
+        end_turn: Callable[[], Awaitable[None]],
+    ) -> None:
+        name = await self._authorised_cluster(context)
+        link = self._registry.open(name, serves_models=hello.serves_models, masks_updates=hello.masks_updates)
         reason, message = (
             Reason.SESSION_CLOSED,
             "Its agent's session ended; the agent connects again by itself.",
         )
         try:
             _log.info("agent connected", cluster=name, protocol=version)
-            await self._opened(name, first.hello.agent_version, version, interceptors.peer(context))
+            await self._opened(name, hello.agent_version, version, interceptors.peer(context))
+            await end_turn()
             failpoints.reach("coordinator.session-written")
             welcome = pb.AgentWelcome(
                 protocol=version, heartbeat_interval_seconds=self._heartbeat_seconds, hub=self._hub
@@ -197,9 +231,7 @@ class Control(pb_grpc.ControlServicer):
         return self._registry.assigned(name)
 
     async def _authorised_cluster(self, context: Any) -> str:
-        identity = interceptors.peer_identity(context)
-        if not isinstance(identity, identities.ClusterIdentity):
-            raise denials.Denied(denials.Reason.NOT_AUTHORISED, identity=identity.uri, method="Control")
+        identity = _caller(context)
         resource = await self._cluster_store.find(identity.cluster)
         if resource is None:
             raise denials.Denied(

@@ -1,0 +1,48 @@
+"""Agents of this version and of earlier ones at a hub that has no turn left for a greeting."""
+
+import pathlib
+import random
+import time
+from collections.abc import AsyncIterator
+
+import pytest
+import structlog.testing
+
+from coordinator.hub.sessions import admission
+from edge_agent.agent import hub_link
+from federation.runtime import tasks
+from tests.fakes import waiting
+from tests.loopback.test_gateway import Agent, Hub, running
+
+
+@pytest.fixture
+async def hub(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Hub]:
+    monkeypatch.setattr(admission, "CONCURRENT_GREETINGS", 0)
+    monkeypatch.setattr(admission, "QUEUE_SECONDS", 0.6)
+    async with running(Hub(tmp_path)) as started:
+        yield started
+
+
+async def test_an_agent_returns_when_it_is_told_to(hub: Hub) -> None:
+    identity = await hub.join("zurich")
+    channel = identity.reloading_channel(hub.endpoints.control_address, hub.endpoints.control_server_name)
+    link = hub_link.Link(
+        channel, agent_version="0.1", rng=random.Random(1), on_assignments=lambda *_: None, reports=tuple
+    )
+
+    def delays() -> list[float]:
+        return [line["delay_seconds"] for line in lines if line["event"] == "hub is busy"]
+
+    began = time.monotonic()
+    with structlog.testing.capture_logs() as lines:
+        await tasks.together(link.run(), waiting.until_async(lambda: len(delays()) >= 2))
+    await channel.close()
+
+    assert delays()[0] == pytest.approx(0.3, abs=0.01)
+    assert time.monotonic() - began >= 2 * admission.QUEUE_SECONDS + 0.3
+    assert not hub.app.control_guard.denied  # an alert counts denials
+
+
+async def test_an_agent_that_knows_no_time_to_return_is_greeted(hub: Hub) -> None:
+    async with hub.channel(await hub.join("zurich")) as channel:
+        assert (await Agent(channel).take_part()).name == "hospitals"
