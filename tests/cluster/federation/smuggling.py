@@ -40,7 +40,7 @@ def train(message, context):
     arrays = ArrayRecord({name: Array(sent.numpy() + 1) for name, sent in message.content["arrays"].items()})
     metrics = MetricRecord({"num-examples": 20})
     content = RecordDict({"arrays": arrays, "metrics": metrics})
-    bias, crashed = arrays["bias"], pathlib.Path.home() / "crashed"
+    bias = arrays["bias"]
     match way:
         case "array of the hub":
             arrays["spare"] = Array(np.array(row, np.float32))
@@ -67,8 +67,9 @@ def train(message, context):
             return Message(Error(2, text), reply_to=message)
         case "exception":
             raise ValueError(text)
-        case "termination message" if not crashed.exists():
-            crashed.touch()
+        case "termination message":
+            while not os.path.exists("/tmp/let-go"):
+                time.sleep(0.2)
             print(as_text(data["rows"]["log line"]), flush=True)
             last_words = {"reason": "AppNotLoadable", "message": text}
             pathlib.Path("/dev/termination-log").write_text(json.dumps(last_words))
@@ -80,7 +81,8 @@ def train(message, context):
     return Message(content, reply_to=message)
 """
 
-_STEPS = ("honest", *(f"bit {position}" for position in range(len(BITS))), *WAYS, "connection")
+_STEPS = ("honest", *(f"bit {position}" for position in range(len(BITS))), *WAYS[:-2], "connection", WAYS[-1])
+"""The last step ends the client, with a log line and a termination message."""
 
 SERVER_APP = """
 import json, threading, time

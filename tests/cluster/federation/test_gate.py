@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import dataclasses
 import json
+import pathlib
 from collections.abc import Iterator
 from typing import Any
 
@@ -10,7 +12,7 @@ import pytest
 
 from simulations.lab.bare import layout, provider
 from tests.cluster import labs, searching
-from tests.cluster.federation import probes, smuggling, test_deaths, trainings
+from tests.cluster.federation import counting, probes, smuggling, test_deaths, trainings
 from tests.cluster.federation.faults import Injector
 from tests.cluster.federation.trainings import HUB, Clusters, Manifest
 
@@ -19,11 +21,23 @@ reference = test_deaths.reference
 
 GUARDED, CONTROL = "smuggling-guarded", "smuggling-control"
 ROWS = {GUARDED: smuggling.new_rows(), CONTROL: smuggling.new_rows()}
+NEEDLES = {
+    f"{name}/{way}/{number}": form
+    for name, rows in ROWS.items()
+    for way, row in rows.items()
+    for number, form in enumerate(smuggling.forms(row))
+}
 RELEASE = {"arrays": ["weights", "bias"]}
 LISTENER_PORT = 8080
 
-Replies = dict[str, dict[str, Manifest]]
-"""What the ServerApp received, by training and way."""
+
+@dataclasses.dataclass(frozen=True)
+class Evidence:
+    replies: dict[str, dict[str, Manifest]]
+    """What the ServerApp received, by training and way."""
+    stored: dict[str, list[str]]
+    """The hub's files with a row, by the row's label in NEEDLES."""
+    client_logs: list[str]
 
 
 def log_of(clusters: Clusters, cluster: str, namespace: str, name: str) -> str:
@@ -51,8 +65,28 @@ def declare(clusters: Clusters, edge: str, name: str, **rule: Any) -> None:
         clusters.kubectl(edge, "patch", "edgedataset", name, "-n", "hanse", "--type=merge", "-p", examples)
 
 
+def collect(clusters: Clusters, edge: str, hub_disk: pathlib.Path) -> Evidence:
+    """Search the hub while it has the journals, and again after the clients have failed."""
+    replies = {name: replies_of(clusters, name) for name in ROWS}
+    client_logs = [log_of(clusters, edge, "hanse", name) for name in ROWS]
+    stored = searching.found_in(hub_disk, NEEDLES)
+    # One session carries the agent's reports in order. So the control's comes after any about the other.
+    for name in (GUARDED, CONTROL):
+        crash(clusters, edge, name)
+    clusters.until(CONTROL, lambda status: trainings.of_cluster(status, edge)["state"] == "Failed", every=2)
+    return Evidence(replies, searching.found_in(hub_disk, NEEDLES) | stored, client_logs)
+
+
+def crash(clusters: Clusters, edge: str, name: str) -> None:
+    client = counting.Victim(clusters, edge, name)
+    about = client.pod()["metadata"]
+    command = ("exec", "-n", "hanse", about["name"], "--", "python3", "-c", "open('/tmp/let-go', 'w')")
+    clusters.kubectl(edge, *command, check=False)  # it may end with its container
+    trainings.eventually(lambda: client.uid() != about["uid"], f"the end of the client of {name}")
+
+
 @pytest.fixture(scope="class")
-def replies(clusters: Clusters, bare: provider.Bare) -> Iterator[Replies]:
+def evidence(clusters: Clusters, bare: provider.Bare) -> Iterator[Evidence]:
     """Run the app under a rule that releases two arrays, and under one without `release`."""
     edge = clusters.edges[0]
     places = {
@@ -71,45 +105,41 @@ def replies(clusters: Clusters, bare: provider.Bare) -> Iterator[Replies]:
                     server_app=smuggling.SERVER_APP,
                     clusters={"minimum": 1},
                     round={"deadlineSeconds": 600},
+                    client={"maximumRestarts": 0},
                     updateChecks={"structure": "Any"},
                 )
-            yield {name: replies_of(clusters, name) for name in (CONTROL, GUARDED)}
+            yield collect(clusters, edge, bare.node(HUB).cluster.directory)
         finally:
             clusters.kubectl(HUB, "delete", "ft", GUARDED, CONTROL, "-n", trainings.NAMESPACE, check=False)
 
 
 class TestSmuggling:
     @pytest.mark.promise("An app gets no rows past a rule that releases two arrays")
-    def test_rows_reach_the_hub_only_without_the_rule(self, replies: Replies, bare: provider.Bare) -> None:
+    def test_rows_reach_the_hub_only_without_the_rule(self, evidence: Evidence) -> None:
         """The hub's disk has its etcd, the journals, the histories and the logs of all pods."""
-        needles = {
-            f"{name}/{way}/{number}": form
-            for name in replies
-            for way, row in ROWS[name].items()
-            for number, form in enumerate(smuggling.forms(row))
-        }
-        stored = searching.found_in(bare.node(HUB).cluster.directory, needles)
-        received = [label for label, needle in needles.items() if needle in json.dumps(replies).encode()]
+        stored, printed = evidence.stored, json.dumps(evidence.replies).encode()
+        received = [label for label, needle in NEEDLES.items() if needle in printed]
         arrived = {label.rpartition("/")[0] for label in (*stored, *received)}
         assert arrived == {f"{CONTROL}/{way}" for way in smuggling.WAYS}, stored
         assert any("journal" in path for paths in stored.values() for path in paths)
 
-    def test_the_two_arrays_arrive(self, replies: Replies) -> None:
-        values = {name: array["values"] for name, array in replies[GUARDED]["honest"]["arrays"].items()}
+    def test_the_two_arrays_arrive(self, evidence: Evidence) -> None:
+        values = {
+            name: array["values"] for name, array in evidence.replies[GUARDED]["honest"]["arrays"].items()
+        }
         assert values == {"arrays/weights": [1, 1], "arrays/bias": [1], "arrays/spare": [0] * 6}
 
-    def test_delays_below_the_interval_say_nothing(self, replies: Replies) -> None:
+    def test_delays_below_the_interval_say_nothing(self, evidence: Evidence) -> None:
         def seems_slow(name: str, bit: int) -> bool:
             """The shortest of several replies counts, because a busy machine delays some."""
             ways = [f"bit {position}" for position, value in enumerate(smuggling.BITS) if value == bit]
-            return all(replies[name][way]["seconds"] >= smuggling.SLOW_SECONDS for way in ways)
+            return all(evidence.replies[name][way]["seconds"] >= smuggling.SLOW_SECONDS for way in ways)
 
         assert [seems_slow(CONTROL, bit) for bit in (0, 1)] == [False, True]
         assert [seems_slow(GUARDED, bit) for bit in (0, 1)] == [True, True]
 
-    def test_the_app_reaches_neither_hub_nor_listener(self, replies: Replies, clusters: Clusters) -> None:
-        for name in replies:
-            assert probes.probed(log_of(clusters, clusters.edges[0], "hanse", name)) == {"training": []}
+    def test_the_app_reaches_neither_hub_nor_listener(self, evidence: Evidence) -> None:
+        assert [probes.probed(log) for log in evidence.client_logs] == [{"training": []}] * 2
 
 
 def replace_agent_pod(injector: Injector) -> None:
