@@ -61,10 +61,10 @@ class Admission:
             return decision.Refused(
                 _Reason.PRIVACY_BUDGET_LOST, decided.rule, f"{title} is private, and {error}"
             )
-        others = set(map(_key, assigned)) - {key}
-        self._admitted = {peer: terms for peer, terms in self._admitted.items() if peer in others}
+        peer_keys = set(map(_key, assigned)) - {key}
+        self._admitted = {peer: terms for peer, terms in self._admitted.items() if peer in peer_keys}
         available = protection.limit - ledger.spent(protection) + ledger.account(key).spent
-        available -= self._reserved(ledger, protection, others)
+        available -= self._reserved(ledger, protection, peer_keys)
         restricted = private_data.restrict(request, decided, protection, available)
         if isinstance(restricted, decision.Allowed) and restricted.privacy is not None:
             self._admitted[key] = restricted.privacy

@@ -1,7 +1,7 @@
 """Divides the directory of a data set.
 
-Each file is shared, or a person's, or a table. Any other file is refused, because nobody has said whose it
-is. Hidden files are left out.
+Each file is shared, or a person's, or a table. Any other file is refused, because its person
+is unknown. Hidden files are left out.
 """
 
 from __future__ import annotations

@@ -95,9 +95,9 @@ class Ledger(_Record):
     def related(self, marks: Iterable[str]) -> set[str]:
         """Return the marks together with all that their data had before."""
         related = set(marks)
-        others = {account.marks for account in self.accounts.values()}
-        while linked := {marks for marks in others if overlap(marks, related)}:
-            others -= linked
+        charged_marks = {account.marks for account in self.accounts.values()}
+        while linked := {marks for marks in charged_marks if overlap(marks, related)}:
+            charged_marks -= linked
             related.update(*linked)
         return related
 
@@ -111,9 +111,9 @@ def account_key(training_uid: str, dataset_name: str) -> str:
     return f"{dataset_name}/{training_uid}"
 
 
-def overlap(marks: Iterable[str], others: Collection[str]) -> bool:
+def overlap(marks: Iterable[str], charged_marks: Collection[str]) -> bool:
     """Whether they have a mark in common, or a directory and one below it."""
-    return any(mark.startswith(peer) or peer.startswith(mark) for mark in marks for peer in others)
+    return any(mark.startswith(peer) or peer.startswith(mark) for mark in marks for peer in charged_marks)
 
 
 def protection_of(spec: dataset.EdgeDatasetSpec) -> Protection | None:

@@ -32,7 +32,7 @@ def budget(
         typer.Option(
             "--plan",
             help="Train on this machine with several epsilons, and show the metrics. This spends no budget "
-            "and protects nobody, so give DIR public or synthetic rows, as many as the real ones.",
+            "and protects no person, so give DIR public or synthetic rows, as many as the real ones.",
         ),
     ] = False,
     epsilons: Annotated[

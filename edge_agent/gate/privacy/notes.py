@@ -7,7 +7,7 @@ import pathlib
 from federation import durable
 
 TURN = "turn"
-"""Whose copies are to run now, from 0."""
+"""The current turn, from 0."""
 ANSWERED = "answered"
 """How many copies answered the last message. It depends on the data, so only the owner may see it."""
 

@@ -57,9 +57,11 @@ class Turns:
                 notes.write(self._directory, notes.TURN, turn)
                 begins_at = self._ends_at if self._is_fixed else self._clock()
                 self._ends_at = begins_at + self._protection.privacy.turn_seconds
-                asked = [asking.create_task(add(copy)) for copy in copies]
+                turn_tasks = [asking.create_task(add(copy)) for copy in copies]
                 await (
-                    asyncio.sleep(self._ends_at - self._clock()) if self._is_fixed else asyncio.wait(asked)
+                    asyncio.sleep(self._ends_at - self._clock())
+                    if self._is_fixed
+                    else asyncio.wait(turn_tasks)
                 )
         notes.write(self._directory, notes.TURN, 0)
         notes.write(self._directory, notes.ANSWERED, answered)

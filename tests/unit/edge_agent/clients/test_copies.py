@@ -1,4 +1,4 @@
-"""The copies of a private training: what their pods see, their turns, and what the agent hears of them."""
+"""The copies of a private training: what their pods see, their turns, and their events."""
 
 from __future__ import annotations
 

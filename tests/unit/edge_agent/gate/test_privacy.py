@@ -162,11 +162,11 @@ async def test_the_noise_that_leaves_is_what_was_charged(edge):
 @pytest.mark.looptime
 @pytest.mark.parametrize("fault", ["none", "fails", "raises", "nan", "hangs", "slow"])
 async def test_a_copy_changes_neither_the_time_nor_the_other_copies(tmp_path, fault):
-    question, clock, asked = changes_question(), asyncio.get_running_loop().time, {}
+    question, clock, start_times = changes_question(), asyncio.get_running_loop().time, {}
     began = clock()
 
     async def ask(copy):
-        asked[copy] = round(clock() - began, 3), notes.read(tmp_path, notes.TURN)
+        start_times[copy] = round(clock() - began, 3), notes.read(tmp_path, notes.TURN)
         behaviour = fault if copy == 0 else "none"
         await asyncio.sleep({"hangs": 1e6, "slow": 9}.get(behaviour, 1))
         if behaviour == "raises":
@@ -178,7 +178,7 @@ async def test_a_copy_changes_neither_the_time_nor_the_other_copies(tmp_path, fa
     total = await schedule.total(question, ask)
     await schedule.until_reply_time()
     assert clock() - began == pytest.approx(20 + turns.FINISHING_SECONDS)
-    assert asked == {0: (0, 0), 1: (0, 0), 2: (0, 0), 3: (10, 1)}
+    assert start_times == {0: (0, 0), 1: (0, 0), 2: (0, 0), 3: (10, 1)}
     assert values(question.reply(total, 4)) == pytest.approx(0.1 if fault in ("none", "slow") else 0.075)
 
 
