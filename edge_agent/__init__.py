@@ -14,7 +14,7 @@ through these packages in order:
 7. `gate`: the process through which these messages pass. It enforces what may leave.
 
 For a private data set, `parts` divides the data and `copies` runs a client beside each part.
-`serving` runs the model servers of this edge.
+`serving` runs the model servers of this edge. `pool` runs many simulated edges in two processes.
 
 Start reading in `agent/lifecycle` for the agent and in `client/app` for the client.
 """

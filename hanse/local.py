@@ -74,6 +74,7 @@ def simulate(
     track: str | None = None,
     offline: bool = False,
     private: bool = False,
+    pool: bool | None = None,
     quiet: bool = False,
 ) -> Run:
     """Run a whole federation on this machine, and show its progress.
@@ -83,6 +84,7 @@ def simulate(
     settings: such as {"learning-rate": 0.1, "spec.clusters.minimum": 2}.
     timeout: seconds, or a text such as "10m".
     resume: continue the latest unfinished run of `directory`, which may also name a run.
+    pool: whether the edges share processes (default: if they are many).
     track: the URL of an MLflow server, or wandb://ENTITY/PROJECT.
 
     Raises: Error; TrainingFailed unless it completes; KeyboardInterrupt after it has stored the last model.
@@ -92,10 +94,12 @@ def simulate(
         place = None if directory is None else calls.path(directory)
         earlier, resumed = resuming.find(place) if resume else (None, None)
         if earlier and resumed:
-            request = _request(resumed.federation(earlier), rounds, settings, edges, track, offline, private)
+            request = _request(
+                resumed.federation(earlier), rounds, settings, edges, track, offline, private, pool
+            )
             request = resuming.repeated(earlier, resumed, request)
         else:
-            request = _request(place, rounds, settings, edges, track, offline, private)
+            request = _request(place, rounds, settings, edges, track, offline, private, pool)
         simulation = local_run.planned(
             request, notes, keep=earlier, timeout=calls.seconds(timeout), resumed=resumed
         )
@@ -136,6 +140,7 @@ def sweep(
     track: str | None = None,
     offline: bool = False,
     private: bool = False,
+    pool: bool | None = None,
     quiet: bool = False,
 ) -> Runs:
     """Simulate all combinations of values. Return the runs, the best first and failed ones last.
@@ -149,7 +154,7 @@ def sweep(
     with calls.as_command(quiet=quiet):
         place = None if directory is None else calls.path(directory)
         experiment = sweeps.Sweep(
-            _request(place, rounds, settings, edges, track, offline, private),
+            _request(place, rounds, settings, edges, track, offline, private, pool),
             {setting: calls.yaml_values(setting, choices) for setting, choices in values.items()},
             run_notes.checked(name, note, calls.texts(tags)),
             calls.seconds(timeout),
@@ -200,6 +205,7 @@ def _request(
     track: str | None,
     offline: bool,
     private: bool,
+    pool: bool | None,
 ) -> checkpoints.Request:
     directory, options = simulate_command.federation(place), calls.settings(settings)
     if rounds is not None:
@@ -212,5 +218,6 @@ def _request(
         edges=edges,
         offline=offline,
         private=private,
+        pool=pool,
         track=track,
     )

@@ -48,6 +48,9 @@ class Backend(abc.ABC):
     """Runs model servers; None where there can be none."""
     is_simulated = False
     """Whether the user of the hub also owns the data."""
+    has_audit_log = True
+    poll_seconds = 1.0
+    """How often the agent reads the owner's files and the clients' logs, and checks schedules."""
     gate_storage_problem = ""
     """Why the gate's state does not outlive the agent, as a sentence; empty if it does."""
 

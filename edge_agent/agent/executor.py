@@ -48,9 +48,6 @@ earlier.
 _TEMPORARY_ERRORS = (port.RuntimeUnavailable, port.WorkloadNotStarted)
 """Errors of the edge, not of the client: the same start may succeed later."""
 
-POLL_SECONDS = 1.0
-"""How often to read the owner's files and the clients' logs, and to check schedules."""
-
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class AgentSettings:
@@ -172,7 +169,7 @@ class Agent:
             await self._update_offers()  # decide with the owner's current policies
             if loop.time() >= poll_at:
                 await self._poll()
-                poll_at = loop.time() + POLL_SECONDS
+                poll_at = loop.time() + self._backend.poll_seconds
             self._advance(loop.time())
 
     async def _update_offers(self) -> None:
@@ -213,10 +210,11 @@ class Agent:
         self._facts.clear()
         instructions = self._table.handle(now, *happened)
         decisions = {assignment.uid: self._decided(assignment) for assignment in self._table.assignments()}
-        self._decision_log.record(
-            [(assignment, decisions[assignment.uid]) for assignment in self._table.assignments()],
-            self._backend.servers.decisions() if self._backend.servers else (),
-        )
+        if self._backend.has_audit_log:
+            self._decision_log.record(
+                [(assignment, decisions[assignment.uid]) for assignment in self._table.assignments()],
+                self._backend.servers.decisions() if self._backend.servers else (),
+            )
         allowed_routes = {
             assignment.uid: self._backend.gate.route_of(self._hub, assignment, allowed, offer)
             for assignment in self._table.assignments()

@@ -19,6 +19,21 @@ async def run(config: configs.AgentConfig, stop: asyncio.Event) -> None:
         await _run(config, gate_address, stop)
 
 
+def prepare_gate(
+    config: configs.AgentConfig, backend: process_backend.ProcessBackend, address: str
+) -> gate_config.GateConfig:
+    """Write the gate's certificate, and return its settings. Raises: OSError."""
+    backend.gate.certify_gate()
+    backend.gate.publish(())  # the clients of an earlier agent have ended with it
+    return gate_config.GateConfig(
+        cluster=config.cluster,
+        listen_address=address,
+        routes_directory=backend.paths.routes,
+        state_directory=backend.paths.gate_state,
+        log_level=config.log_level,
+    )
+
+
 async def _run(config: configs.AgentConfig, gate_address: str, stop: asyncio.Event) -> None:
     assert config.resource_directory is not None
     paths = workloads.AgentPaths(config.state_directory.absolute())
@@ -35,15 +50,7 @@ async def _run(config: configs.AgentConfig, gate_address: str, stop: asyncio.Eve
         gate_address=gate_address,
         keeps_earlier_clients=config.keeps_earlier_clients,
     )
-    gate = gate_config.GateConfig(
-        cluster=config.cluster,
-        listen_address=gate_address,
-        routes_directory=paths.routes,
-        state_directory=paths.gate_state,
-        log_level=config.log_level,
-    )
-    await asyncio.to_thread(backend.gate.certify_gate)
-    backend.gate.publish(())  # the clients of an earlier agent have ended with it
+    gate = await asyncio.to_thread(prepare_gate, config, backend, gate_address)
     gate_log = config.gate_log or paths.logs / "gate.log"
     # Reading the manifests takes as long as joining, so both run at the same time.
     reading = asyncio.create_task(backend.declared())

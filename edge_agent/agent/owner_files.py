@@ -8,7 +8,7 @@ from __future__ import annotations
 import dataclasses
 import pathlib
 import threading
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from edge_agent.datasets import offers
 from federation.api import dataset, errors, manifests, policy
@@ -79,18 +79,22 @@ class Directory:
                 "manifests not usable, the last ones stay in force", path=str(self._path), error=str(error)
             )
             return
-        config_maps = [resource for resource in objects if isinstance(resource, manifests.ConfigMap)]
-        datasets = [resource for resource in objects if isinstance(resource, dataset.EdgeDataset)]
-        for resource in datasets:
-            if left_out := offers.labels_left_out(resource.spec):
-                _log.warning("label left out", dataset=resource.spec.name, error=left_out)
-        self._resources = Resources(
-            offers.read(datasets, config_maps),
-            tuple(resource for resource in objects if isinstance(resource, policy.EdgePolicy)),
-            {
-                config_map.name: config_map.data
-                for config_map in config_maps
-                if config_map.name in policy.CONFIG_MAPS
-            },
-        )
+        self._resources = resources_of(objects)
         _log.info("manifests read", path=str(self._path), count=len(objects))
+
+
+def resources_of(objects: Sequence[object]) -> Resources:
+    config_maps = [resource for resource in objects if isinstance(resource, manifests.ConfigMap)]
+    datasets = [resource for resource in objects if isinstance(resource, dataset.EdgeDataset)]
+    for resource in datasets:
+        if left_out := offers.labels_left_out(resource.spec):
+            _log.warning("label left out", dataset=resource.spec.name, error=left_out)
+    return Resources(
+        offers.read(datasets, config_maps),
+        tuple(resource for resource in objects if isinstance(resource, policy.EdgePolicy)),
+        {
+            config_map.name: config_map.data
+            for config_map in config_maps
+            if config_map.name in policy.CONFIG_MAPS
+        },
+    )

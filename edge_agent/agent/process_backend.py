@@ -66,11 +66,16 @@ class ProcessBackend(backends.Backend):
             node_config=offers.node_config(offer, location),
             results=offer.results,
             state_key=state_key,
-            gate_address=self._gate_address,
-            gate_server_name=passes.SERVER_NAME,
-            pass_files=self.gate.issue_pass(assignment).files,
+            way_out=self._way_out(assignment, allowed, offer),
             python=sys.executable,
             log_level=self._log_level,
+        )
+
+    def _way_out(
+        self, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
+    ) -> workloads.WayOut:
+        return workloads.WayOut(
+            self._gate_address, passes.SERVER_NAME, self.gate.issue_pass(assignment).files
         )
 
     async def division_workload(

@@ -175,6 +175,16 @@ class Prepared:
     exit_addresses: tuple[str, ...] = ()
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class WayOut:
+    """Where a local client connects: to its gate with a pass, or with a certificate to its aggregator."""
+
+    address: str
+    server_name: str
+    pass_files: Mapping[str, bytes] = dataclasses.field(default_factory=dict)
+    credential_directory: pathlib.Path | None = None
+
+
 def process(
     assignment: assignments.Assignment,
     allowed: decision.Allowed,
@@ -184,9 +194,7 @@ def process(
     node_config: Mapping[str, config.Scalar],
     results: pathlib.Path | None = None,
     state_key: bytes,
-    gate_address: str,
-    gate_server_name: str,
-    pass_files: Mapping[str, bytes],
+    way_out: WayOut,
     python: str,
     log_level: config.LogLevel,
 ) -> port.Workload:
@@ -203,9 +211,9 @@ def process(
     client_config = _configuration(
         assignment,
         cluster=cluster,
-        aggregator_address=gate_address,
-        aggregator_server_name=gate_server_name,
-        credential_directory=directory,
+        aggregator_address=way_out.address,
+        aggregator_server_name=way_out.server_name,
+        credential_directory=way_out.credential_directory or directory,
         app_directory=paths.bundle(assignment.app_digest) if assignment.from_bundle else None,
         node_config=dict(node_config),
         state_directory=directory / "state",
@@ -222,7 +230,7 @@ def process(
         files={
             CONFIG_NAME: client_config.model_dump_json(indent=1).encode(),
             STATE_KEY_NAME: state_key,
-            **pass_files,
+            **way_out.pass_files,
         },
         resources=port.Resources(requests=assignment.requests, limits=allowed.limits),
         image=assignment.image,

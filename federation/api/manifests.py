@@ -106,7 +106,7 @@ def read_file(path: Path, source: str | None = None, *, is_local: bool = False) 
                 _resolve_host_paths(item, path.parent)
             slips = list(_slips(item))
             try:
-                resource = _parse(item, source)
+                resource = parse(item, source)
             except InvalidManifest as error:
                 raise InvalidManifest(source, error.kind, error.name, [*error.violations, *slips]) from error
             if resource is not None and slips:
@@ -221,7 +221,8 @@ def _bytes(path: Path, source: str, most: int) -> bytes:
         raise UnreadableManifest(source, "", "", "", message) from error
 
 
-def _parse(document: Mapping[str, Any], source: str) -> meta.Resource | ConfigMap | None:
+def parse(document: Mapping[str, Any], source: str) -> meta.Resource | ConfigMap | None:
+    """Return the resource in a document; None for a Namespace. Raises: ManifestError."""
     match document.get("apiVersion"), document.get("kind"):
         case "v1", "Namespace":
             return None

@@ -84,20 +84,18 @@ class Randomness:
     @contextlib.contextmanager
     def installed(self) -> Iterator[None]:
         """Watch for Flower's protections. Enter before the app is imported, which may create a strategy."""
-        places: list[tuple[object, str]] = [(protection, "__init__") for protection in _PROTECTIONS]
-        modules = [module for name, module in list(sys.modules.items()) if name.startswith("flwr.")]
-        for noise in _NOISES:
-            name = noise.__name__
-            places += [(module, name) for module in modules if vars(module).get(name) is noise]
-        with contextlib.ExitStack() as undo:
-            for owner, name in places:
-                original = getattr(owner, name)
-                undo.callback(setattr, owner, name, original)
-                setattr(owner, name, _announcing(original))
+        with watching(), self.in_force():
             _forget_numpy_seed()
-            _installed.append(self)
-            undo.callback(_installed.pop)
             yield
+
+    @contextlib.contextmanager
+    def in_force(self) -> Iterator[None]:
+        """Take the signs of protection that `watching` sees meanwhile."""
+        _installed.append(self)
+        try:
+            yield
+        finally:
+            _installed.pop()
 
     def seed(self, public_seed: int, own_noise: noise_sources.OwnNoise | None) -> None:
         """Seed the generators of a loaded ServerApp, so that it draws the same numbers after a restart."""
@@ -173,6 +171,22 @@ class Randomness:
                 detail=f"for privacy, remove {seed_function} or set spec.privacy.differentialPrivacy",
             )
         return False
+
+
+@contextlib.contextmanager
+def watching() -> Iterator[None]:
+    """Report each use of Flower's protections to the `Randomness` that is in force."""
+    places: list[tuple[object, str]] = [(protection, "__init__") for protection in _PROTECTIONS]
+    modules = [module for name, module in list(sys.modules.items()) if name.startswith("flwr.")]
+    for noise in _NOISES:
+        name = noise.__name__
+        places += [(module, name) for module in modules if vars(module).get(name) is noise]
+    with contextlib.ExitStack() as undo:
+        for owner, name in places:
+            original = getattr(owner, name)
+            undo.callback(setattr, owner, name, original)
+            setattr(owner, name, _announcing(original))
+        yield
 
 
 def _announcing(function: Callable[..., Any]) -> Callable[..., Any]:

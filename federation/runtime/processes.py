@@ -242,10 +242,14 @@ class Processes:
         status = await child.exit_status
         tail = await asyncio.to_thread(child.log_tail)
         self._running.pop(name, None)
-        if status < 0:
-            self._events.put_nowait(port.Exited(name, None, _signal_name(-status), tail))
-        else:
-            self._events.put_nowait(port.Exited(name, status, None, tail))
+        self._events.put_nowait(exit_of(name, status, tail))
+
+
+def exit_of(name: str, status: int, log_tail: tuple[str, ...] = ()) -> port.Exited:
+    """status: as in `subprocess`, negative for a signal."""
+    if status < 0:
+        return port.Exited(name, None, _signal_name(-status), log_tail)
+    return port.Exited(name, status, None, log_tail)
 
 
 def make_private_directory(path: pathlib.Path) -> None:

@@ -21,12 +21,13 @@ import shutil
 import signal
 import tempfile
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
+from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from coordinator.display import view
 from federation import gate_key
+from federation.api import sentences
 from federation.runtime import forkserver
 from federation.runtime.processes import Child, remove_tree, write_private_file
 from federation.telemetry import round_history, trace_ids
@@ -39,6 +40,7 @@ from simulations.local import (
     missing_files,
     monitor,
     original_files,
+    pools,
     private,
     processes,
     results,
@@ -53,6 +55,9 @@ START_SECONDS = 60.0
 
 Rounds wait this long for edges that start slowly, so that the model does not depend on the machine's load.
 """
+
+SECONDS_PER_EDGE = 1.0
+"""What each edge beyond the first few adds to the time for the start: they all share this machine."""
 
 STOP_SECONDS = 10.0
 """Twice the time that an agent gives its clients, so that the agent can clean up after a client that does not
@@ -141,6 +146,14 @@ class Simulation:
         self._agents: dict[str, Child] = {}
         self._drilled: set[Drill] = set()
         self._threads = processes.threads_of_each(len(plan.edges) * options.parallel_runs)
+        self._layout = pools.arrange(
+            self._edges,
+            plan.training,
+            wants_pool=options.request.pool if options.request else None,
+            drilled={drill.edge.removesuffix(".gate") for drill in options.drills},
+            cores=processes.cores() // options.parallel_runs,
+        )
+        self._further_seconds = SECONDS_PER_EDGE * max(len(self._edges) - pools.MOST_UNPOOLED, 0)
 
     async def run(self) -> results.Outcome:
         """Run until the training ends, the timeout passes, or the call is cancelled. Afterwards no process is
@@ -152,6 +165,11 @@ class Simulation:
         for drill in self._options.drills:
             if drill.edge != AGGREGATOR and drill.edge.removesuffix(".gate") not in edges:
                 raise SimulationError(f"--drill {drill.edge}@{drill.round}: there is no edge {drill.edge}")
+        if (allowed := processes.allow_open_files()) < self._layout.open_files:
+            raise SimulationError(
+                f"{len(self._edges):,} edges need {self._layout.open_files:,} open files in a process, and "
+                f"`ulimit -Hn` allows {allowed:,}; raise that limit or simulate fewer edges"
+            )
         state = (
             self._options.results / "state" if self._options.keep else Path(tempfile.mkdtemp(prefix="hanse-"))
         )
@@ -168,7 +186,7 @@ class Simulation:
                 (self._options.results / results.REPORT_FILE).unlink(missing_ok=True)  # it marks the end
             (self._options.results / _INTERIM_MODELS).mkdir(mode=0o700, exist_ok=True)
             try:
-                outcome = await self._run(state, logs)
+                outcome = await self._run(state, logs, packed)
                 outcome.privacy = private.report(self._plan, state, logs)
             finally:
                 self._take_interim_model()
@@ -184,6 +202,7 @@ class Simulation:
             for sentence in (
                 *results.take_files(self._app_of_server(state), packed, files),
                 *results.removed_at_edges(self._options.results),
+                *pools.incidents(logs),
             ):
                 self._view.note(sentence)
             return outcome
@@ -193,24 +212,28 @@ class Simulation:
             if janitor is not None:
                 await janitor.dismiss()
 
-    async def _run(self, state: Path, logs: Path) -> results.Outcome:
+    async def _run(self, state: Path, logs: Path, packed: Mapping[str, bytes]) -> results.Outcome:
         self._view.start("starting the coordinator")
         async with contextlib.AsyncExitStack() as stack:
             server = self._options.fork_server or stack.enter_context(
                 processes.fork_server(state, extra=self._threads)
             )
+            clients_server = server
+            if len(self._layout.pools) > 1 and (libraries := pools.shared_libraries(packed)):
+                # Not in the first server, because the aggregator loads them with all cores.
+                (state / "pools").mkdir(mode=0o700)
+                clients_server = stack.enter_context(
+                    processes.fork_server(state / "pools", *libraries, extra=self._threads)
+                )
             coordinator = await self._start_coordinator(state, logs, server)
             stack.push_async_callback(self._stop, coordinator)
             endpoints = await self._endpoints(coordinator, state / "coordinator")
-            self._view.note(NO_ISOLATION)
+            for sentence in self._layout.notes():
+                self._view.note(sentence)
+            if len(self._layout.direct) < len(self._edges):
+                self._view.note(NO_ISOLATION)
             self._view.start(f"joining {len(self._edges)} edges")
-            gate_keys = {
-                edge.name: gate_key.fingerprint(state / "edges" / edge.name / "state" / "gate")
-                for edge in self._edges
-                if self._plan.training.spec.privacy.secure_aggregation
-            }
-            edges = [known_members.with_keys(edge, gate_keys) for edge in self._edges]
-            await asyncio.gather(*(self._start_agent(edge, endpoints, state, logs, server) for edge in edges))
+            await self._start_edges(endpoints, state, logs, server, clients_server)
             stack.callback(self._live_status.close)
             if self._options.beside is not None:
                 stack.callback(asyncio.create_task(self._options.beside()).cancel)
@@ -237,7 +260,7 @@ class Simulation:
             scenario.with_settings(self._plan, ["spec.suspend=true"] if resumed else []),
             directory / "hub.yaml",
         )
-        expires_at = dt.datetime.now(dt.UTC) + TOKEN_LIFETIME
+        expires_at = dt.datetime.now(dt.UTC) + TOKEN_LIFETIME + dt.timedelta(seconds=self._further_seconds)
         tokens = []
         for edge in self._plan.edges:
             token, record = self._new_token(edge.name, expires_at)
@@ -252,7 +275,7 @@ class Simulation:
             # All edges run on this machine, so wait for each of them at the start, but only briefly for a
             # lost one.
             "link_grace_seconds": LINK_GRACE_SECONDS,
-            "start_grace_seconds": START_SECONDS,
+            "start_grace_seconds": START_SECONDS + self._further_seconds,
             "model_store": f"file://{self._options.results / _MODELS}",
             "interim_models": str(self._options.results / _INTERIM_MODELS),
             "stop_grace_seconds": monitor.STORING_SECONDS,
@@ -295,12 +318,56 @@ class Simulation:
         endpoints: dict[str, str] = json.loads(path.read_text())
         return endpoints
 
-    async def _start_agent(
-        self, edge: scenario.Edge, endpoints: Mapping[str, str], state: Path, logs: Path, server: str
+    async def _start_edges(
+        self, endpoints: Mapping[str, str], state: Path, logs: Path, server: str, clients_server: str
     ) -> None:
+        gate_keys = {
+            edge.name: gate_key.fingerprint(state / "edges" / edge.name / "state" / "gate")
+            for edge in self._edges
+            if self._plan.training.spec.privacy.secure_aggregation
+        }
+
+        def prepared(edge: scenario.Edge, *, is_pooled: bool) -> dict[str, Any]:
+            directory = state / "edges" / edge.name / "resources"
+            scenario.write_edge(known_members.with_keys(edge, gate_keys), directory, is_pooled=is_pooled)
+            return self._agent_config(edge, endpoints, state, logs)
+
+        async def start(name: str, module: str, directory: Path, config: Mapping[str, Any]) -> None:
+            write_private_file(directory / "config.json", json.dumps(config).encode())
+            self._agents[name] = await processes.start(
+                name, module, directory / "config.json", logs, server=server, extra=self._threads
+            )
+
+        async def start_agent(edge: scenario.Edge) -> None:
+            await start(edge.name, "edge_agent", state / "edges" / edge.name, prepared(edge, is_pooled=False))
+
+        async def start_pool(name: str, edges: Sequence[scenario.Edge]) -> None:
+            (state / name).mkdir(mode=0o700)
+            config = {
+                "edges": [
+                    {
+                        "agent": prepared(edge, is_pooled=True),
+                        "log": str(logs / f"{edge.name}.log"),
+                        "has_gate": edge.name not in self._layout.direct,
+                    }
+                    for edge in edges
+                ],
+                "directory": str(state / name),
+                "clients_log": str(logs / f"{name}.clients.log"),
+                "clients_fork_server": clients_server,
+            }
+            await start(f"{name}.agents", "edge_agent.pool", state / name, config)
+
+        await asyncio.gather(
+            *map(start_agent, self._layout.separate),
+            *(start_pool(f"pool-{number}", edges) for number, edges in enumerate(self._layout.pools, 1)),
+        )
+
+    def _agent_config(
+        self, edge: scenario.Edge, endpoints: Mapping[str, str], state: Path, logs: Path
+    ) -> dict[str, Any]:
         directory = state / "edges" / edge.name
-        scenario.write_edge(edge, directory / "resources")
-        config = {
+        return {
             "cluster": edge.name,
             "enrollment_address": endpoints["enrollment_address"],
             "token_file": str(state / f"{edge.name}.token"),
@@ -312,10 +379,6 @@ class Simulation:
             "gate_log": str(logs / f"{edge.name}.gate.log"),
             "keeps_earlier_clients": self._options.resumed is not None,
         }
-        write_private_file(directory / "config.json", json.dumps(config).encode())
-        self._agents[edge.name] = await processes.start(
-            edge.name, "edge_agent", directory / "config.json", logs, server=server, extra=self._threads
-        )
 
     async def _stop(self, coordinator: Child) -> None:
         """End all processes, even if the call is cancelled: a checkpoint needs files that are at rest."""
@@ -361,7 +424,7 @@ class Simulation:
         self._view.start(f"resuming in round {resumed.round}")
         absent = set(resumed.participants)
         try:
-            async with asyncio.timeout(monitor.SILENCE_SECONDS + START_SECONDS):
+            async with asyncio.timeout(monitor.SILENCE_SECONDS + START_SECONDS + self._further_seconds):
                 async for change, status in _changes(coordinator, self._plan, state):
                     if not status:
                         self._live_status.apply(change)
@@ -375,7 +438,9 @@ class Simulation:
                         return
         except TimeoutError:
             logs = self._options.results / results.LOGS
-            raise SimulationFailed(f"{', '.join(sorted(absent))} did not join again; see {logs}") from None
+            raise SimulationFailed(
+                f"{sentences.listed(sorted(absent))} did not join again; see {logs}"
+            ) from None
 
     def _run_drills(self, round_number: int) -> None:
         for drill in self._options.drills:

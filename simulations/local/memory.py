@@ -21,16 +21,19 @@ class PeakMemory:
 
     def __init__(self, logs: Path) -> None:
         self._logs = logs
-        self._peaks: dict[str, int] = {}
+        self._peaks: dict[int, tuple[str, int]] = {}
 
     def sample_children(self) -> None:
         """Read the high-water marks of all descendants of this process."""
         for pid, name in named_processes(self._logs):
             if peak := high_water_bytes(pid):
-                self._peaks[name] = max(self._peaks.get(name, 0), peak)
+                earlier_name, earlier_peak = self._peaks.get(pid, ("", 0))
+                # During a turn, the clients' process of a pool writes to the log of that edge.
+                is_pool = earlier_name.endswith(".clients")
+                self._peaks[pid] = earlier_name if is_pool else name, max(peak, earlier_peak)
 
     def by_process(self) -> dict[str, int]:
-        return dict(sorted(self._peaks.items()))
+        return dict(sorted(self._peaks.values()))  # of equal names, the highest comes last
 
 
 def descendants(pid: int, thread: int | None = None) -> Iterator[int]:

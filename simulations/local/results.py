@@ -22,6 +22,7 @@ from typing import Any
 
 from coordinator.display import json_text
 from federation import durable, stored_models, training_status
+from federation.api import sentences
 from federation.apps import written_files
 from federation.audit import files as audit_files
 from federation.runtime import processes
@@ -38,6 +39,7 @@ LOGS = "logs"
 AUDIT_LOGS = f"{LOGS}/audit"
 FILES = written_files.DIRECTORY
 LOCK_FILE = ".hanse-run"
+_MOST_SENTENCES = 8
 
 INTERRUPTED, TIMED_OUT = "Interrupted", "TimedOut"
 """The states of an outcome that are not phases of a training."""
@@ -265,12 +267,18 @@ def last_client_line(directory: Path) -> str:
 
 
 def removed_at_edges(directory: Path) -> list[str]:
-    """Return a sentence for each edge whose app left results there without a place for them."""
+    """Return a sentence for the edges whose app left results there without a place for them."""
+    edges_by_result: dict[str, list[str]] = {}
+    for log in sorted((directory / LOGS).glob("*.client.log")):
+        if name := _removed(log):
+            edges_by_result.setdefault(name, []).append(log.name.removesuffix(".client.log"))
+    if len(edges_by_result) > _MOST_SENTENCES:
+        all_edges = [edge for edges in edges_by_result.values() for edge in edges]
+        edges_by_result = {f"{next(iter(edges_by_result))} or another result": all_edges}
     return [
-        f"{log.name.removesuffix('.client.log')}: {name} of the ClientApp is removed with the run; to keep "
+        f"{sentences.listed(edges)}: {name} of the ClientApp is removed with the run; to keep "
         "results, name a place in spec.results of the EdgeDataset"
-        for log in sorted((directory / LOGS).glob("*.client.log"))
-        if (name := _removed(log))
+        for name, edges in edges_by_result.items()
     ]
 
 

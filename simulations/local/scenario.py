@@ -12,11 +12,13 @@ from __future__ import annotations
 import contextlib
 import copy
 import dataclasses
+import json
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from federation import durable
 from federation.api import manifests, overrides, validation, yaml_text
 from federation.api.cluster import EdgeCluster
 from federation.api.dataset import EdgeDataset
@@ -298,14 +300,18 @@ def write_hub(scenario: Scenario, path: Path) -> None:
     _write(path, [document, *(cluster.manifest() for cluster in scenario.clusters)])
 
 
-def write_edge(edge: Edge, directory: Path) -> None:
-    """Write an edge's manifests into its own directory, for an agent that is a local process."""
+def write_edge(edge: Edge, directory: Path, *, is_pooled: bool = False) -> None:
+    """Write an edge's manifests into its own directory. A pool gets JSON, because YAML takes 50 ms an edge."""
     directory.mkdir(parents=True, mode=0o700)
     resources = [
         original_files.named_in(resource, edge.generated) if isinstance(resource, EdgeDataset) else resource
         for resource in edge.resources
     ]
-    _write(directory / "resources.yaml", [resource.manifest() for resource in resources])
+    documents = [resource.manifest() for resource in resources]
+    if is_pooled:
+        durable.replace(directory / "resources.json", json.dumps(documents).encode(), mode=0o600)
+    else:
+        _write(directory / "resources.yaml", documents)
 
 
 def _write(path: Path, documents: Iterable[Mapping[str, Any]]) -> None:

@@ -78,6 +78,7 @@ def repeated(
         keep=before.keep,
         offline=current.offline or before.offline,
         private=current.private or before.private,
+        pool=before.pool if current.pool is None else current.pool,
         track=current.track or before.track,
     )
 

@@ -23,7 +23,7 @@ from coordinator.cli.simulation import lab, local_run, resuming, summary
 from coordinator.cli.training import apply, tracking, ui
 from coordinator.display import view
 from federation.apps import bundle
-from simulations.local import checkpoints, engine, results, run_notes
+from simulations.local import checkpoints, engine, pools, results, run_notes
 
 EXAMPLES = Path(simulations.__file__).parent
 
@@ -50,6 +50,16 @@ def simulate(
         typer.Option(
             help="The number of edges: the first ones of DIR, then copies of them (default: as in DIR).",
             min=1,
+        ),
+    ] = None,
+    pool: Annotated[
+        bool | None,
+        typer.Option(
+            "--pool/--no-pool",
+            help="Let the edges take turns in one process for each core. They share what an app changes "
+            "inside libraries, and wait for an app that sleeps. Edges of drills and with private data keep "
+            f"their own processes (default: with more than {pools.MOST_UNPOOLED} edges).",
+            show_default=False,
         ),
     ] = None,
     settings: apply.Settings = None,
@@ -173,6 +183,7 @@ def simulate(
         keep=keep is not None,
         offline=offline,
         private=private,
+        pool=pool,
         track=track,
     )
     notes = run_notes.checked(name or "", note or "", tags or ())
@@ -184,6 +195,8 @@ def simulate(
             "--drill, --port and --metrics-port are for --on process; `hanse lab cut EDGE` cuts a "
             "cluster's link"
         )
+    if on_clusters and pool:
+        output.refuse("--pool is for --on process; on clusters each client is a pod")
     if not on_clusters and (kubernetes or keep_lab):
         output.refuse("--kubernetes and --keep-lab are for --on bare and --on kind")
     if sweep and (on_clusters or resume or keep or drills or port or metrics_port or page):

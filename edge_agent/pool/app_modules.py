@@ -1,0 +1,100 @@
+"""Gives each client its own instances of the app's modules. Libraries are imported once for all.
+
+An app often keeps its edge's data in a variable of a module. With shared modules, all edges would silently
+train on the data of the first.
+"""
+
+from __future__ import annotations
+
+import functools
+import os
+import pathlib
+import sys
+import types
+from collections.abc import Iterable
+from importlib import machinery
+
+
+class AppModules:
+    """The modules below one client's directory, and those of its installed package if it has one."""
+
+    def __init__(self, directory: pathlib.Path, package: str) -> None:
+        self._prefixes = (f"{directory}{os.sep}", f"{directory.resolve()}{os.sep}")
+        self._package = package
+        self._modules: dict[str, types.ModuleType] = {}
+        self._import_path: list[tuple[int, str]] = []
+        self._count = 0
+        self._last_library = ""
+
+    def enter(self) -> None:
+        self._last_library = next(reversed(sys.modules))
+        sys.modules.update(self._modules)
+        self._count = len(sys.modules)
+        for position, entry in self._import_path:
+            sys.path.insert(position, entry)
+        sys.path_hooks.insert(0, self._finder)
+
+    def leave(self) -> None:
+        names = list(self._modules)
+        if len(sys.modules) != self._count:
+            imported = list(sys.modules)  # in the order of their imports
+            first = imported.index(self._last_library) if self._last_library in sys.modules else 0
+            names += filter(self._is_own, imported[first:])
+        self._modules = {name: sys.modules.pop(name) for name in names if name in sys.modules}
+        self._import_path = [
+            (position, entry)
+            for position, entry in enumerate(sys.path)
+            if str(entry).startswith(self._prefixes) or not str(entry).startswith((os.sep, "__editable__"))
+        ]
+        for position, entry in reversed(self._import_path):
+            del sys.path[position]
+            sys.path_importer_cache.pop(entry, None)  # a relative entry means another place for the next
+        sys.path_hooks.remove(self._finder)
+
+    def _is_own(self, name: str) -> bool:
+        return name.partition(".")[0] == self._package or any(
+            place.startswith(self._prefixes) for place in _places(sys.modules.get(name))
+        )
+
+    def _finder(self, path: str) -> machinery.FileFinder:
+        if not path.startswith(self._prefixes) or not pathlib.Path(path).is_dir():
+            raise ImportError(path)  # Python then tries its own hooks
+        return machinery.FileFinder(
+            path,
+            (machinery.ExtensionFileLoader, machinery.EXTENSION_SUFFIXES),
+            (_CompilingOnce, machinery.SOURCE_SUFFIXES),
+            (machinery.SourcelessFileLoader, machinery.BYTECODE_SUFFIXES),
+        )
+
+
+def _places(module: object) -> Iterable[str]:
+    """Return where a module is. `getattr` would make a library's lazy module import itself."""
+    try:
+        spec = object.__getattribute__(module, "__spec__")
+        return [str(spec.origin)] if spec.origin else list(map(str, spec.submodule_search_locations or ()))
+    except (AttributeError, KeyError):
+        return ()
+
+
+class _CompilingOnce(machinery.SourceFileLoader):
+    """All copies of a file share their constants. Compiling would be most of a client's start."""
+
+    def get_code(self, fullname: str) -> types.CodeType:
+        source = self.get_data(self.path)
+        try:
+            return _located(_compiled(source), self.path)
+        except SyntaxError as error:
+            error.filename = self.path
+            raise
+
+
+@functools.lru_cache(maxsize=4096)
+def _compiled(source: bytes) -> types.CodeType:
+    return compile(source, "<app>", "exec", dont_inherit=True)
+
+
+def _located(code: types.CodeType, path: str) -> types.CodeType:
+    constants = (
+        _located(item, path) if isinstance(item, types.CodeType) else item for item in code.co_consts
+    )
+    return code.replace(co_filename=path, co_consts=tuple(constants))
