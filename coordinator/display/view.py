@@ -6,8 +6,9 @@ training's status, as `kubectl get -o yaml` shows it.
 
 from __future__ import annotations
 
+import collections
 import contextlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
 from rich.console import Console, RenderableType
@@ -23,6 +24,9 @@ FIRST_REPORT_SECONDS = 30.0
 
 OUTPUT_LOST = (OSError, SystemExit)
 """What rich raises if the terminal is closed, or if Ctrl-C has also ended the reader of a pipe."""
+
+_MOST_NAMED, _EXAMPLES = 16, 3
+"""With more edges, plain lines count them, and name only the first that have a reason."""
 
 _BEFORE_ROUNDS = frozenset({"Pending", "Waiting", "Preparing"})
 
@@ -57,6 +61,8 @@ class Lines(View):
         self._console = console
         self._arrivals = _Arrivals(starts_edges)
         self._clusters: dict[str, tuple[str, str]] = {}
+        self._entries = collections.Counter[tuple[str, str]]()
+        self._rough_counts: dict[tuple[str, str], int] = {}
         self._errors: set[str] = set()
         self._round: tuple[int, str] = (0, "")
         self._diverged = ""
@@ -68,7 +74,8 @@ class Lines(View):
 
     def status(self, status: Mapping[str, Any]) -> None:
         """Print what has changed since the last status: clusters, finished rounds, and why it waits."""
-        for cluster in self._arrivals.with_starting(status)["clusters"]:
+        clusters = self._arrivals.with_starting(status)["clusters"]
+        for cluster in clusters:
             if cluster["state"] == _STARTING:
                 continue  # every simulation begins like this
             # Training and Reported alternate many times a second. Only lasting states get a line.
@@ -77,8 +84,12 @@ class Lines(View):
             name = cluster["name"]
             if self._clusters.get(name) != now:
                 self._clusters[name] = now
-                parts = (name, " ".join(now).rstrip(), self._new_message(cluster, status))
-                self.start(": ".join(part for part in parts if part))
+                self._entries[now] += 1
+                if len(clusters) <= _MOST_NAMED or (now[1] and self._entries[now] <= _EXAMPLES):
+                    parts = (name, " ".join(now).rstrip(), self._new_message(cluster, status))
+                    self.start(": ".join(part for part in parts if part))
+        if len(clusters) > _MOST_NAMED:
+            self._print_counts([self._clusters.get(cluster["name"], (_STARTING, "")) for cluster in clusters])
         for entry in status.get("metrics", []):
             key = (entry["round"], entry["phase"])
             if entry["phase"] != "Train" and key > self._round:
@@ -95,6 +106,19 @@ class Lines(View):
         elif before and not obstacle and status.get("phase") == "Running":
             self.start("the training continues")
         self._status = status
+
+    def _print_counts(self, states: Sequence[tuple[str, str]]) -> None:
+        """Print the states if another quarter of the edges trains, or twice as many have a reason."""
+        counts = collections.Counter(states)
+        rough_counts = {
+            (state, reason): count.bit_length() if reason else 4 * count // len(states)
+            for (state, reason), count in counts.items()
+            if reason or state in ("Training", "Completed")
+        }
+        if rough_counts != self._rough_counts:
+            self._rough_counts = rough_counts
+            parts = (f"{count:,} {' '.join(state).rstrip()}" for state, count in counts.most_common())
+            self.start(f"edges: {', '.join(parts)}")
 
     def _new_message(self, cluster: Mapping[str, Any], status: Mapping[str, Any]) -> str:
         """Return a cluster's sentence. An error is printed once, and not directly before the summary."""

@@ -45,8 +45,8 @@ class Layout:
             yield f"the clients of {self.pooled:,} edges take turns in {place}; --no-pool gives each its own"
         if self.direct:
             yield (
-                f"{len(self.direct):,} of them run without a gate and an audit log, because nothing restricts "
-                "what they send"
+                f"{len(self.direct):,} of them run without a gate and an audit log, because nothing "
+                "restricts what they send"
             )
 
 

@@ -128,7 +128,7 @@ def _without_namespace(scenario: Scenario) -> list[str]:
         "only its own namespace, which is hanse unless you choose another one"
         for edge in scenario.edges
         for resource in edge.resources
-        if resource.namespace == "default"
+        if resource.namespace == "default" and not edge.is_copy
     ]
 
 

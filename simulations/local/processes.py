@@ -52,7 +52,7 @@ def cores() -> int:
 
 
 def allow_open_files() -> int:
-    """Raise the limit of this process and its later children, and return it. Shells often set 1,024 or 256."""
+    """Raise the limit of this process and its later children, and return it. Shells often set 1,024."""
     allowed, most = (
         sys.maxsize if limit == resource.RLIM_INFINITY else limit
         for limit in resource.getrlimit(resource.RLIMIT_NOFILE)

@@ -32,6 +32,7 @@ from simulations.local import original_files
 from simulations.local.errors import SimulationError
 
 EDGES = "edges"
+MAXIMUM_EDGES = 1000
 PARTITION_ID = "partition-id"
 NUM_PARTITIONS = "num-partitions"
 """Flower's names for a simulated node's part of the data."""
@@ -222,10 +223,10 @@ def with_edges(scenario: Scenario, number: int) -> Scenario:
     cleveland-3 and so on. Data sets whose nodeConfig has partition-id and num-partitions are divided again
     among all edges.
 
-    Raises: SimulationError if number is below 1 or above 1000.
+    Raises: SimulationError if number is below 1 or above MAXIMUM_EDGES.
     """
-    if not 1 <= number <= 1000:
-        raise SimulationError(f"--edges {number}: between 1 and 1000 edges can be simulated")
+    if not 1 <= number <= MAXIMUM_EDGES:
+        raise SimulationError(f"--edges {number}: between 1 and {MAXIMUM_EDGES} edges can be simulated")
     originals = scenario.edges
     names = _names([edge.name for edge in originals], number)
     edges = [
@@ -301,7 +302,7 @@ def write_hub(scenario: Scenario, path: Path) -> None:
 
 
 def write_edge(edge: Edge, directory: Path, *, is_pooled: bool = False) -> None:
-    """Write an edge's manifests into its own directory. A pool gets JSON, because YAML takes 50 ms an edge."""
+    """Write an edge's manifests into its own directory. A pool gets JSON, because YAML is slow to read."""
     directory.mkdir(parents=True, mode=0o700)
     resources = [
         original_files.named_in(resource, edge.generated) if isinstance(resource, EdgeDataset) else resource

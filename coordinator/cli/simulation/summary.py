@@ -16,10 +16,11 @@ from coordinator.display import curve, failure_report
 from federation import stored_models, training_status
 from federation.api import sentences
 from federation.telemetry import app_metrics, round_history
-from simulations.local import live_status, results
+from simulations.local import live_status, results, scenario
 
 _LABEL_WIDTH = 13
 _DRILL_ROUND = 3
+_MOST_SENTENCES = 8
 
 
 def curves(outcome: results.Outcome) -> dict[str, list[tuple[int, float]]]:
@@ -99,14 +100,7 @@ def show(
 
 def problems(outcome: results.Outcome) -> Iterator[str]:
     """Yield why clusters did not take part, and then each failure with the lines of the app."""
-    clusters_by_text: dict[str, list[str]] = {}
-    for cluster in outcome.clusters:
-        is_unexplained = outcome.state not in ("Completed", "Failed")
-        if (cluster.get("reason") or is_unexplained) and not failure_report.has_failed(cluster):
-            state = f"{cluster['state']} {cluster.get('reason', '')}".rstrip()
-            text = ": ".join(part for part in (state, cluster.get("message")) if part)
-            clusters_by_text.setdefault(text, []).append(cluster["name"])
-    yield from (f"  {sentences.listed(names)}: {text}" for text, names in clusters_by_text.items())
+    yield from _absences(outcome)
     causes = failure_report.causes(outcome.reason, outcome.message, outcome.clusters)
     history_file = Path(outcome.results, round_history.FILE)
     if history_file.is_file():
@@ -119,6 +113,23 @@ def problems(outcome: results.Outcome) -> Iterator[str]:
         yield from failure_report.lines(causes, str(app))
         if next_step := failure_report.next_step(outcome.state, causes, is_simulation=True):
             yield next_step
+
+
+def _absences(outcome: results.Outcome) -> Iterator[str]:
+    """Yield a line for each sentence. Of many that differ only in details, one stands for all."""
+    by_state: dict[str, dict[str, list[str]]] = {}
+    is_unexplained = outcome.state not in ("Completed", "Failed")
+    for cluster in outcome.clusters:
+        if (cluster.get("reason") or is_unexplained) and not failure_report.has_failed(cluster):
+            state = f"{cluster['state']} {cluster.get('reason', '')}".rstrip()
+            text = ": ".join(part for part in (state, cluster.get("message")) if part)
+            by_state.setdefault(state, {}).setdefault(text, []).append(cluster["name"])
+    for state, clusters_by_text in by_state.items():
+        groups = list(clusters_by_text.items())
+        if len(groups) > _MOST_SENTENCES:
+            others = [name for _, names in groups[1:] for name in names]
+            groups[1:] = [(f"{state}; see {results.REPORT_FILE}", others)]
+        yield from (f"  {sentences.listed(names)}: {text}" for text, names in groups)
 
 
 def _lines(outcome: results.Outcome, series: dict[str, list[tuple[int, float]]]) -> Iterator[tuple[str, str]]:
@@ -202,7 +213,7 @@ def _next(
         as_many = "" if edges is None else f" --edges {edges}"
         drill = f"{outcome.clusters[-1]['name']}@{max(1, min(_DRILL_ROUND, outcome.rounds))}"
         commands.append(f"{again}{as_many} --drill {drill}    # kill an edge")
-    elif outcome.clusters:
+    elif 0 < 2 * len(outcome.clusters) <= scenario.MAXIMUM_EDGES:
         commands.append(f"{again} --edges {2 * len(outcome.clusters)}    # twice as many edges")
     yield from zip(("next", "or", "or", "or"), commands, strict=False)
 

@@ -12,6 +12,7 @@ from coordinator.cli.common import kube_api, output, runs
 from coordinator.cli.edge import edge_manifests
 from coordinator.cli.training import cluster_logs
 from coordinator.display import log_lines
+from federation.api import sentences
 from federation.kube import client
 from simulations.local import results
 
@@ -92,7 +93,8 @@ def _show_files(directory: Path, name: str, tail: int, on_line: Callable[[str, s
     chosen = [log for log in logs if not name or log.stem == name]
     if not chosen:
         none = "no such process" if _is_over(directory) else "no such process has started"
-        output.refuse(f"--from {name}: {none}; this run has {', '.join(log.stem for log in logs)}")
+        names = sentences.listed([log.stem for log in logs], most=50)
+        output.refuse(f"--from {name}: {none}; this run has {names}")
     for log in chosen:
         try:
             lines = log.read_text(errors="replace").splitlines()
