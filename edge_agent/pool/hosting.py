@@ -196,7 +196,7 @@ def main() -> None:
     agents = socket.socket(fileno=os.dup(0))
     with pathlib.Path(os.devnull).open("rb") as nothing:
         os.dup2(nothing.fileno(), 0)
-    allocator.return_large_blocks(arenas=None)
+    allocator.return_large_blocks(arenas=None, kept_free_bytes=allocator.CLIENT_KEPT_FREE_BYTES)
     tls.require()
     edge_logs.configure("client")
     with pathlib.Path(sys.argv[1]).open("r+b") as file, randomness.watching():

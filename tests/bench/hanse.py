@@ -68,7 +68,9 @@ def no_op(
     timings = directory / "timings.jsonl"
     write_scenario(directory / "scenario", timings, clients=clients, model_bytes=model_bytes, rounds=rounds)
     began = time.time()
-    report = _simulate(directory / "scenario", directory / "run", timeout_seconds, without=without)
+    report = simulate(
+        directory / "scenario", directory / "run", timeout_seconds, "--no-pool", without=without
+    )
     lines = [json.loads(line) for line in timings.read_text(encoding="utf-8").splitlines()]
     if len(lines) != rounds or any(line["replies"] != clients for line in lines):
         raise BenchError(f"{len(lines)} of {rounds} rounds were whole")
@@ -98,7 +100,7 @@ def hospitals(directory: Path, *, timeout_seconds: float = 120.0) -> Run:
     Raises: BenchError.
     """
     began = time.time()
-    report = _simulate(HOSPITALS, directory / "run", timeout_seconds)
+    report = simulate(HOSPITALS, directory / "run", timeout_seconds)
     log = (directory / "run" / "logs" / "aggregator.log").read_text(encoding="utf-8")
     timestamps = {line["event"]: line["timestamp"] for line in map(json.loads, log.splitlines())}
     try:
@@ -156,8 +158,10 @@ def write_scenario(directory: Path, timings: Path, *, clients: int, model_bytes:
         )
 
 
-def _simulate(scenario: Path, results: Path, timeout_seconds: float, *, without: str = "") -> dict[str, Any]:
-    command = [sys.executable, "-m", "coordinator.cli.main", "simulate", str(scenario)]
+def simulate(
+    scenario: Path, results: Path, timeout_seconds: float, *arguments: str, without: str = ""
+) -> dict[str, Any]:
+    command = [sys.executable, "-m", "coordinator.cli.main", "simulate", str(scenario), *arguments]
     options = ["--keep", str(results), "--timeout", f"{timeout_seconds:g}", "-o", "json"]
     environment = dict(os.environ)
     if without:

@@ -18,7 +18,7 @@ def _measure(run: parts.Run) -> None:
         timings = {"from the command to the first round": start, "its 20 rounds": rounds}
     if not run.quick:
         with run.step("Flower's own simulation (Ray)") as directory:
-            lines = stock.hospitals(directory, rounds=20, timeout_seconds=120)
+            lines = stock.simulation(directory, hanse.HOSPITALS, nodes=4, rounds=20, timeout_seconds=120)
             timings["one round in Flower's own simulation (Ray)"] = figures.after_the_first(lines)
             timings["the first round there, which starts workers"] = figures.spread([lines[0]["seconds"]])
     run.table(

@@ -3,7 +3,7 @@ run`.
 
 As Flower's documentation starts them: TLS with server certificates (client certificates it does not take),
 processes for apps started by Flower itself. Telemetry is off, dependencies are not installed, FLWR_HOME and
-the app's copy are temporary. The simulation engine runs the hospitals on Ray, four simulated clients.
+the app's copy are temporary. The simulation engine runs an example on Ray.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from tests.bench import credentials, processes
-from tests.bench.hanse import APP, ARRAYS, HOSPITALS, BenchError
+from tests.bench.hanse import APP, ARRAYS, BenchError
 
 START_SECONDS = 90.0
 
@@ -70,23 +70,27 @@ def no_op(
     return [line for line in _lines(timings) if line["replies"] == 2]
 
 
-def hospitals(directory: Path, *, rounds: int, timeout_seconds: float) -> list[dict[str, float]]:
-    """Run the hospitals' app in Flower's own simulation engine, for `rounds` rounds.
+def simulation(
+    directory: Path, example: Path, *, nodes: int, rounds: int, timeout_seconds: float, cores_each: int = 2
+) -> list[dict[str, float]]:
+    """Run an example's app in Flower's own simulation engine, whose default is two cores for a worker.
 
     Raises: BenchError, also where the engine (flwr[simulation], Ray) is not installed.
     """
     directory.mkdir(parents=True)
     home = directory / "home"
     home.mkdir()
-    shutil.copytree(HOSPITALS / "app", directory / "app", ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copytree(example / "app", directory / "app", ignore=shutil.ignore_patterns("__pycache__"))
     config = {
         "app": str(directory / "app"),
-        "edges": str(HOSPITALS / "edges"),
+        "edges": str(example / "edges"),
+        "nodes": nodes,
+        "cores_each": cores_each,
         "rounds": rounds,
         "timings": str(directory / "timings.jsonl"),
     }
     directory.joinpath("config.json").write_text(json.dumps(config), encoding="utf-8")
-    script = Path(__file__).with_name("ray_hospitals.py")
+    script = Path(__file__).with_name("ray_simulation.py")
     command = [sys.executable, "-P", str(script), str(directory / "config.json")]
     try:
         ended = subprocess.run(
@@ -99,6 +103,8 @@ def hospitals(directory: Path, *, rounds: int, timeout_seconds: float) -> list[d
     if ended.returncode or not timings.exists():
         last = ended.stderr.strip().splitlines()[-1:] or ["it said nothing"]
         raise BenchError(f"Flower's simulation ended with {ended.returncode}: {last[0]}")
+    if [line["replies"] for line in _lines(timings)] != [nodes] * rounds:
+        raise BenchError("not all nodes of Flower's simulation have replied in each round")
     return _lines(timings)
 
 

@@ -65,7 +65,8 @@ def train(message, context):
     change *= pickle.loads(pickle.dumps(Weight(name[-1])))
     values = {key: array.numpy() + np.float32(change) for key, array in message.content["arrays"].items()}
     arrays = ArrayRecord({key: Array(value) for key, value in values.items()})
-    return Message(RecordDict({"arrays": arrays, "metrics": MetricRecord({"num-examples": 1})}), reply_to=message)
+    metrics = MetricRecord({"num-examples": 1})
+    return Message(RecordDict({"arrays": arrays, "metrics": metrics}), reply_to=message)
 """
 
 WITH_TORCH = """

@@ -10,7 +10,7 @@ PACKAGES = ("coordinator", "edge_agent", "federation", "simulations")
 # What Flower documents for apps; server and client are its older API, which it still ships.
 PUBLIC = ("flwr.app", "flwr.serverapp", "flwr.clientapp", "flwr.common", "flwr.server", "flwr.client")
 # The second measures Flower's own simulation beside us, which is not an app's matter.
-INSIDERS = ("federation/flower/", "tests/bench/ray_hospitals.py")
+INSIDERS = ("federation/flower/", "tests/bench/ray_simulation.py")
 
 
 def flwr_imports(path: Path) -> Iterator[tuple[int, str]]:

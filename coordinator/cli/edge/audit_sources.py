@@ -60,7 +60,8 @@ def _local(place: Path, cluster: str) -> list[Source]:
     edges = {path.name: path for path in sorted((place / results.AUDIT_LOGS).glob("[!.]*"))}
     if not edges:
         raise output.Refused(
-            f"{place} has no audit log; a simulation with local processes stores one at its end"
+            f"{place} has no audit log; a simulation with local processes stores one at its end, "
+            "with many edges only for restricted ones or with --no-pool"
         )
     if cluster and cluster not in edges:
         raise output.Refused(f"{place} has no audit log of {cluster}; choose {sentences.listed(list(edges))}")

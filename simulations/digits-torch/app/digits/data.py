@@ -11,6 +11,8 @@ from sklearn.datasets import load_digits
 
 def deal(labels, sites, concentration, seed):
     """Assign each row to a site; every site gets at least eight rows. Returns an array of site numbers."""
+    if 8 * sites > len(labels):
+        raise ValueError(f"the {len(labels)} digits suffice for {len(labels) // 8} edges, not for {sites}")
     rng = np.random.default_rng(seed)
     assigned = np.empty(len(labels), dtype=np.int64)
     for digit in range(10):
@@ -22,7 +24,8 @@ def deal(labels, sites, concentration, seed):
     for site in range(sites):
         while (missing := 8 - int((assigned == site).sum())) > 0:
             richest = int(np.bincount(assigned, minlength=sites).argmax())
-            assigned[np.flatnonzero(assigned == richest)[:missing]] = site
+            spare_rows = np.flatnonzero(assigned == richest)[:-8]
+            assigned[spare_rows[:missing]] = site
     return assigned
 
 

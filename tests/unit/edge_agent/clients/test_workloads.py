@@ -40,9 +40,7 @@ def make(assignment: assignments.Assignment = ASSIGNMENT) -> port.Workload:
         paths=PLACES,
         node_config={"data-path": "/srv"},
         state_key=KEY,
-        gate_address="127.0.0.1:8444",
-        gate_server_name="gate",
-        pass_files={},
+        way_out=workloads.WayOut("127.0.0.1:8444", "gate"),
         python="/usr/bin/python3",
         log_level="INFO",
     )

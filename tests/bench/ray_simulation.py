@@ -1,5 +1,4 @@
-"""Runs the hospitals example on Flower's simulation engine, in a separate process: `python ray_hospitals.py
-CONFIG.json`.
+"""Runs an example on Flower's simulation engine: `python ray_simulation.py CONFIG.json`.
 
 The app runs unmodified. When started from Python, the engine knows neither the app's run config nor its data,
 so a client mod and a ServerApp wrapper add both to the context. This file does not import Hanse.
@@ -7,6 +6,7 @@ so a client mod and a ServerApp wrapper add both to the context. This file does 
 
 from __future__ import annotations
 
+import importlib
 import json
 import sys
 import time
@@ -21,17 +21,16 @@ from flwr.serverapp import Grid, ServerApp, strategy
 config = json.loads(Path(sys.argv[1]).read_text(encoding="utf-8"))
 sys.path.insert(0, config["app"])
 
-DEFAULTS = tomllib.loads(Path(config["app"], "pyproject.toml").read_text(encoding="utf-8"))["tool"]["flwr"][
-    "app"
-]["config"]
-RUN_CONFIG = DEFAULTS | {"num-server-rounds": config["rounds"]}
+APP = tomllib.loads(Path(config["app"], "pyproject.toml").read_text(encoding="utf-8"))["tool"]["flwr"]["app"]
+RUN_CONFIG = APP["config"] | {"num-server-rounds": config["rounds"]}
 FILES = sorted(Path(config["edges"]).glob("*/data/*.csv"))
 
 
-def hospital(message: Message, context: Context, call_next: Any) -> Message:
+def with_data(message: Message, context: Context, call_next: Any) -> Message:
     """Tell the client where its data are."""
     context.run_config.update(RUN_CONFIG)
-    context.node_config["data"] = str(FILES[int(context.node_config["partition-id"])])
+    if FILES:
+        context.node_config["data"] = str(FILES[int(context.node_config["partition-id"])])
     reply: Message = call_next(message, context)
     return reply
 
@@ -49,7 +48,7 @@ def timed(cls: Any) -> None:
         line = {
             "round": server_round,
             "seconds": time.perf_counter() - self.bench_began,
-            "replies": len(replies),
+            "replies": sum(not reply.has_error() for reply in replies),
         }
         with Path(config["timings"]).open("a", encoding="utf-8") as file:
             file.write(json.dumps(line) + "\n")
@@ -60,18 +59,23 @@ def timed(cls: Any) -> None:
 
 def main() -> None:
     """Run the app in the engine."""
-    from heart import client_app, server_app  # type: ignore[import-not-found]  # on sys.path
-
+    client_app, server_app = (
+        importlib.import_module(APP["components"][name].partition(":")[0])
+        for name in ("clientapp", "serverapp")
+    )
     timed(strategy.FedAvg)
-    client_app.app._mods.append(hospital)
+    client_app.app._mods.append(with_data)
     app = ServerApp()
 
     @app.main()
     def run(grid: Grid, context: Context) -> None:
         context.run_config.update(RUN_CONFIG)
+        while len(list(grid.get_node_ids())) < config["nodes"]:
+            time.sleep(0.01)
         server_app.app(grid, context)
 
-    flwr.simulation.run_simulation(app, client_app.app, num_supernodes=len(FILES))
+    backend = {"client_resources": {"num_cpus": config["cores_each"], "num_gpus": 0}}
+    flwr.simulation.run_simulation(app, client_app.app, config["nodes"], backend_config=backend)
 
 
 if __name__ == "__main__":
