@@ -19,7 +19,7 @@ _log = logs.get_logger(__name__)
 JOINING_AT_ONCE = 8
 """More would only wait at the hub, until their handshakes time out."""
 
-POLLS_PER_SECOND = 50
+POLLS_PER_SECOND = 10
 """Of all agents together. A poll only finds what time has changed, such as the owner's hours."""
 
 

@@ -65,6 +65,7 @@ end.
 """
 
 LINK_GRACE_SECONDS = 5.0
+POOL_HEARTBEAT_SECONDS = 30.0
 MEMORY_INTERVAL_SECONDS = 0.25
 
 _MODELS, _INTERIM_MODELS = "models", ".interim"
@@ -284,6 +285,8 @@ class Simulation:
             "aggregator_log": str(logs / f"{AGGREGATOR}.log"),
             "rounds_file": str(self._options.results / round_history.FILE),
         }
+        if self._layout.pools:  # a process that ends closes its connections, so no edge is lost silently
+            config["heartbeat_interval_seconds"] = POOL_HEARTBEAT_SECONDS
         if self._options.metrics_port is not None:
             config["metrics_listen"] = f"127.0.0.1:{self._options.metrics_port}"
         write_private_file(directory / "config.json", json.dumps(config).encode())

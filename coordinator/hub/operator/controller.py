@@ -38,6 +38,11 @@ BURST_SECONDS = 0.02
 plans per second.
 """
 
+REST_FACTOR, REST_SECONDS_PER_CLUSTER = 8.0, 0.0015
+"""The next plans wait this many times as long as the last took, up to a limit by the number of clusters.
+Otherwise a thousand clusters that start a training keep the hub planning instead of serving them.
+"""
+
 RETRY_SECONDS = 5.0
 """After how long a training that could not be planned is planned again, even without changes."""
 
@@ -227,6 +232,7 @@ class Controller:
     async def _loop(self) -> None:
         loop = asyncio.get_running_loop()
         recheck_at: float | None = None
+        rested_at = 0.0
         self.notify()
         while True:
             reached = 0.0
@@ -235,14 +241,17 @@ class Controller:
                     None if recheck_at is None else max(recheck_at - self._now(), 0.0)
                 ):
                     await self._dirty.wait()
-                await asyncio.sleep(BURST_SECONDS)
+                await asyncio.sleep(max(BURST_SECONDS, rested_at - loop.time()))
             except TimeoutError:
                 reached = recheck_at or 0.0
             self._dirty.clear()
             if not self._unlisted_kinds:
                 began = loop.time()
                 recheck_at = await self.reconcile(reached)
-                self.reconcile_seconds += loop.time() - began
+                took_seconds = loop.time() - began
+                self.reconcile_seconds += took_seconds
+                longest_rest_seconds = REST_SECONDS_PER_CLUSTER * len(self._clusters)
+                rested_at = loop.time() + min(REST_FACTOR * took_seconds, longest_rest_seconds)
 
     async def reconcile(self, reached: float = 0.0) -> float | None:
         """Plan and apply each training that is due. Return when to plan again without a change, or None.
