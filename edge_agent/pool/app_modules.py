@@ -14,6 +14,9 @@ import types
 from collections.abc import Iterable
 from importlib import machinery
 
+_libraries: set[str] = set()
+"""Imported modules that are known to belong to no client."""
+
 
 class AppModules:
     """The modules below one client's directory, and those of its installed package if it has one."""
@@ -24,10 +27,8 @@ class AppModules:
         self._modules: dict[str, types.ModuleType] = {}
         self._import_path: list[tuple[int, str]] = []
         self._count = 0
-        self._last_library = ""
 
     def enter(self) -> None:
-        self._last_library = next(reversed(sys.modules))
         sys.modules.update(self._modules)
         self._count = len(sys.modules)
         for position, entry in self._import_path:
@@ -37,9 +38,9 @@ class AppModules:
     def leave(self) -> None:
         names = list(self._modules)
         if len(sys.modules) != self._count:
-            imported = list(sys.modules)  # in the order of their imports
-            first = imported.index(self._last_library) if self._last_library in sys.modules else 0
-            names += filter(self._is_own, imported[first:])
+            imported = set(sys.modules) - _libraries
+            names += filter(self._is_own, imported)
+            _libraries.update(imported.difference(names))
         self._modules = {name: sys.modules.pop(name) for name in names if name in sys.modules}
         self._import_path = [
             (position, entry)

@@ -29,6 +29,7 @@ class ProcessState:
         package = (settings.client_app or "").partition(":")[0].partition(".")[0]
         self._modules = app_modules.AppModules(self._directory, package)
         self._random_state = random_state.RandomState()
+        self._streams = sys.stdout, sys.stderr
         self.generators = app.new_randomness(settings)
 
     @contextlib.contextmanager
@@ -40,7 +41,12 @@ class ProcessState:
             self._modules.enter()
             self._random_state.enter()
             try:
-                yield
+                with (
+                    contextlib.redirect_stdout(self._streams[0]),
+                    contextlib.redirect_stderr(self._streams[1]),
+                ):
+                    yield
+                    self._streams = sys.stdout, sys.stderr
             finally:
                 self._random_state.leave()
                 self._modules.leave()

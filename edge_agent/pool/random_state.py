@@ -23,6 +23,7 @@ class RandomState:
         self._numpy: Any = None
         self._torch: Any = None
         self._cuda: Any = None
+        self._mps: Any = None
 
     def enter(self) -> None:
         if self._python is None:
@@ -43,6 +44,10 @@ class RandomState:
             torch.cuda.set_rng_state_all(self._cuda)
         elif torch.version.cuda or torch.version.hip:  # torch.manual_seed takes effect when the GPU is opened
             torch.cuda.manual_seed_all(torch.initial_seed())
+        if self._mps is not None:
+            torch.mps.set_rng_state(self._mps)
+        elif torch.backends.mps.is_available():
+            torch.mps.seed()
 
     def leave(self) -> None:
         version, words, spare_normal = random.getstate()
@@ -54,3 +59,5 @@ class RandomState:
             self._torch = torch.get_rng_state()
             if torch.cuda.is_initialized():
                 self._cuda = torch.cuda.get_rng_state_all()
+            if torch.backends.mps.is_available():
+                self._mps = torch.mps.get_rng_state()

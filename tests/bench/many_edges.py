@@ -9,6 +9,7 @@ import argparse
 import concurrent.futures
 import contextlib
 import dataclasses
+import datetime as dt
 import json
 import os
 import re
@@ -18,7 +19,7 @@ from pathlib import Path
 from typing import Generic, TypeVar
 
 from simulations.local import memory
-from tests.bench import figures, hanse, parts, report, stock
+from tests.bench import figures, hanse, machine, parts, report, stock
 
 DIGITS = hanse.ROOT / "simulations" / "digits-torch"
 TORCH_ROUNDS = 10
@@ -126,7 +127,7 @@ def main() -> int:
     parser.add_argument("--torch", action="store_true", help="compare with Flower's simulation engine")
     parser.add_argument("--quick", action="store_true", help="with --torch: two rounds")
     arguments = parser.parse_args()
-    run = parts.Run(quick=arguments.quick)
+    run = parts.Run(arguments.quick, machine.describe(dt.datetime.now(dt.UTC)))
     (_measure_torch if arguments.torch else _measure)(run, arguments.edges)
     print(report.section(TORCH_PART if arguments.torch else PART, run))
     return 1 if run.failures else 0

@@ -314,3 +314,18 @@ def test_console_decides() -> None:
         live.status(status())
     finally:
         live.close()
+
+
+def test_many_edges_are_counted_and_the_first_with_a_reason_are_named() -> None:
+    clusters = [{"name": f"edge-{number}", "state": "Preparing"} for number in range(200)]
+    statuses = []
+    for number, cluster in enumerate(clusters):
+        refusal = {"state": "Refused", "reason": "NoPolicy", "message": f"edge-{number} has no EdgePolicy"}
+        clusters[number] = cluster | ({"state": "Training"} if number % 4 else refusal)
+        statuses.append(status(clusters=list(clusters), metrics=[]))
+
+    printed = lines(*statuses)
+
+    assert printed[0] == "edge-0: Refused NoPolicy: edge-0 has no EdgePolicy"
+    assert printed[-1] == "edges: 150 Training, 50 Refused NoPolicy"
+    assert len(printed) < 15
