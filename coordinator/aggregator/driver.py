@@ -23,7 +23,7 @@ from coordinator.aggregator.journal import database, entries
 from coordinator.aggregator.recording import assembly
 from coordinator.aggregator.rounds import events, instructions
 from coordinator.aggregator.rounds import machine as rounds
-from federation.api import reasons
+from federation.api import reasons, training
 from federation.runtime import failpoints, tasks
 from federation.telemetry import logs
 from federation.wire import codec
@@ -72,6 +72,9 @@ class Session(Protocol):
 
     def withdraw(self, message_id: str) -> None:
         """Tell the client that its reply to this message is no longer needed."""
+
+    def has_begun(self, message_id: str) -> bool:
+        """Whether the client has the message or a part of it. It may be asked after the session's end."""
 
     def terminate(self, reason: str, message: str) -> None:
         """End the session permanently."""
@@ -161,7 +164,11 @@ class Driver:
         self._pushed: dict[str, Push] = {}
         self._arrived: dict[tuple[str, int], ReceivedReply] = {}
         self._late_replies: dict[str, ReceivedReply] = {}
-        self._missed: dict[int, Push] = {}  # by node, so that slow clients cost at most one model each
+        self._missed: dict[int, Push] = {}  # by node, so that slow clients cost at most two models each
+        self._finishing: dict[int, Push] = {}
+        """By node, the training message that it may finish, however many rounds pass (NextRound)."""
+        self._latest_sessions: dict[int, Session] = {}
+        self._advances: dict[tuple[int, str, str], events.TransferAdvanced] = {}
         self._batches: dict[str, concurrent.futures.Future[list[Message]]] = {}
         self._timer: asyncio.TimerHandle | None = None
         self._due: float | None = None
@@ -187,9 +194,16 @@ class Driver:
     def handle(self, *new_events: events.Event) -> None:
         """Pass events to the state machine and carry out its instructions. Call it only on the event loop."""
         self._cached_nodes = None
-        for instruction in self._machine.handle(*new_events):
+        advances, self._advances = self._advances, {}
+        for instruction in self._machine.handle(*advances.values(), *new_events):
             self._execute(instruction)
         self._on_change()
+
+    def advanced(self, node: int, message_id: str, transfer: events.Transfer) -> None:
+        """Note how far a transfer is. The state machine needs that only with its next event."""
+        if transfer.direction is training.Direction.DOWNLOAD or self.awaits(message_id, node):
+            event = events.TransferAdvanced(message_id, node, transfer, self.now())
+            self._advances[node, message_id, transfer.direction] = event
 
     def now(self) -> float:
         """The state machine's time, in seconds."""
@@ -214,7 +228,7 @@ class Driver:
         """A ready client opened a session. It replaces the node's previous session, which has already been
         closed.
         """
-        self._sessions[node] = session
+        self._sessions[node] = self._latest_sessions[node] = session
         self.handle(events.NodeConnected(node, self.now()))
 
     def disconnected(self, node: int, session: Session) -> None:
@@ -228,6 +242,8 @@ class Driver:
         failpoints.reach("aggregator.reply-received")
         self._arrived.setdefault((reply.message_id, node), reply)
         counted = self.awaits(reply.message_id, node)
+        if self.may_finish(reply.message_id, node) and self._over is None:
+            del self._finishing[node]  # the message for which this reply counts may be the next
         self.handle(events.ReplyArrived(reply.message_id, node, reply.verdict, self.now()))
         if self._misses(reply.message_id, node):
             del self._missed[node]
@@ -244,6 +260,25 @@ class Driver:
         push = self._pushed.get(message_id)
         return push is not None and push.node == node
 
+    def may_finish(self, message_id: str, node: int) -> bool:
+        """Whether the node is to answer this message although its round is over."""
+        push = self._finishing.get(node)
+        return push is not None and push.message_id == message_id
+
+    def _miss(self, push: Push) -> None:
+        """Keep a message that was settled without its reply. A node finishes one at a time."""
+        self._missed[push.node] = push
+        session, earlier = self._latest_sessions.get(push.node), self._finishing.get(push.node)
+        if self._machine.rules.late_replies is not training.LateReplies.NEXT_ROUND:
+            self._finishing.pop(push.node, None)
+        elif (
+            session is not None
+            and events.kind_of(push.outgoing.header.message_type) is events.Kind.TRAIN
+            and session.has_begun(push.message_id)
+            and not (earlier and session.has_begun(earlier.message_id))  # a restarted client has lost it
+        ):
+            self._finishing[push.node] = push
+
     def _misses(self, message_id: str, node: int) -> bool:
         """Whether this is the last message of the node that was settled without its reply."""
         missed = self._missed.get(node)
@@ -252,8 +287,10 @@ class Driver:
     def outgoing(self, message_id: str, node: int) -> codec.OutgoingMessage | None:
         """Return the message to which a reply of this node may belong, to compare the two.
 
-        It is not settled yet, or it is the last message that was settled without the node's reply.
+        It is not settled yet, the node may finish it, or it is the last that was settled without its reply.
         """
+        if self.may_finish(message_id, node):
+            return self._finishing[node].outgoing
         push = self._pushed.get(message_id) or self._missed.get(node)
         return push.outgoing if push and (push.message_id, push.node) == (message_id, node) else None
 
@@ -372,6 +409,7 @@ class Driver:
             for late_message in late:
                 if late_message.reply is None:
                     self._missed[late_message.push.node] = late_message.push
+                    self._finishing[late_message.push.node] = late_message.push
                 else:
                     self._late_replies[late_message.push.message_id] = late_message.reply
             late_events = tuple(
@@ -437,7 +475,10 @@ class Driver:
         """
 
         def on_loop() -> dict[str, tuple[str, str]]:
-            missed = {push.message_id: push.outgoing.header for push in self._missed.values()}
+            missed = {
+                push.message_id: push.outgoing.header
+                for push in (*self._finishing.values(), *self._missed.values())
+            }
             built = {message_id: reply.build(message_id) for message_id, reply in self._late_replies.items()}
             return {
                 **{key: (header.message_type, header.group_id) for key, header in missed.items()},
@@ -493,7 +534,7 @@ class Driver:
                 # After this the client deletes its reply, so the journal must have it first.
                 confirm = functools.partial(self._confirm, message_id, node)
                 self._journal.when_durable(functools.partial(self._loop.call_soon_threadsafe, confirm))
-            case instructions.WithdrawMessage(message_id, node):
+            case instructions.WithdrawMessage(message_id, node) if not self.may_finish(message_id, node):
                 # After this the client may skip the message, so the closed batch must be durable first.
                 withdraw = functools.partial(self._withdraw, message_id, node)
                 self._journal.when_durable(functools.partial(self._loop.call_soon_threadsafe, withdraw))
@@ -514,7 +555,7 @@ class Driver:
                     self._journal.append(entries.Dropped(message_id=message_id))
             case instructions.DiscardReply(message_id, node, why):
                 reply = self._arrived.pop((message_id, node), None)
-                counts = self.awaits(message_id, node) or self._misses(message_id, node)
+                counts = self.outgoing(message_id, node) is not None
                 if reply is not None and counts and why is instructions.WhyDiscarded.TRAINING_OVER:
                     self._write(reply)  # the next process can use it, if the training is only paused
                 log.info("reply discarded", message_id=message_id, node_id=node, reason=why)
@@ -561,7 +602,7 @@ class Driver:
             outcome_entry = entries.Outcome(message_id=message_id, reply=outcome.message_id)
             message = reply.build(message_id)
             if outcome.message_id != message_id:
-                self._missed[push.node] = push
+                self._miss(push)
         else:
             reply = self._arrived.pop((message_id, push.node), None)
             if reply is not None:
@@ -587,7 +628,7 @@ class Driver:
     def _close(self, batch_id: str, message_ids: Sequence[str], missing: Sequence[str]) -> None:
         for message_id in missing:
             if push := self._pushed.pop(message_id, None):
-                self._missed[push.node] = push
+                self._miss(push)
                 self._progress.recorder.settled(message_id, None, None, self._transferred(push))
         batch = self._batches.pop(batch_id, None)
         if batch is None or batch.done():

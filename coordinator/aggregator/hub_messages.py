@@ -21,7 +21,7 @@ from typing import Any
 import pydantic
 
 from coordinator.aggregator import final_report
-from coordinator.aggregator.rounds import round_rules
+from coordinator.aggregator.rounds import events, round_rules
 from federation.api import meta, training, untrusted_text
 from federation.telemetry import app_metrics, round_history
 from federation.wire import hanse_pb2 as pb
@@ -39,6 +39,7 @@ class ClusterProgress:
     last_update_at: float = 0.0
     bytes_sent: int = 0
     bytes_received: int = 0
+    transfer: events.Transfer | None = None
 
 
 @dataclasses.dataclass(frozen=True)
@@ -133,6 +134,7 @@ _SHA256 = re.compile(meta.SHA256_PATTERN)
 _COUNT = 2**31 - 1
 _BIG_COUNT = 2**62
 _LATEST = 253_402_300_799.0  # the last second of the year 9999, the latest time that Python supports
+_DIRECTIONS = frozenset(training.Direction)
 _PHASES = frozenset(phase.value for phase in training.MetricPhase)
 
 
@@ -149,7 +151,11 @@ def progress_to_wire(report: Progress) -> pb.ProgressReport:
         diverged=report.diverged,
         round_started_at=report.round_started_at,
         clusters=[
-            pb.ClusterProgress(cluster=name, **vars(cluster)) for name, cluster in report.clusters.items()
+            pb.ClusterProgress(
+                cluster=name,
+                **vars(cluster) | {"transfer": cluster.transfer and dataclasses.asdict(cluster.transfer)},
+            )
+            for name, cluster in report.clusters.items()
         ],
         metrics=[
             pb.RoundMetrics(round=entry.round, phase=entry.phase, values=dict(entry.values))
@@ -164,7 +170,25 @@ def progress_to_wire(report: Progress) -> pb.ProgressReport:
     )
 
 
+def _slowest_transfers(message: pb.ProgressReport) -> dict[str, events.Transfer]:
+    """Return as many valid transfers as a status has room for, by cluster."""
+    transfers = {
+        entry.cluster: events.Transfer(
+            training.Direction(transfer.direction),
+            transfer.done_bytes,
+            transfer.total_bytes,
+            min(transfer.bytes_per_second, _BIG_COUNT),
+        )
+        for entry in message.clusters[: training.MAXIMUM_CLUSTERS]
+        if (transfer := entry.transfer).direction in _DIRECTIONS
+        and transfer.done_bytes < transfer.total_bytes <= _BIG_COUNT
+    }
+    names = sorted(transfers, key=lambda name: transfers[name].seconds_left or math.inf)
+    return {name: transfers[name] for name in names[-training.SHOWN_TRANSFERS :]}
+
+
 def progress_from_wire(message: pb.ProgressReport) -> Progress:
+    transfers = _slowest_transfers(message)
     return Progress(
         round=_count(message.round),
         rounds_total=_count(message.rounds_total),
@@ -183,6 +207,7 @@ def progress_from_wire(message: pb.ProgressReport) -> Progress:
                 last_update_at=_moment(entry.last_update_at),
                 bytes_sent=min(entry.bytes_sent, _BIG_COUNT),
                 bytes_received=min(entry.bytes_received, _BIG_COUNT),
+                transfer=transfers.get(entry.cluster),
             )
             for entry in message.clusters[: training.MAXIMUM_CLUSTERS]
         },

@@ -60,6 +60,7 @@ class _Cluster:
     """`last_update_at` and `examples` before the last reply, in case a strategy refuses it."""
     bytes_sent: int = 0
     bytes_received: int = 0
+    transfer: events.Transfer | None = None
     reason_phase: str = ""
     """The phase of the current reason, if the reason is a lasting one."""
     traceback: tuple[str, ...] = ()
@@ -205,6 +206,10 @@ class Collector:
             entry.bytes_sent += sent
             entry.bytes_received += received
 
+    def set_transfer(self, cluster: str, transfer: events.Transfer | None) -> None:
+        with self._lock:
+            self._clusters.setdefault(cluster, _Cluster()).transfer = transfer
+
     def bytes_of(self, cluster: str) -> tuple[int, int]:
         """Return how many bytes were sent to a cluster and received from it."""
         with self._lock:
@@ -333,6 +338,7 @@ class Collector:
                         entry.last_update_at,
                         entry.bytes_sent,
                         entry.bytes_received,
+                        entry.transfer,
                     )
                     for name, entry in sorted(self._clusters.items())
                 },

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterable
 from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator import driver as driver_module
 from coordinator.aggregator import final_report, hub_link, hub_messages, progress_collector
-from coordinator.aggregator.exchange import servicer
+from coordinator.aggregator.exchange import servicer, traffic
 from coordinator.aggregator.journal import database
 from coordinator.aggregator.rounds import events, round_rules
 from coordinator.aggregator.rounds import machine as rounds
@@ -40,15 +40,14 @@ import grpc.aio  # isort: skip  (after federation.trust, which sets gRPC's TLS v
 log = logs.get_logger(__name__)
 
 SHUTDOWN_GRACE_SECONDS = 2.0
-WINDOWS_BYTES = 4 * 1024 * 1024
-"""How many bytes all clients together may send ahead. By default, gRPC increases each client's window to many
-megabytes, so memory would grow with the number of clients. Four MiB allow 80 MB/s from clients with a
-round-trip time of 50 ms, which is two thirds of a gigabit link.
+WINDOWS_BYTES = 8 * 1024 * 1024
+"""How many bytes a few clients together may send ahead. By default, gRPC increases each client's window to
+many megabytes. A window takes memory only while the aggregator reads more slowly than its client sends.
 """
 
-WIDEST_WINDOW_BYTES = 1024 * 1024
-NARROWEST_WINDOW_BYTES = 128 * 1024
-"""The limits for one client's share: 20 MB/s and 2.5 MB/s at 50 ms."""
+WIDEST_WINDOW_BYTES = 4 * 1024 * 1024
+NARROWEST_WINDOW_BYTES = 1024 * 1024
+"""The limits for one client's share: 280 and 70 Mbit/s at a round-trip time of 120 ms."""
 
 
 CHUNKS_BYTES = 2 * 1024 * 1024
@@ -84,6 +83,18 @@ def server_options(clusters: int) -> list[tuple[str, int]]:
         ("grpc.http2.lookahead_bytes", window),
         ("grpc.experimental.tcp_max_read_chunk_size", 256 * 1024),
     ]
+
+
+def traffic_settings(
+    communication: training.Communication, listen_address: str, advertised_host: str
+) -> traffic.Settings:
+    """Auto is Plain for clients that connect over loopback. A busy machine would look like a slow line."""
+    encoding = communication.encoding or training.Encoding.AUTO
+    host = addresses.split(listen_address)[0]
+    is_local = host in ("127.0.0.1", "::1", "localhost") and advertised_host in ("", host)
+    if encoding is training.Encoding.AUTO and is_local:
+        encoding = training.Encoding.PLAIN
+    return traffic.Settings(encoding, communication.update_precision is training.UpdatePrecision.ROUNDED)
 
 
 def own_address(peer: str) -> str:
@@ -195,6 +206,7 @@ class Service:
             message_limits=wire_limits.MessageLimits(message_bytes=spec.communication.maximum_message_bytes),
             chunk_bytes=chunk_bytes(config.expected_clusters),
             certified_since=config.certified_since,
+            settings=traffic_settings(spec.communication, config.listen_address, config.advertised_host),
         )
         scope = authorisation.exchange_scope(config.trust_domain, config.namespace, config.name)
         self._guard = interceptors.Guard(scope)

@@ -83,12 +83,16 @@ class _Picture:
         if self.status.get("phase") in ("Completed", "Failed"):
             return  # the summary follows, with the whole messages
         room -= len(clusters)
+        transfers = [cluster for cluster in clusters if "transfer" in cluster]
         for cause in failures.of_clusters(sorted(clusters, key=_urgency)):
             if cause.reason and len(cause.location) + max(map(len, cause.errors)) > why_width:
                 lines = Text(cause.line(), style="dim").wrap(console, width)
                 if len(lines) <= room:
                     yield from lines
                     room -= len(lines)
+        for cluster in transfers[:room]:  # the last column is too narrow for them
+            line = f"{cluster['name']} {sentences.transfer(cluster['transfer'])}"
+            yield Text(line, style="dim", no_wrap=True, overflow="ellipsis")
 
 
 def _head(status: Mapping[str, Any]) -> Iterator[tuple[Text, int]]:
@@ -172,6 +176,8 @@ def _why(cluster: Mapping[str, Any]) -> str:
     """Return the first line of a cluster's message; empty for a cluster that took part until the end."""
     if cluster["state"] == "Completed" and not cluster.get("reason"):
         return ""
+    if (transfer := cluster.get("transfer")) and not cluster.get("reason"):
+        return f"{transfer['direction'].lower()} {transfer['doneBytes'] / max(transfer['totalBytes'], 1):.0%}"
     explanation: str = cluster.get("message") or cluster.get("reason", "")
     return explanation.partition("\n")[0]
 
@@ -182,7 +188,7 @@ def _urgency(cluster: Mapping[str, Any]) -> int:
     """
     if cluster["state"] == "Excluded":
         return 2
-    return 0 if cluster.get("reason") else 1
+    return 0 if cluster.get("reason") or "transfer" in cluster else 1
 
 
 def _others(clusters: Sequence[Mapping[str, Any]]) -> Text:

@@ -158,6 +158,7 @@ class Client:
             send_log=exchange.send_log,
             withdrawn=withdrawn,
             adds_noise=lambda: generators.protects,
+            encoding=lambda: exchange.encoding,
         )
         training = f"{config.training_namespace}/{config.training_name}"
         log.info("client app loaded", training=training, node_id=node_id)

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import random
 import threading
 from collections.abc import Callable, Iterable
@@ -22,7 +23,18 @@ from federation.flower import messages as flower_messages
 from federation.runtime import allocator, failpoints, tasks
 from federation.telemetry import logs
 from federation.trust import calls, credentials, directory
-from federation.wire import codec, denials, frames, keepalive, outbox, protocol, texts, transfers
+from federation.wire import (
+    codec,
+    denials,
+    differences,
+    encoders,
+    frames,
+    keepalive,
+    outbox,
+    protocol,
+    texts,
+    transfers,
+)
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
 
@@ -49,6 +61,9 @@ POLL_SECONDS = 5.0
 """How often a client that waits for admission checks for a new certificate. gRPC keeps connecting with the
 old one.
 """
+
+POSITION_SECONDS = 0.5
+"""How often the aggregator learns how far a download is. Megabytes of what it has sent are in buffers."""
 
 
 _RENEWED_BY_AGENT = frozenset({denials.Reason.CERTIFICATE_EXPIRED})
@@ -78,6 +93,8 @@ class _Arriving:
     parts: dict[bytes, list[memoryview]] = field(default_factory=dict)
     received: dict[bytes, bytes] = field(default_factory=dict)
     cached: dict[bytes, bytes] = field(default_factory=dict)
+    needs_held: bool = False
+    reported_at: float = 0.0
 
 
 class ExchangeLink:
@@ -112,9 +129,19 @@ class ExchangeLink:
         self._rng = rng
         self._arriving = _Arriving()
         self._incoming = transfers.Incoming(
-            cached=self._arriving.cached.__contains__, sink_factory=self._sink
+            cached=self._arriving.cached.__contains__,
+            sink_factory=self._sink,
+            decode=functools.partial(differences.decode, base_of=self._arriving.cached.get),
         )
-        self._outbox = outbox.Outbox(receiver_holds=False)
+        self.encoding = pb.ReplyEncoding()
+        """How the aggregator wants replies. Any thread may read it."""
+        self._reports_positions = False
+        self._position: pb.TransferPosition | None = None
+        """The next position to report. Only the latest waits, and only for the current session."""
+        self._outbox = outbox.Outbox(
+            receiver_holds=False,
+            encoders=lambda reply, _: encoders.for_reply(reply) if self.encoding.differences else {},
+        )
         self._frame_queue = outbox.FrameQueue(self._outbox, lambda begin: pb.ClientFrame(begin=begin))
         self._loop = loop or asyncio.new_event_loop()
         self._wake = asyncio.Event()
@@ -211,6 +238,7 @@ class ExchangeLink:
                 # grpc.aio raises InvalidStateError for a write to a call that has ended.
                 log.warning("link broken off", detail=str(error))
             finally:
+                self._position = None
                 self._incoming.link_lost()
                 self._outbox.link_lost()
             await asyncio.sleep(self._retry_seconds * self._rng.uniform(0.5, 1.0))
@@ -257,6 +285,8 @@ class ExchangeLink:
             held=list(self._arriving.cached),
             receiving=self._incoming.position,
             warm=True,
+            knows_differences=True,
+            reports_positions=True,
         )
         await call.write([pb.ClientFrame(hello=hello)])
         opening = await call.read()
@@ -270,6 +300,7 @@ class ExchangeLink:
         if first.WhichOneof("body") == "goodbye":
             return End(first.goodbye.reason, first.goodbye.message)
         receiving = first.welcome.receiving if first.welcome.HasField("receiving") else None
+        self.encoding, self._reports_positions = first.welcome.encoding, first.welcome.wants_positions
         waiting = self._outbox.waiting
         self._outbox.link_up(receiving, chunk_bytes=first.welcome.chunk_bytes)
         # its confirmation was lost with an earlier connection
@@ -285,6 +316,9 @@ class ExchangeLink:
     async def _write(self, call: grpc.aio.StreamStreamCall) -> NoReturn:
         while True:
             self._wake.clear()
+            if self._position is not None:
+                position, self._position = self._position, None
+                await calls.write(call, [pb.ClientFrame(arrived=position)])
             together = self._frame_queue.next()
             if together:
                 await calls.write(call, together)
@@ -308,9 +342,14 @@ class ExchangeLink:
     def _take(self, frame: pb.AggregatorFrame | frames.Chunk) -> End | None:
         if isinstance(frame, frames.Chunk):
             self._act(self._incoming.chunk(frame))
+            self._report_position()
             return None
         match frame.WhichOneof("body"):
+            case "encoding":
+                self.encoding = frame.encoding
             case "begin":
+                self._arriving.needs_held = frame.begin.needs_held
+                self._arriving.reported_at = self._loop.time()
                 self._act(self._incoming.begin(frame.begin))
             case "received":
                 if self._outbox.received(frame.received):
@@ -322,10 +361,17 @@ class ExchangeLink:
                 return End(frame.goodbye.reason, frame.goodbye.message)
         return None
 
+    def _report_position(self) -> None:
+        is_due = self._loop.time() >= self._arriving.reported_at + POSITION_SECONDS
+        if self._reports_positions and is_due and self._incoming.arrived_bytes:
+            self._arriving.reported_at = self._loop.time()
+            self._position = self._incoming.position
+            self._wake.set()
+
     def _act(self, happened: list[transfers.Event]) -> None:
         for event in happened:
             match event:
-                case codec.HeaderReceived(header):
+                case codec.HeaderReceived(header) if not self._arriving.needs_held:
                     self._free_for(header)
                 case codec.MessageReceived(header):
                     self._received(header)

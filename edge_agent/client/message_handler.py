@@ -11,11 +11,12 @@ from collections.abc import Callable, Container, Iterable
 
 from flwr.app import Message
 
-from edge_agent.client import saved_state, worker
+from edge_agent.client import rounding, saved_state, worker
 from federation.flower import messages as flower_messages
 from federation.runtime import failpoints
 from federation.telemetry import logs
 from federation.wire import codec, outbox
+from federation.wire import hanse_pb2 as pb
 
 log = logs.get_logger(__name__)
 
@@ -55,6 +56,7 @@ class MessageHandler:
         send_log: Callable[[Iterable[str]], None],
         withdrawn: Container[str] = (),
         adds_noise: Callable[[], bool] = lambda: False,
+        encoding: Callable[[], pb.ReplyEncoding] = pb.ReplyEncoding,
     ) -> None:
         """Send the replies that an earlier process has saved.
 
@@ -63,7 +65,9 @@ class MessageHandler:
         send_log: sends lines of the log.
         withdrawn: messages to skip.
         adds_noise: whether replies may contain privacy noise.
+        encoding: how the aggregator wants replies.
         """
+        self._encoding = encoding
         self._app, self._saved_state, self._send, self._send_log = app, saved, send, send_log
         self._withdrawn, self._adds_noise = withdrawn, adds_noise
         for reply in saved.replies() if saved is not None else ():
@@ -90,6 +94,10 @@ class MessageHandler:
             logs.bind(round=number)
         log.debug("app is asked", message_id=message_id)
         failpoints.reach("client.message-taken")
+        encoding = self._encoding()
+        is_rounded = encoding.rounded and message.metadata.message_type.partition(".")[0] == "train"
+        # Taken before the app runs, because apps change the arrays of their message.
+        request = flower_messages.to_wire(message) if encoding.differences or is_rounded else None
         began = time.monotonic()
         answer = self._app.answer(message)
         took_seconds = time.monotonic() - began
@@ -102,6 +110,9 @@ class MessageHandler:
         except flower_messages.MessageNotRepresentable as error:
             log.error("reply cannot be sent", detail=str(error))
             reply = flower_messages.to_wire(self._app.unsendable(message, error), reply_id)
+        if request is not None and is_rounded:
+            reply = rounding.rounded(reply, request)
+        reply.request = request
         reply.header.working_seconds = took_seconds
         if self._saved_state is None:
             self._send(reply)

@@ -5,12 +5,16 @@ Sending announces it. If its transfer is interrupted, each part has its own Sent
 length and its digest. A note beside the log follows each chunk, so that the next gate can write that line for
 one that was killed. A power failure may lose the note; then the line Sending is the upper bound.
 
-All other frames have a line too, except two that say nothing new: the confirmation of a message that the hub
-has sent, and a hello that equals the previous one.
+Length and digest are those of the bytes that left. If these have differences, `decoded_bytes` is the length
+of the part that they stand for. Offsets count decoded bytes.
+
+All other frames have a line too, except those that say nothing new: the confirmation of a message or a chunk
+that the hub has sent, and a hello that equals the previous one.
 """
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import dataclasses
 import hashlib
@@ -29,6 +33,7 @@ from federation.wire import hanse_pb2 as pb
 
 _NOTE_NAME = "stream.json"
 _REMEMBERED_MESSAGES = 16
+_REMEMBERED_CHUNKS = 1024
 _READ_HEADER_BYTES = 512 * 1024
 """A longer header is not parsed, and its line has no round or examples. Parsing needs ten times as much."""
 
@@ -69,6 +74,7 @@ class StreamAudit:
         self._unconfirmed: set[str] = set()
         self._arriving_id = ""
         self._hello = b""
+        self._chunk_ends: collections.deque[tuple[str, int]] = collections.deque(maxlen=_REMEMBERED_CHUNKS)
         self._transfer = pb.TransferBegin()
         self._hash = hashlib.sha256()
         self.unsent_bytes = 0
@@ -80,6 +86,7 @@ class StreamAudit:
         """Note id and round of the hub's messages. Return whether this frame begins one."""
         rounds = self._note.rounds
         if isinstance(frame, frames.Chunk):
+            self._chunk_ends.append((self._arriving_id, frame.end))
             if frame.offset == 0 and self._arriving_id in rounds:
                 header = _header_in(frame.data)
                 group = header.group_id  # Flower's older strategies put the round there
@@ -122,6 +129,15 @@ class StreamAudit:
             plain = pb.ClientFrame(received=pb.TransferReceived(transfer_id=frame.received.transfer_id))
             if content == plain.SerializeToString():
                 return
+        elif (
+            kind == "arrived"
+            and (end := (frame.arrived.transfer_id, frame.arrived.offset)) in self._chunk_ends
+        ):
+            while self._chunk_ends.popleft() != end:
+                pass
+            plain = pb.ClientFrame(arrived=pb.TransferPosition(transfer_id=end[0], offset=end[1]))
+            if content == plain.SerializeToString():
+                return
         elif kind == "hello" and content == self._hello:
             return
         self._write(
@@ -151,24 +167,26 @@ class StreamAudit:
     def _chunk(self, chunk: frames.Chunk) -> None:
         transfer, note = self._transfer, self._note
         if chunk.offset != transfer.total_bytes - self.unsent_bytes or not (
-            0 < len(chunk.data) <= self.unsent_bytes
+            0 < len(chunk.data) <= chunk.end - chunk.offset <= self.unsent_bytes
         ):
             raise transfers.TransferNotBegun(chunk.offset)
-        is_last = len(chunk.data) == self.unsent_bytes
+        is_last = chunk.end == transfer.total_bytes
         if chunk.offset == transfer.offset:
             note.reply = self._describe(chunk)
             if not is_last:
                 self._write(dataclasses.replace(note.reply, kind=events.Kind.SENDING))
         assert note.reply is not None
         self._hash.update(chunk.data)
-        size_bytes = chunk.offset + len(chunk.data) - transfer.offset
+        size_bytes = len(chunk.data) + (note.reply.size_bytes if chunk.offset > transfer.offset else 0)
         line = dataclasses.replace(note.reply, size_bytes=size_bytes, sha256=self._hash.hexdigest())
+        if size_bytes != (decoded_bytes := chunk.end - transfer.offset):
+            line = dataclasses.replace(line, details={**line.details, "decoded_bytes": str(decoded_bytes)})
         if is_last:
             self._write(line)
         was_audited, note.reply, note.is_audited = note.is_audited, line, is_last
         if not (was_audited and is_last):
             _write_note(self._path, note)
-        self.unsent_bytes -= len(chunk.data)
+        self.unsent_bytes = transfer.total_bytes - chunk.end
 
     def _describe(self, first: frames.Chunk) -> events.Event:
         """Return the line of the part that begins with this chunk, without its digest."""

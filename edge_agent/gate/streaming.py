@@ -39,6 +39,7 @@ class Streaming:
         self._granted_lines = FREE_LINES
         self._synced_lines = 0
         #: A reply is counted whole when it begins, so that no day's bytes are wasted on half of one.
+        #: What its differences save is given back at its end.
         self._prepaid_bytes, self._prepaid_day = 0, outlet.now().date()
 
     async def run(self) -> None:
@@ -112,7 +113,9 @@ class Streaming:
             self._prepaid_bytes, self._prepaid_day = announced_bytes, day
         self._audit.leave(together)
         await self._sync()
-        self._prepaid_bytes = self._audit.unsent_bytes
+        self._prepaid_bytes -= chunk_bytes
+        if self._prepaid_bytes and not self._audit.unsent_bytes:
+            self._refund()
         if chunk_bytes:
             failpoints.reach("gate.chunk-audited")
         return message

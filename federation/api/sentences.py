@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 
 def sentence(message: str) -> str:
@@ -45,6 +46,15 @@ def bounded(message: str, characters: int) -> str:
 def listed(names: Sequence[str], most: int = 8) -> str:
     """Return `north, south and 3 more`."""
     return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
+
+
+def transfer(status: Mapping[str, Any]) -> str:
+    """Return `uploads 4.0 MB of 20.0 MB at 2.0 MB/s, 8 s left` for a cluster's `transfer` in a status."""
+    text = f"{status['direction'].lower()}s {size(status['doneBytes'])} of {size(status['totalBytes'])}"
+    if (seconds := status.get("secondsLeft")) is None:
+        return text
+    time_left = f"{seconds} s" if seconds < 120 else f"{seconds / 60:.0f} min"
+    return f"{text} at {size(status.get('bytesPerSecond', 0))}/s, {time_left} left"
 
 
 def size(count: float, *, binary: bool = False) -> str:

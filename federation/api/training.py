@@ -20,6 +20,7 @@ from federation.api.reasons import ClusterState, TrainingPhase
 MAXIMUM_CLUSTERS = 1000  # limits status.clusters, so that an object stays far below etcd's 1.5 MiB
 MINIMUM_MEMBERS = 3  # of secure aggregation; of two, each could compute the other's update from the model
 MAXIMUM_MEMBERS = 100
+SHOWN_TRANSFERS = 100  # the most entries of status.clusters with a transfer
 KEPT_METRICS = 10  # the most entries of status.metrics; the model card has all of them
 LONGEST_ROUND_SECONDS = 86_400
 DEFAULT_MAXIMUM_RESTARTS = 3  # applies to a client, and to the aggregator within one round
@@ -42,6 +43,35 @@ class LateReplies(StrEnum):
 
     DISCARD = "Discard"
     NEXT_ROUND = "NextRound"
+
+
+class DeadlineFrom(StrEnum):
+    """When a cluster's time for a reply begins."""
+
+    SENDING = "Sending"
+    DOWNLOAD_END = "DownloadEnd"
+
+
+class Encoding(StrEnum):
+    """When arrays travel as exact differences."""
+
+    AUTO = "Auto"
+    DIFFERENCES = "Differences"
+    PLAIN = "Plain"
+
+
+class UpdatePrecision(StrEnum):
+    """Whether clients round their updates."""
+
+    EXACT = "Exact"
+    ROUNDED = "Rounded"
+
+
+class Direction(StrEnum):
+    """The direction of a transfer, as the cluster sees it."""
+
+    DOWNLOAD = "Download"
+    UPLOAD = "Upload"
 
 
 class Structure(StrEnum):
@@ -251,6 +281,15 @@ class Round(Model):
         Field(ge=1, le=LONGEST_ROUND_SECONDS),
         Doc("is how long a round waits for replies to a message, in seconds.", Change.NEXT_ROUND),
     ] = 600
+    deadline_from: Annotated[
+        DeadlineFrom | None,
+        Doc(
+            "specifies when deadlineSeconds begins; without it, Sending. With DownloadEnd it begins for each "
+            "cluster when its download ends or stands still. The app's own timeout and graceSeconds still "
+            "apply.",
+            Change.NEXT_ROUND,
+        ),
+    ] = None
     minimum_fraction: Annotated[
         meta.Fraction,
         Doc(
@@ -278,7 +317,12 @@ class Round(Model):
     ] = "0"
     late_replies: Annotated[
         LateReplies,
-        Doc("specifies what happens to replies that arrive after the end of their round.", Change.NEXT_ROUND),
+        Doc(
+            "specifies what happens to replies that arrive after the end of their round. With "
+            "NextRound a slow cluster finishes the training message that is on its way. With Discard its "
+            "download stops.",
+            Change.NEXT_ROUND,
+        ),
     ] = LateReplies.DISCARD
 
 
@@ -686,13 +730,31 @@ class Privacy(Model):
 
 
 class Communication(Model):
-    """Limits for the traffic between clients and hub."""
+    """The traffic between clients and hub."""
 
     maximum_message_bytes: Annotated[
         int,
         Field(ge=65_536, le=2**40),
         Doc("is the most bytes of one message in either direction.", Change.NEXT_START),
     ] = 4 * GIB
+    encoding: Annotated[
+        Encoding | None,
+        Doc(
+            "specifies when arrays of 64 KiB or more travel as exact differences; without it, Auto. Auto "
+            "measures each line, and uses them below 500 Mbit/s, but not in simulations. The model is the "
+            "same. Older clients, and gates that filter, add noise or mask, use Plain.",
+            Change.NEXT_START,
+        ),
+    ] = None
+    update_precision: Annotated[
+        UpdatePrecision | None,
+        Doc(
+            "specifies whether clients round float arrays of 64 KiB or more, which makes their differences "
+            "smaller; without it, Exact. A value moves by at most 1/32 of the root mean square of its "
+            "array's change. Older clients, and those whose gates filter or add noise, do not round.",
+            Change.NEVER,
+        ),
+    ] = None
 
 
 _MAY_TRAIN_AGAIN = (
@@ -755,6 +817,12 @@ class FederatedTrainingSpec(Model):
             "a masked update counts only in its own round; leave it out",
             ".round.lateReplies",
         ),
+        Rule(
+            "!has(self.privacy.secureAggregation) || !has(self.communication.updatePrecision) || "
+            "self.communication.updatePrecision == 'Exact'",
+            "rounding does not make masked updates smaller; leave it out",
+            ".communication.updatePrecision",
+        ),
     )
 
     @property
@@ -801,9 +869,9 @@ class FederatedTrainingSpec(Model):
     privacy: Annotated[Privacy, Doc("is what the training promises to the data's owners.", Change.NEVER)] = (
         Privacy()
     )
-    communication: Annotated[Communication, Doc("limits the size of messages.", Change.NEXT_START)] = (
-        Communication()
-    )
+    communication: Annotated[
+        Communication, Doc("specifies how models and updates travel.", Change.NEXT_START)
+    ] = Communication()
     suspend: Annotated[
         bool,
         Doc(
@@ -910,6 +978,20 @@ class RoundStatus(Model):
     ] = None
 
 
+class ClusterTransfer(Model):
+    """A message on its way. Bytes are counted as decoded, so with differences fewer cross the line."""
+
+    direction: Annotated[Direction, Doc("is Download for a message to the cluster.", Change.BY_HUB)]
+    done_bytes: Annotated[meta.BigCount, Doc("is how much of the message has arrived.", Change.BY_HUB)]
+    total_bytes: Annotated[meta.BigCount, Doc("is the message's size without encoding.", Change.BY_HUB)]
+    bytes_per_second: Annotated[meta.BigCount | None, Doc("is how fast doneBytes grows.", Change.BY_HUB)] = (
+        None
+    )
+    seconds_left: Annotated[meta.BigCount | None, Doc("is the time left at that speed.", Change.BY_HUB)] = (
+        None
+    )
+
+
 class ClusterStatus(Model):
     """The state of one cluster in the training."""
 
@@ -929,6 +1011,10 @@ class ClusterStatus(Model):
     bytes_down: Annotated[meta.BigCount | None, Doc("is how many bytes it has received.", Change.BY_HUB)] = (
         None
     )
+    transfer: Annotated[
+        ClusterTransfer | None,
+        Doc(f"is its current download or upload, for the {SHOWN_TRANSFERS} slowest clusters.", Change.BY_HUB),
+    ] = None
 
 
 class MetricsEntry(Model):

@@ -42,4 +42,6 @@ def describe(
             "rounds": strategy.rounds,
             "parameters": dict(strategy.parameters),
         }
+    if spec.communication.update_precision is training.UpdatePrecision.ROUNDED:
+        record["updatePrecision"] = str(training.UpdatePrecision.ROUNDED)
     return record

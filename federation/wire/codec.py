@@ -17,7 +17,7 @@ from __future__ import annotations
 import dataclasses
 import enum
 import struct
-from collections.abc import Callable, Container, Iterator, Mapping
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from typing import Protocol, TypeAlias
 
 from google.protobuf import message as protobuf_message
@@ -155,6 +155,8 @@ class OutgoingMessage:
         """
         self.header = header
         self.arrays = arrays
+        self.request: OutgoingMessage | None = None
+        """The message that this one answers, if it may be sent as a difference from that."""
         self._lengths: dict[bytes, int] = {}
         for digest, entry in distinct_entries(header).items():
             if digest not in arrays:
@@ -208,32 +210,34 @@ class OutgoingMessage:
             raise ValueError(f"offset {offset} lies outside a stream of {total} bytes")
         if chunk_bytes <= 0:
             raise ValueError(f"chunks of {chunk_bytes} bytes cannot be sent")
-        return self._cut(head, sent, offset, chunk_bytes)
+        return cut([head, *(self.arrays[digest] for digest in sent)], offset, chunk_bytes)
 
-    def _cut(self, head: bytes, sent: list[bytes], offset: int, chunk_bytes: int) -> Iterator[Buffer]:
-        parts: list[Buffer] = []
-        room = chunk_bytes
-        for piece in self._pieces(head, sent):
-            length = len(piece)
-            if offset >= length:
-                offset -= length
-                continue
-            position, offset = offset, 0
-            while position < length:
-                slice_bytes = min(room, length - position)
-                parts.append(slice_of(piece, position, slice_bytes))
-                position += slice_bytes
-                room -= slice_bytes
-                if room == 0:
-                    yield parts[0] if len(parts) == 1 else b"".join(parts)
-                    parts, room = [], chunk_bytes
-        if parts:
-            yield parts[0] if len(parts) == 1 else b"".join(parts)
+    def pieces(self, cached: Held = ()) -> list[tuple[bytes, Buffer | ByteSource]]:
+        """Return the stream's head, with an empty digest, and then its arrays with their digests."""
+        head, sent = self._plan(cached)
+        return [(b"", head), *((digest, self.arrays[digest]) for digest in sent)]
 
-    def _pieces(self, head: bytes, sent: list[bytes]) -> Iterator[Buffer | ByteSource]:
-        yield head
-        for digest in sent:
-            yield self.arrays[digest]
+
+def cut(pieces: Iterable[Buffer | ByteSource], offset: int, chunk_bytes: int) -> Iterator[Buffer]:
+    """Yield the joined pieces from `offset` in chunks."""
+    parts: list[Buffer] = []
+    room = chunk_bytes
+    for piece in pieces:
+        length = len(piece)
+        if offset >= length:
+            offset -= length
+            continue
+        position, offset = offset, 0
+        while position < length:
+            slice_bytes = min(room, length - position)
+            parts.append(slice_of(piece, position, slice_bytes))
+            position += slice_bytes
+            room -= slice_bytes
+            if room == 0:
+                yield parts[0] if len(parts) == 1 else b"".join(parts)
+                parts, room = [], chunk_bytes
+    if parts:
+        yield parts[0] if len(parts) == 1 else b"".join(parts)
 
 
 def slice_of(piece: Buffer | ByteSource, position: int, length: int) -> Buffer:

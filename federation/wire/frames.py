@@ -25,10 +25,19 @@ _FRAMES = 0x0A  # field 1 of ClientFrames and AggregatorFrames, followed by its 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Chunk:
-    """A TransferChunk whose bytes are a view. The underlying bytes must not change."""
+    """A TransferChunk whose bytes are a view. The underlying bytes must not change.
+
+    decoded_bytes: if not 0, `data` is a difference that stands for this many bytes of the stream.
+    """
 
     offset: int
     data: codec.Buffer
+    decoded_bytes: int = 0
+
+    @property
+    def end(self) -> int:
+        """The offset of the next chunk."""
+        return self.offset + (self.decoded_bytes or len(self.data))
 
 
 _Frame = TypeVar("_Frame", pb.ClientFrame, pb.AggregatorFrame)
@@ -79,7 +88,7 @@ def _frames(data: bytes, kind: type[_Frame]) -> Iterator[_Frame | Chunk]:
             continue
         frame = kind.FromString(bytes(part))
         is_chunk = frame.WhichOneof("body") == "chunk"
-        yield Chunk(frame.chunk.offset, frame.chunk.data) if is_chunk else frame
+        yield Chunk(frame.chunk.offset, frame.chunk.data, frame.chunk.decoded_bytes) if is_chunk else frame
 
 
 def _parts(data: bytes) -> list[memoryview]:
@@ -105,9 +114,10 @@ def _chunk_frame(chunk: Chunk) -> tuple[codec.Buffer, ...]:
     inner = b"\x12" + _varint(len(chunk.data))  # TransferChunk.data is field 2
     if chunk.offset:
         inner = b"\x08" + _varint(chunk.offset) + inner  # TransferChunk.offset is field 1
-    length = len(inner) + len(chunk.data)
+    tail = b"\x18" + _varint(chunk.decoded_bytes) if chunk.decoded_bytes else b""  # field 3
+    length = len(inner) + len(chunk.data) + len(tail)
     frame = b"\x1a" + _varint(length)  # chunk is field 3 of both frames
-    return bytes((_FRAMES,)) + _varint(len(frame) + length), frame, inner, chunk.data
+    return bytes((_FRAMES,)) + _varint(len(frame) + length), frame, inner, chunk.data, tail
 
 
 def _read_chunk(frame: memoryview) -> Chunk | None:

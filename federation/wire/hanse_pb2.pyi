@@ -468,7 +468,7 @@ class ProgressReport(_message.Message):
     def __init__(self, round: _Optional[int] = ..., rounds_total: _Optional[int] = ..., phase: _Optional[str] = ..., message: _Optional[str] = ..., round_started_at: _Optional[float] = ..., clusters: _Optional[_Iterable[_Union[ClusterProgress, _Mapping]]] = ..., metrics: _Optional[_Iterable[_Union[RoundMetrics, _Mapping]]] = ..., bytes_sent: _Optional[int] = ..., bytes_received: _Optional[int] = ..., phase_seconds: _Optional[_Mapping[str, float]] = ..., reason: _Optional[str] = ..., diverged: _Optional[str] = ..., asked: _Optional[int] = ..., reported: _Optional[int] = ..., awaited: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ClusterProgress(_message.Message):
-    __slots__ = ("cluster", "state", "reason", "message", "round", "examples", "last_update_at", "bytes_sent", "bytes_received")
+    __slots__ = ("cluster", "state", "reason", "message", "round", "examples", "last_update_at", "bytes_sent", "bytes_received", "transfer")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
@@ -478,6 +478,7 @@ class ClusterProgress(_message.Message):
     LAST_UPDATE_AT_FIELD_NUMBER: _ClassVar[int]
     BYTES_SENT_FIELD_NUMBER: _ClassVar[int]
     BYTES_RECEIVED_FIELD_NUMBER: _ClassVar[int]
+    TRANSFER_FIELD_NUMBER: _ClassVar[int]
     cluster: str
     state: str
     reason: str
@@ -487,7 +488,20 @@ class ClusterProgress(_message.Message):
     last_update_at: float
     bytes_sent: int
     bytes_received: int
-    def __init__(self, cluster: _Optional[str] = ..., state: _Optional[str] = ..., reason: _Optional[str] = ..., message: _Optional[str] = ..., round: _Optional[int] = ..., examples: _Optional[int] = ..., last_update_at: _Optional[float] = ..., bytes_sent: _Optional[int] = ..., bytes_received: _Optional[int] = ...) -> None: ...
+    transfer: TransferProgress
+    def __init__(self, cluster: _Optional[str] = ..., state: _Optional[str] = ..., reason: _Optional[str] = ..., message: _Optional[str] = ..., round: _Optional[int] = ..., examples: _Optional[int] = ..., last_update_at: _Optional[float] = ..., bytes_sent: _Optional[int] = ..., bytes_received: _Optional[int] = ..., transfer: _Optional[_Union[TransferProgress, _Mapping]] = ...) -> None: ...
+
+class TransferProgress(_message.Message):
+    __slots__ = ("direction", "done_bytes", "total_bytes", "bytes_per_second")
+    DIRECTION_FIELD_NUMBER: _ClassVar[int]
+    DONE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
+    BYTES_PER_SECOND_FIELD_NUMBER: _ClassVar[int]
+    direction: str
+    done_bytes: int
+    total_bytes: int
+    bytes_per_second: int
+    def __init__(self, direction: _Optional[str] = ..., done_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ..., bytes_per_second: _Optional[int] = ...) -> None: ...
 
 class RoundHistory(_message.Message):
     __slots__ = ("records",)
@@ -619,88 +633,114 @@ class AggregatorFrames(_message.Message):
     def __init__(self, frames: _Optional[_Iterable[_Union[AggregatorFrame, _Mapping]]] = ...) -> None: ...
 
 class ClientFrame(_message.Message):
-    __slots__ = ("hello", "begin", "chunk", "received", "failure", "log")
+    __slots__ = ("hello", "begin", "chunk", "received", "failure", "log", "arrived")
     HELLO_FIELD_NUMBER: _ClassVar[int]
     BEGIN_FIELD_NUMBER: _ClassVar[int]
     CHUNK_FIELD_NUMBER: _ClassVar[int]
     RECEIVED_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
+    ARRIVED_FIELD_NUMBER: _ClassVar[int]
     hello: ClientHello
     begin: TransferBegin
     chunk: TransferChunk
     received: TransferReceived
     failure: ClientFailure
     log: LogLines
-    def __init__(self, hello: _Optional[_Union[ClientHello, _Mapping]] = ..., begin: _Optional[_Union[TransferBegin, _Mapping]] = ..., chunk: _Optional[_Union[TransferChunk, _Mapping]] = ..., received: _Optional[_Union[TransferReceived, _Mapping]] = ..., failure: _Optional[_Union[ClientFailure, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ...) -> None: ...
+    arrived: TransferPosition
+    def __init__(self, hello: _Optional[_Union[ClientHello, _Mapping]] = ..., begin: _Optional[_Union[TransferBegin, _Mapping]] = ..., chunk: _Optional[_Union[TransferChunk, _Mapping]] = ..., received: _Optional[_Union[TransferReceived, _Mapping]] = ..., failure: _Optional[_Union[ClientFailure, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., arrived: _Optional[_Union[TransferPosition, _Mapping]] = ...) -> None: ...
 
 class AggregatorFrame(_message.Message):
-    __slots__ = ("welcome", "begin", "chunk", "received", "goodbye", "withdrawn")
+    __slots__ = ("welcome", "begin", "chunk", "received", "goodbye", "withdrawn", "encoding")
     WELCOME_FIELD_NUMBER: _ClassVar[int]
     BEGIN_FIELD_NUMBER: _ClassVar[int]
     CHUNK_FIELD_NUMBER: _ClassVar[int]
     RECEIVED_FIELD_NUMBER: _ClassVar[int]
     GOODBYE_FIELD_NUMBER: _ClassVar[int]
     WITHDRAWN_FIELD_NUMBER: _ClassVar[int]
+    ENCODING_FIELD_NUMBER: _ClassVar[int]
     welcome: ClientWelcome
     begin: TransferBegin
     chunk: TransferChunk
     received: TransferReceived
     goodbye: Goodbye
     withdrawn: MessageWithdrawn
-    def __init__(self, welcome: _Optional[_Union[ClientWelcome, _Mapping]] = ..., begin: _Optional[_Union[TransferBegin, _Mapping]] = ..., chunk: _Optional[_Union[TransferChunk, _Mapping]] = ..., received: _Optional[_Union[TransferReceived, _Mapping]] = ..., goodbye: _Optional[_Union[Goodbye, _Mapping]] = ..., withdrawn: _Optional[_Union[MessageWithdrawn, _Mapping]] = ...) -> None: ...
+    encoding: ReplyEncoding
+    def __init__(self, welcome: _Optional[_Union[ClientWelcome, _Mapping]] = ..., begin: _Optional[_Union[TransferBegin, _Mapping]] = ..., chunk: _Optional[_Union[TransferChunk, _Mapping]] = ..., received: _Optional[_Union[TransferReceived, _Mapping]] = ..., goodbye: _Optional[_Union[Goodbye, _Mapping]] = ..., withdrawn: _Optional[_Union[MessageWithdrawn, _Mapping]] = ..., encoding: _Optional[_Union[ReplyEncoding, _Mapping]] = ...) -> None: ...
 
 class ClientHello(_message.Message):
-    __slots__ = ("protocol", "held", "receiving", "warm")
+    __slots__ = ("protocol", "held", "receiving", "warm", "knows_differences", "reports_positions")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     HELD_FIELD_NUMBER: _ClassVar[int]
     RECEIVING_FIELD_NUMBER: _ClassVar[int]
     WARM_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_DIFFERENCES_FIELD_NUMBER: _ClassVar[int]
+    REPORTS_POSITIONS_FIELD_NUMBER: _ClassVar[int]
     protocol: ProtocolRange
     held: _containers.RepeatedScalarFieldContainer[bytes]
     receiving: TransferPosition
     warm: bool
-    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., held: _Optional[_Iterable[bytes]] = ..., receiving: _Optional[_Union[TransferPosition, _Mapping]] = ..., warm: _Optional[bool] = ...) -> None: ...
+    knows_differences: bool
+    reports_positions: bool
+    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., held: _Optional[_Iterable[bytes]] = ..., receiving: _Optional[_Union[TransferPosition, _Mapping]] = ..., warm: _Optional[bool] = ..., knows_differences: _Optional[bool] = ..., reports_positions: _Optional[bool] = ...) -> None: ...
 
 class ClientWelcome(_message.Message):
-    __slots__ = ("protocol", "node_id", "run_id", "receiving", "chunk_bytes")
+    __slots__ = ("protocol", "node_id", "run_id", "receiving", "chunk_bytes", "encoding", "wants_positions")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     RUN_ID_FIELD_NUMBER: _ClassVar[int]
     RECEIVING_FIELD_NUMBER: _ClassVar[int]
     CHUNK_BYTES_FIELD_NUMBER: _ClassVar[int]
+    ENCODING_FIELD_NUMBER: _ClassVar[int]
+    WANTS_POSITIONS_FIELD_NUMBER: _ClassVar[int]
     protocol: int
     node_id: int
     run_id: int
     receiving: TransferPosition
     chunk_bytes: int
-    def __init__(self, protocol: _Optional[int] = ..., node_id: _Optional[int] = ..., run_id: _Optional[int] = ..., receiving: _Optional[_Union[TransferPosition, _Mapping]] = ..., chunk_bytes: _Optional[int] = ...) -> None: ...
+    encoding: ReplyEncoding
+    wants_positions: bool
+    def __init__(self, protocol: _Optional[int] = ..., node_id: _Optional[int] = ..., run_id: _Optional[int] = ..., receiving: _Optional[_Union[TransferPosition, _Mapping]] = ..., chunk_bytes: _Optional[int] = ..., encoding: _Optional[_Union[ReplyEncoding, _Mapping]] = ..., wants_positions: _Optional[bool] = ...) -> None: ...
+
+class ReplyEncoding(_message.Message):
+    __slots__ = ("differences", "rounded")
+    DIFFERENCES_FIELD_NUMBER: _ClassVar[int]
+    ROUNDED_FIELD_NUMBER: _ClassVar[int]
+    differences: bool
+    rounded: bool
+    def __init__(self, differences: _Optional[bool] = ..., rounded: _Optional[bool] = ...) -> None: ...
 
 class TransferPosition(_message.Message):
-    __slots__ = ("transfer_id", "offset")
+    __slots__ = ("transfer_id", "offset", "preamble")
     TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
+    PREAMBLE_FIELD_NUMBER: _ClassVar[int]
     transfer_id: str
     offset: int
-    def __init__(self, transfer_id: _Optional[str] = ..., offset: _Optional[int] = ...) -> None: ...
+    preamble: bytes
+    def __init__(self, transfer_id: _Optional[str] = ..., offset: _Optional[int] = ..., preamble: _Optional[bytes] = ...) -> None: ...
 
 class TransferBegin(_message.Message):
-    __slots__ = ("transfer_id", "total_bytes", "offset")
+    __slots__ = ("transfer_id", "total_bytes", "offset", "needs_held")
     TRANSFER_ID_FIELD_NUMBER: _ClassVar[int]
     TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
     OFFSET_FIELD_NUMBER: _ClassVar[int]
+    NEEDS_HELD_FIELD_NUMBER: _ClassVar[int]
     transfer_id: str
     total_bytes: int
     offset: int
-    def __init__(self, transfer_id: _Optional[str] = ..., total_bytes: _Optional[int] = ..., offset: _Optional[int] = ...) -> None: ...
+    needs_held: bool
+    def __init__(self, transfer_id: _Optional[str] = ..., total_bytes: _Optional[int] = ..., offset: _Optional[int] = ..., needs_held: _Optional[bool] = ...) -> None: ...
 
 class TransferChunk(_message.Message):
-    __slots__ = ("offset", "data")
+    __slots__ = ("offset", "data", "decoded_bytes")
     OFFSET_FIELD_NUMBER: _ClassVar[int]
     DATA_FIELD_NUMBER: _ClassVar[int]
+    DECODED_BYTES_FIELD_NUMBER: _ClassVar[int]
     offset: int
     data: bytes
-    def __init__(self, offset: _Optional[int] = ..., data: _Optional[bytes] = ...) -> None: ...
+    decoded_bytes: int
+    def __init__(self, offset: _Optional[int] = ..., data: _Optional[bytes] = ..., decoded_bytes: _Optional[int] = ...) -> None: ...
 
 class TransferReceived(_message.Message):
     __slots__ = ("transfer_id",)

@@ -7,23 +7,29 @@ Messages are sent one at a time in the order of `put`, and stay in the queue unt
 An interrupted transfer continues where the receiver says. The outbox also records which arrays the receiver
 holds: a client holds the arrays of the last message that had any, an aggregator holds none.
 
+A download that is no longer needed stops. It continues only if a later message has the same arrays, as a
+training message has those of the evaluation before it.
+
 A restarted aggregator creates the same messages again, with the same arrays, order and ids, but another time
 in the header. So the array bytes that a client has already received usually fit the new stream. If they do
 not, because other arrays were omitted, the client detects a wrong length or digest, and the message is sent
-again from the beginning. A restarted client may create another reply, so its transfer always starts at the
-first byte.
+again from the beginning. A restarted client may create another reply, so it resumes only one that has the
+preamble which the aggregator announces.
 """
 
 from __future__ import annotations
 
 import collections
-from collections.abc import Callable, Iterable, Iterator
+import itertools
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Generic, TypeVar
 
 from federation.wire import codec, frames, limits, texts, transfers
 from federation.wire import hanse_pb2 as pb
 
 Frame = pb.TransferBegin | frames.Chunk
+Encoders = Callable[[codec.OutgoingMessage, frozenset[bytes]], Mapping[bytes, transfers.Encode]]
+"""Takes a message and the receiver's arrays. Returns an encoder for each array that goes as a difference."""
 _Frame = TypeVar("_Frame", pb.ClientFrame, pb.AggregatorFrame)
 
 SMALL_BYTES = 256 * 1024
@@ -72,12 +78,17 @@ class Outbox:
     message that it is receiving.
     """
 
-    def __init__(self, *, receiver_holds: bool, repeats_bytes: bool = False) -> None:
+    def __init__(
+        self, *, receiver_holds: bool, repeats_bytes: bool = False, encoders: Encoders = lambda *_: {}
+    ) -> None:
         """Create an empty outbox without a connection. receiver_holds: the receiver keeps the arrays of a
         message. repeats_bytes: a restarted sender has the same bytes for a message, as a gate has.
         """
         self._continues_predecessor = receiver_holds or repeats_bytes
         self._receiver_holds = receiver_holds
+        self._encoders = encoders
+        self._needs_held = False  # whether the receiver keeps its arrays during the current transfer
+        self._dropped_id = ""  # of the transfer that was being sent when it was dropped
         self._waiting: collections.OrderedDict[str, codec.OutgoingMessage] = collections.OrderedDict()
         self._frames: Iterator[Frame] | None = None
         self._transfer: transfers.Outgoing | None = None
@@ -95,8 +106,29 @@ class Outbox:
         """The ids of all unconfirmed messages."""
         return frozenset(self._waiting)
 
+    def has_begun(self, message_id: str) -> bool:
+        """Whether the receiver has the message, or its arrays are on their way."""
+        return message_id in self._begun or message_id in self._received or message_id in self._heirs()
+
+    def is_needed(self, message_id: str) -> bool:
+        """Whether the message is unconfirmed, and its transfer is to continue."""
+        return message_id in self._waiting and (message_id != self._dropped_id or bool(self._heirs()))
+
+    def _heirs(self) -> list[str]:
+        """Return the unsent messages that have all arrays of the current transfer."""
+        if self._transfer is None or self._transfer.transfer_id not in self._begun:
+            return []
+        arrays = self._transfer.digests
+        return [
+            key
+            for key, message in self._waiting.items()
+            if key not in self._begun and arrays and arrays <= message.digests
+        ]
+
     def put(self, message: codec.OutgoingMessage) -> None:
         """Add a message, unless it is already queued, being sent or confirmed."""
+        if message.header.message_id == self._dropped_id:
+            self._dropped_id = ""
         if message.header.message_id not in self._received:
             self._waiting.setdefault(message.header.message_id, message)
 
@@ -131,9 +163,11 @@ class Outbox:
             del self._received[message_id]
 
     def drop(self, message_id: str) -> None:
-        """Drop a message that is no longer needed, unless it is being sent."""
+        """Drop a message that is no longer needed. A reply that is being sent is completed."""
         if self._transfer is None or self._transfer.transfer_id != message_id:
             self._forget(message_id)
+        elif self._receiver_holds:
+            self._dropped_id = message_id
 
     def link_up(
         self, receiving: pb.TransferPosition | None, cached: Iterable[bytes] = (), chunk_bytes: int = 0
@@ -167,16 +201,29 @@ class Outbox:
     def next_frame(self) -> Frame | None:
         """Return the next frame to send; None if there is nothing to send."""
         while self._linked:
-            if self._frames is not None:
+            if self._frames is not None and (transfer := self._transfer) is not None:
+                if not self.is_needed(transfer.transfer_id):
+                    if self._following() is None:
+                        return None
+                    self._abandon(transfer)
+                    continue
                 frame = next(self._frames, None)
+                if frame is None or (isinstance(frame, frames.Chunk) and frame.end == transfer.total_bytes):
+                    self._sent()
                 if frame is not None:
                     return frame
-                self._sent()
             message = self._following()
             if message is None:
                 return None
             self._begin(message)
         return None
+
+    def _abandon(self, transfer: transfers.Outgoing) -> None:
+        self._forget(transfer.transfer_id)
+        # The receiver discards its part when the next transfer begins.
+        self._frames = self._transfer = self._receiving = None
+        if transfer.digests and not self._needs_held:  # it has freed its other arrays
+            self._cached &= transfer.digests
 
     def _following(self) -> codec.OutgoingMessage | None:
         """Return the next message to send. The one that was received in part comes first, because another one
@@ -201,17 +248,21 @@ class Outbox:
         self._begun[message_id] = transfer
         self._offered.add(message_id)
         self._fresh = False
-        self._frames = self._cut(transfer, receiving)
+        encoders = self._encoders(message, self._cached)
+        begin = transfer.begin(receiving)
+        begin.needs_held = self._needs_held = self._receiver_holds and bool(encoders)
+        self._frames = itertools.chain(
+            [begin], transfer.chunks(limits.chunk_bytes(self._chunk_bytes), encoders)
+        )
 
     def _is_of_a_predecessor(self, transfer: transfers.Outgoing, receiving: pb.TransferPosition) -> bool:
         """Whether the receiver has part of a message from an earlier process, which is also part
         of this one.
         """
-        return self._continues_predecessor and self._fresh and transfer.is_among_arrays(receiving.offset)
-
-    def _cut(self, transfer: transfers.Outgoing, receiving: pb.TransferPosition | None) -> Iterator[Frame]:
-        yield transfer.begin(receiving)
-        yield from transfer.chunks(limits.chunk_bytes(self._chunk_bytes))
+        is_same = (
+            receiving.preamble == transfer.preamble if receiving.preamble else self._continues_predecessor
+        )
+        return is_same and self._fresh and transfer.is_among_arrays(receiving.offset)
 
     def _sent(self) -> None:
         self._frames = None

@@ -20,7 +20,8 @@ from __future__ import annotations
 
 import collections
 import dataclasses
-from collections.abc import Callable, Iterable, Iterator
+import itertools
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TypeAlias
 
 from federation.wire import codec, frames
@@ -83,6 +84,11 @@ class TransferRepeated:
 
 Event: TypeAlias = codec.Event | TransferAbandoned | TransferRepeated
 
+Encode: TypeAlias = Callable[[int, int], bytes | None]
+"""Takes position and length of a block of one array. Returns its difference, or None to send it plain."""
+Decode: TypeAlias = Callable[[codec.Buffer, int], codec.Buffer]
+"""Takes a difference and the length of its block, and returns the block. Raises: WireError."""
+
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Part:
@@ -122,8 +128,13 @@ class Incoming:
         cached: codec.Held = (),
         sink_factory: codec.SinkFactory | None = None,
         remembered: int = wire_limits.REMEMBERED_TRANSFERS,
+        decode: Decode | None = None,
     ) -> None:
-        """Start without transfers. limits, held and sink_factory are those of MessageDecoder."""
+        """Start without transfers. limits, held and sink_factory are those of MessageDecoder.
+
+        decode: without it, differences are errors.
+        """
+        self._decode_difference = decode
         self._limits, self._cached, self._sink_factory = limits, cached, sink_factory
         self._remembered = remembered
         self._received: collections.OrderedDict[str, int] = collections.OrderedDict()  # id -> total bytes
@@ -238,9 +249,9 @@ class Incoming:
 
         Raises: WireError; then the transfer is discarded.
         """
-        return self.data(frame.offset, frame.data)
+        return self.data(frame.offset, frame.data, frame.decoded_bytes)
 
-    def data(self, offset: int, data: codec.Buffer) -> list[Event]:
+    def data(self, offset: int, data: codec.Buffer, decoded_bytes: int = 0) -> list[Event]:
         """Process the next chunk, like `chunk`, from any buffer."""
         partial, self._partial = self._partial, None
         if partial is None or not self._linked:
@@ -248,9 +259,13 @@ class Incoming:
             raise TransferNotBegun(offset)
         if offset != partial.position:
             raise OffsetMismatch(partial.transfer_id, partial.position, offset)
-        end = partial.position + len(data)
+        end = partial.position + (decoded_bytes or len(data))
         if end > partial.total_bytes:
             raise LengthMismatch(partial.transfer_id, partial.total_bytes, end)
+        if decoded_bytes and partial.decoder is not None:
+            if self._decode_difference is None or partial.decoder.expected_bytes is None:
+                raise TransferError(f"an unexpected difference at offset {offset}")
+            data = self._decode_difference(data, decoded_bytes)
         events: list[Event] = (
             [] if partial.decoder is None else self._decode(partial, partial.decoder, data, end)
         )
@@ -302,6 +317,10 @@ class Outgoing:
         self.done = False
         """Whether the receiver has confirmed the message."""
 
+    @property
+    def preamble(self) -> bytes:
+        return bytes(next(self._message.chunks(self._cached, 0, codec.PREAMBLE_BYTES)))
+
     def is_among_arrays(self, offset: int) -> bool:
         """Whether this offset is after the header, within the bytes of the arrays."""
         sent = sum(len(self._message.arrays[digest]) for digest in self.digests - self._cached)
@@ -321,16 +340,45 @@ class Outgoing:
             transfer_id=self.transfer_id, total_bytes=self.total_bytes, offset=self.offset
         )
 
-    def chunks(self, chunk_bytes: int = wire_limits.CHUNK_BYTES) -> Iterator[frames.Chunk]:
-        """Yield the chunks after `begin`, until the end or until the message is confirmed."""
-        for data in self._message.chunks(self._cached, self.offset, chunk_bytes):
-            if self.done:
-                return
-            yield frames.Chunk(self.offset, data)
-            self.offset += len(data)
+    def chunks(
+        self, chunk_bytes: int = wire_limits.CHUNK_BYTES, encoders: Mapping[bytes, Encode] | None = None
+    ) -> Iterator[frames.Chunk]:
+        """Yield the chunks after `begin`, until the end or until the message is confirmed.
+
+        encoders: for the arrays that are sent as differences, by digest.
+        """
+        start, encoder_of = 0, (encoders or {}).get
+        for encode, run in itertools.groupby(
+            self._message.pieces(self._cached), lambda piece: encoder_of(piece[0])
+        ):
+            pieces, position = [piece for _, piece in run], self.offset - start
+            blocks = (
+                zip(codec.cut(pieces, position, chunk_bytes), itertools.repeat(0))
+                if encode is None
+                else _encoded_blocks(pieces[0], encode, position, chunk_bytes)
+            )
+            for data, decoded_bytes in blocks:
+                if self.done:
+                    return
+                chunk = frames.Chunk(self.offset, data, decoded_bytes)
+                yield chunk
+                self.offset = chunk.end
+            start += sum(map(len, pieces))
 
     def received(self, frame: pb.TransferReceived) -> bool:
         """Process a TransferReceived. Return whether it belongs to this transfer."""
         if frame.transfer_id == self.transfer_id:
             self.done = True
         return frame.transfer_id == self.transfer_id
+
+
+def _encoded_blocks(
+    array: codec.Buffer | codec.ByteSource, encode: Encode, position: int, chunk_bytes: int
+) -> Iterator[tuple[codec.Buffer, int]]:
+    """Yield data and decoded bytes of chunks. Blocks end between numbers, alike for all receivers."""
+    block_bytes = chunk_bytes - chunk_bytes % 8
+    while position < len(array):
+        length = min(block_bytes - position % block_bytes, len(array) - position)
+        encoded = encode(position, length)
+        yield (codec.slice_of(array, position, length), 0) if encoded is None else (encoded, length)
+        position += length

@@ -11,9 +11,17 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 from dataclasses import dataclass
 
 _READ_BYTES = 64 * 1024
+_QUEUE_SECONDS = 0.03
+"""A line with a speed reads this far ahead, so that a late timer does not leave it idle."""
+
+
+def _deliver(sink: asyncio.StreamWriter, data: bytes) -> None:
+    if not sink.is_closing():
+        sink.write(data)
 
 
 @dataclass(eq=False)
@@ -45,6 +53,11 @@ class Proxy:
         self._cut_at: dict[str, int | None] = {"upward": None, "downward": None}
         self.delay_seconds = 0.0
         """The delay of each piece of data, which also makes the connection slow."""
+        self.bytes_per_second = 0.0
+        """The speed of each direction of new connections; 0 for any."""
+        self.latency_seconds = 0.0
+        """How long data travel on a connection with a speed."""
+        self._hold_at: dict[str, float] = {"upward": math.inf, "downward": math.inf}
         self.carried = {"upward": 0, "downward": 0}
         """Bytes that passed, of all connections together."""
         self.cuts = 0
@@ -85,6 +98,17 @@ class Proxy:
     def freeze(self) -> None:
         """Let nothing pass in either direction; connections stay up, as behind a NAT that forgot them."""
         self._open.clear()
+
+    def freeze_after(self, *, upward: float = math.inf, downward: float = math.inf) -> None:
+        """Freeze once, after this many more bytes."""
+        self._hold_at = {
+            "upward": self.carried["upward"] + upward,
+            "downward": self.carried["downward"] + downward,
+        }
+
+    @property
+    def is_frozen(self) -> bool:
+        return not self._open.is_set()
 
     def thaw(self) -> None:
         """Let everything pass again, and first what waited."""
@@ -133,10 +157,14 @@ class Proxy:
     async def _pump(
         self, connection: _Connection, source: asyncio.StreamReader, sink: asyncio.StreamWriter, name: str
     ) -> None:
+        loop, speed, free_at = asyncio.get_running_loop(), self.bytes_per_second, 0.0
         with contextlib.suppress(OSError):
             while data := await source.read(_READ_BYTES):
                 if self.delay_seconds:
                     await asyncio.sleep(self.delay_seconds)
+                if self.carried[name] >= self._hold_at[name]:
+                    self.freeze_after()
+                    self.freeze()
                 await self._open.wait()
                 if connection.forgotten:
                     break
@@ -146,7 +174,12 @@ class Proxy:
                     self.cuts += 1
                     break
                 self.carried[name] += len(data)
-                sink.write(data)
+                if speed:
+                    free_at = max(free_at, loop.time()) + len(data) / speed
+                    loop.call_at(free_at + self.latency_seconds, _deliver, sink, data)
+                    await asyncio.sleep(free_at - loop.time() - _QUEUE_SECONDS)
+                else:
+                    sink.write(data)
                 await sink.drain()
         if connection.forgotten:
             # Keep it open until the other side closes it, or the proxy stops.

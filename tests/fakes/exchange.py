@@ -32,6 +32,8 @@ from coordinator.aggregator import hub_messages
 from coordinator.aggregator.rounds import round_rules
 
 from federation.trust import authorisation, credentials, interceptors  # isort: skip  # before gRPC
+from federation.api import training
+
 from federation.flower import host, node_ids  # isort: skip  # before flwr
 import pytest
 from flwr.app import Array, Context, Message
@@ -39,7 +41,7 @@ from flwr.supercore.task_identity import TaskIdentity
 
 from coordinator.aggregator import driver as driver_module
 from coordinator.aggregator import progress_collector, service
-from coordinator.aggregator.exchange import servicer
+from coordinator.aggregator.exchange import servicer, traffic
 from coordinator.aggregator.journal import database, replay
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.rounds import machine as rounds
@@ -127,6 +129,7 @@ class Client:
         cluster: str,
         answer: Answer | None,
         keep: saved_state.SavedState | None = None,
+        server_name: str = SERVER_NAME,
     ) -> None:
         self.credentials = own
         self.ended: concurrent.futures.Future[link.End] = concurrent.futures.Future()
@@ -135,7 +138,7 @@ class Client:
         self.withdrawn = message_handler.Withdrawn()
         self.link = link.ExchangeLink(
             address,
-            SERVER_NAME,
+            server_name,
             own,
             on_message=self.inbox.put,
             on_end=self._end,
@@ -148,7 +151,12 @@ class Client:
         context = host.make_context(RUN_ID, node(cluster), {}, {}, state)
         app = worker.Worker(answer, context)  # type: ignore[arg-type]  # a function is called as an app is
         self._handler = message_handler.MessageHandler(
-            app, keep, send=self.link.send, send_log=self.link.send_log, withdrawn=self.withdrawn
+            app,
+            keep,
+            send=self.link.send,
+            send_log=self.link.send_log,
+            withdrawn=self.withdrawn,
+            encoding=lambda: self.link.encoding,
         )
         self._thread = threading.Thread(target=self._run, daemon=True)
 
@@ -229,7 +237,10 @@ class Federation:
         progress: progress_collector.Collector | None = None,
         clusters: int = 10,
         certified_since: float = 0.0,
+        encoding: training.Encoding = training.Encoding.PLAIN,
+        is_rounded: bool = False,
     ) -> None:
+        self._encoding, self._is_rounded = encoding, is_rounded
         self.directory = directory
         self.unix_now: Callable[[], dt.datetime] = lambda: dt.datetime.now(dt.UTC)
         """What the aggregator takes for the time when it looks at certificates."""
@@ -298,6 +309,7 @@ class Federation:
             message_limits=self._message_limits,
             chunk_bytes=self._chunk_bytes,
             certified_since=self._certified_since,
+            settings=traffic.Settings(self._encoding, self._is_rounded),
         )
         scope = authorisation.exchange_scope(DOMAIN, NAMESPACE, NAME)
         self.guard = interceptors.Guard(scope, now=lambda: self.unix_now())
@@ -557,6 +569,9 @@ class Session:
 
     def withdraw(self, message_id: str) -> None:
         self.withdrawn.append(message_id)
+
+    def has_begun(self, message_id: str) -> bool:
+        return message_id in self.sent
 
     def terminate(self, reason: str, message: str) -> None:
         self.terminations.append((reason, message))

@@ -176,13 +176,13 @@ def test_chunks_are_as_long_as_the_number_of_clients_allows(tmp_path: Path, clus
 
 
 def test_many_clients_have_no_more_in_memory_than_few() -> None:
-    """From 2 clients to 32, a chunk and a window of each make the same sum; one client never has more than
+    """From 2 clients to 32, the chunks of all make the same sum; one client never has more than
     gRPC's limits allow, however few there are.
     """
     for clusters in (2, 4, 8, 16, 32):
         options = dict(service.server_options(clusters))
         assert clusters * service.chunk_bytes(clusters) == service.CHUNKS_BYTES
-        assert clusters * options["grpc.http2.lookahead_bytes"] <= service.WINDOWS_BYTES
+        assert 2**20 <= options["grpc.http2.lookahead_bytes"] <= max(2**20, service.WINDOWS_BYTES / clusters)
     assert service.chunk_bytes(1) == wire_limits.CHUNK_BYTES
     assert service.chunk_bytes(1000) == service.SHORTEST_CHUNK_BYTES
 

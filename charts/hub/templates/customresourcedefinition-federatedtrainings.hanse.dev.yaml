@@ -326,6 +326,15 @@ spec:
                     minimum: 1
                     type: integer
                     format: int32
+                  deadlineFrom:
+                    description: deadlineFrom specifies when deadlineSeconds begins; without it, Sending. With DownloadEnd
+                      it begins for each cluster when its download ends or stands still. The app's own timeout and
+                      graceSeconds still apply. No default. One of Sending, DownloadEnd. May change at any time;
+                      applies from the next round.
+                    enum:
+                    - Sending
+                    - DownloadEnd
+                    type: string
                   minimumFraction:
                     description: minimumFraction is the part of the asked clusters that must reply before the deadline,
                       as a decimal number from 0 to 1. clusters.minimum applies as well. Default "0". At most 11
@@ -353,8 +362,9 @@ spec:
                     type: string
                   lateReplies:
                     description: lateReplies specifies what happens to replies that arrive after the end of their
-                      round. Default "Discard". One of Discard, NextRound. May change at any time; applies from
-                      the next round.
+                      round. With NextRound a slow cluster finishes the training message that is on its way. With
+                      Discard its download stops. Default "Discard". One of Discard, NextRound. May change at any
+                      time; applies from the next round.
                     enum:
                     - Discard
                     - NextRound
@@ -877,8 +887,8 @@ spec:
                 type: object
                 default: {}
               communication:
-                description: communication limits the size of messages. May change at any time; applies to processes
-                  that start afterwards.
+                description: communication specifies how models and updates travel. May change at any time; applies
+                  to processes that start afterwards.
                 properties:
                   maximumMessageBytes:
                     description: maximumMessageBytes is the most bytes of one message in either direction. Default
@@ -889,6 +899,26 @@ spec:
                     minimum: 65536
                     type: integer
                     format: int64
+                  encoding:
+                    description: encoding specifies when arrays of 64 KiB or more travel as exact differences; without
+                      it, Auto. Auto measures each line, and uses them below 500 Mbit/s, but not in simulations.
+                      The model is the same. Older clients, and gates that filter, add noise or mask, use Plain.
+                      No default. One of Auto, Differences, Plain. May change at any time; applies to processes
+                      that start afterwards.
+                    enum:
+                    - Auto
+                    - Differences
+                    - Plain
+                    type: string
+                  updatePrecision:
+                    description: updatePrecision specifies whether clients round float arrays of 64 KiB or more,
+                      which makes their differences smaller; without it, Exact. A value moves by at most 1/32 of
+                      the root mean square of its array's change. Older clients, and those whose gates filter or
+                      add noise, do not round. No default. One of Exact, Rounded. Cannot change after creation.
+                    enum:
+                    - Exact
+                    - Rounded
+                    type: string
                 type: object
                 default:
                   maximumMessageBytes: 4294967296
@@ -937,6 +967,10 @@ spec:
             - fieldPath: .round.lateReplies
               message: a masked update counts only in its own round; leave it out
               rule: '!has(self.privacy.secureAggregation) || self.round.lateReplies == ''Discard'''
+            - fieldPath: .communication.updatePrecision
+              message: rounding does not make masked updates smaller; leave it out
+              rule: '!has(self.privacy.secureAggregation) || !has(self.communication.updatePrecision) || self.communication.updatePrecision
+                == ''Exact'''
           status:
             description: status is written by the hub. Set by the hub.
             properties:
@@ -1135,6 +1169,46 @@ spec:
                       minimum: 0
                       type: integer
                       format: int64
+                    transfer:
+                      description: transfer is its current download or upload, for the 100 slowest clusters. Set
+                        by the hub.
+                      properties:
+                        direction:
+                          description: direction is Download for a message to the cluster. One of Download, Upload.
+                            Set by the hub.
+                          enum:
+                          - Download
+                          - Upload
+                          type: string
+                        doneBytes:
+                          description: doneBytes is how much of the message has arrived. Set by the hub.
+                          maximum: 4611686018427387904
+                          minimum: 0
+                          type: integer
+                          format: int64
+                        totalBytes:
+                          description: totalBytes is the message's size without encoding. Set by the hub.
+                          maximum: 4611686018427387904
+                          minimum: 0
+                          type: integer
+                          format: int64
+                        bytesPerSecond:
+                          description: bytesPerSecond is how fast doneBytes grows. Set by the hub.
+                          maximum: 4611686018427387904
+                          minimum: 0
+                          type: integer
+                          format: int64
+                        secondsLeft:
+                          description: secondsLeft is the time left at that speed. Set by the hub.
+                          maximum: 4611686018427387904
+                          minimum: 0
+                          type: integer
+                          format: int64
+                      required:
+                      - direction
+                      - doneBytes
+                      - totalBytes
+                      type: object
                   required:
                   - name
                   - state
@@ -1388,4 +1462,9 @@ spec:
             oldSelf.spec.model.stopAfterRoundsWithoutGain))
           message: stopAfterRoundsWithoutGain cannot change after creation; create another FederatedTraining instead
           fieldPath: .spec.model.stopAfterRoundsWithoutGain
+        - rule: (has(oldSelf.status) && has(oldSelf.status.completedAt) && has(oldSelf.spec.retrainPolicy) && oldSelf.spec.retrainPolicy
+            == 'OnChange') || (has(self.spec.communication.updatePrecision) == has(oldSelf.spec.communication.updatePrecision)
+            && (!has(self.spec.communication.updatePrecision) || self.spec.communication.updatePrecision == oldSelf.spec.communication.updatePrecision))
+          message: updatePrecision cannot change after creation; create another FederatedTraining instead
+          fieldPath: .spec.communication.updatePrecision
 {{- end }}

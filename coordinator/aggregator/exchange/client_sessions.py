@@ -11,12 +11,14 @@ import collections
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from coordinator.aggregator import driver as driver_module
 from coordinator.aggregator import progress_collector
+from coordinator.aggregator.exchange import traffic as traffic_module
 from coordinator.aggregator.journal import partial_replies, segments
 from coordinator.aggregator.updates import incoming
 from federation.runtime import tasks
 from federation.telemetry import logs
-from federation.wire import codec, frames, outbox, transfers
+from federation.wire import codec, differences, frames, outbox, transfers
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
 
@@ -47,12 +49,15 @@ class Client:
         parts: partial_replies.PartialReplies,
         progress: progress_collector.Collector,
         chunk_bytes: int,
+        encoders: outbox.Encoders = lambda *_: {},
     ) -> None:
         self.cluster = cluster
         self.node = node
         self.progress = progress
         self.chunk_bytes = chunk_bytes
-        self.outbox = outbox.Outbox(receiver_holds=True)
+        self.outbox = outbox.Outbox(receiver_holds=True, encoders=encoders)
+        self.request: codec.OutgoingMessage | None = None
+        """The message that the arriving reply answers. It has the bases of the reply's differences."""
         self.reply: incoming.Reply | None = None
         self.transfer_id = ""
         self.began_at = 0.0
@@ -75,7 +80,12 @@ class Client:
         From then on its replies get their own segments. Otherwise a client that repeatedly starts and drops
         replies could fill the volume, which would stop all others.
         """
-        self.incoming = transfers.Incoming(limits, sink_factory=self._sink, remembered=REMEMBERED_REPLIES)
+        self.incoming = transfers.Incoming(
+            limits, sink_factory=self._sink, remembered=REMEMBERED_REPLIES, decode=self._decode
+        )
+
+    def _decode(self, difference: codec.Buffer, length: int) -> codec.Buffer:
+        return differences.decode(difference, length, (self.request.arrays if self.request else {}).get)
 
     def _sink(self, entry: pb.ArrayEntry) -> codec.Sink:
         return self.arriving().sink(entry)
@@ -139,11 +149,14 @@ class Session:
         self,
         client: Client,
         write: Callable[[Sequence[frames.Outgoing]], Any],
-        is_awaited: Callable[[str, int], bool],
+        driver: driver_module.Driver,
+        traffic: traffic_module.Traffic,
     ) -> None:
         self._client = client
         self._write = write
-        self._is_awaited = is_awaited
+        self._driver = driver
+        self.traffic = traffic
+        self._encoding = pb.ReplyEncoding()
         self._ended = asyncio.Event()
         self._frame_queue = outbox.FrameQueue(client.outbox, lambda begin: pb.AggregatorFrame(begin=begin))
         self._wake = asyncio.Event()
@@ -151,24 +164,44 @@ class Session:
         self.open = True
 
     async def welcome(self, version: int, run_id: int) -> None:
+        self._encoding = self.traffic.reply_encoding()
         welcome = pb.ClientWelcome(
             protocol=version,
             node_id=self._client.node,
             run_id=run_id,
             receiving=self._client.incoming.position,
             chunk_bytes=self._client.chunk_bytes,
+            encoding=self._encoding,
+            wants_positions=True,
         )
+        if (part := self._client.incoming.part) is not None:
+            welcome.receiving.preamble = part.head[: codec.PREAMBLE_BYTES]
         await self._write([pb.AggregatorFrame(welcome=welcome)])
 
     def send(self, message_id: str, message: codec.OutgoingMessage) -> None:
         del message_id  # it is in the message's header
-        self._client.outbox.keep_only(lambda waiting: self._is_awaited(waiting, self._client.node))
+        self._client.outbox.keep_only(self._is_needed)
         self._client.outbox.put(message)
         self._wake.set()
+
+    def _is_needed(self, message_id: str) -> bool:
+        may_finish = self._driver.may_finish(message_id, self._client.node) and self.has_begun(message_id)
+        return may_finish or self._driver.awaits(message_id, self._client.node)
+
+    def has_begun(self, message_id: str) -> bool:
+        return self._client.outbox.has_begun(message_id)
+
+    def announce_encoding(self) -> None:
+        """Tell the client if the latest transfer has changed how it should send replies."""
+        if (encoding := self.traffic.reply_encoding()) != self._encoding:
+            self._encoding = encoding
+            self.control(pb.AggregatorFrame(encoding=encoding))
 
     def confirm(self, message_id: str) -> None:
         """Queue a confirmation, which is sent together with the next frames."""
         received = pb.TransferReceived(transfer_id=outbox.reply_id(message_id))
+        self.traffic.reply_confirmed(received.transfer_id)
+        self.announce_encoding()
         self._frame_queue.defer(pb.AggregatorFrame(received=received))
         asyncio.get_running_loop().call_later(outbox.DEFER_SECONDS, self._send_confirmations)
 
@@ -195,6 +228,7 @@ class Session:
         if self.open:
             self.open = False
             self._client.outbox.link_lost()
+            self.traffic.link_lost()
             self._wake.set()
             self._end_soon()
 
@@ -213,6 +247,7 @@ class Session:
             is_active = self.open and not self._terminating
             together = self._frame_queue.next(messages=is_active)
             if together:
+                self.traffic.sending(together)
                 await self._write(together)
                 sent = sum(len(frame.data) for frame in together if isinstance(frame, frames.Chunk))
                 self._client.progress.transferred(self._client.cluster, sent=sent)

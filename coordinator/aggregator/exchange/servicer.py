@@ -18,7 +18,7 @@ from flwr.app import Message
 
 from coordinator.aggregator import driver as driver_module
 from coordinator.aggregator import progress_collector
-from coordinator.aggregator.exchange import client_sessions
+from coordinator.aggregator.exchange import client_sessions, traffic
 from coordinator.aggregator.journal import database, entries
 from coordinator.aggregator.journal import disk_space as rooms
 from coordinator.aggregator.recording import assembly
@@ -68,12 +68,14 @@ class Exchange(pb_grpc.ExchangeServicer):
         message_limits: wire_limits.MessageLimits,
         chunk_bytes: int = wire_limits.CHUNK_BYTES,
         certified_since: float = 0.0,
+        settings: traffic.Settings | None = None,
     ) -> None:
         """Store the dependencies, and the partly received replies of an earlier process.
 
         node_of: returns the node id of a cluster.
         chunk_bytes: the longest chunk in both directions.
         certified_since: clients with older certificates (Unix seconds) are denied.
+        settings: how arrays travel; None: plain and exact.
         """
         self._driver = driver
         self._progress = progress
@@ -86,6 +88,8 @@ class Exchange(pb_grpc.ExchangeServicer):
         self._chunk_bytes = chunk_bytes
         self._certified_since = certified_since
         self._clients: dict[str, client_sessions.Client] = {}
+        self._settings = settings or traffic.Settings()
+        self._traffic: dict[str, traffic.Traffic] = {}
         self._expected: frozenset[str] | None = None
         for record, attachment in journal.partial_replies.read():
             if node_of(record.cluster) == record.node:
@@ -150,7 +154,8 @@ class Exchange(pb_grpc.ExchangeServicer):
         client = self._client(identity.cluster)
         # First take over partly received replies: a restarted client gets its message again.
         self._feed(client, list)
-        session = client_sessions.Session(client, context.write, self._driver.awaits)
+        session = client_sessions.Session(client, context.write, self._driver, self._traffic[client.cluster])
+        session.traffic.link_up(first.hello)
         client.replace(session, first.hello)
         self._driver.connected(client.node, session)
         try:
@@ -185,10 +190,18 @@ class Exchange(pb_grpc.ExchangeServicer):
         await self._written(client)
         del client.repeated[transfer_id]
         client.confirm_transfer(transfer_id)
+        self._traffic[client.cluster].reply_confirmed(transfer_id)
 
     def _client(self, cluster: str) -> client_sessions.Client:
         if cluster not in self._clients:
             node = self._node_of(cluster)
+            self._traffic[cluster] = traffic.Traffic(
+                node,
+                self._settings,
+                self._driver,
+                is_needed=lambda message_id: self._clients[cluster].outbox.is_needed(message_id),
+                show=functools.partial(self._progress.set_transfer, cluster),
+            )
             self._clients[cluster] = client_sessions.Client(
                 cluster,
                 node,
@@ -197,6 +210,7 @@ class Exchange(pb_grpc.ExchangeServicer):
                 self._journal.partial_replies,
                 self._progress,
                 self._chunk_bytes,
+                self._traffic[cluster].encoders,
             )
         return self._clients[cluster]
 
@@ -223,6 +237,7 @@ class Exchange(pb_grpc.ExchangeServicer):
                 return
             if isinstance(frame, frames.Chunk):
                 self._progress.transferred(client.cluster, received=len(frame.data))
+                session.traffic.receiving(frame)
                 self._feed(client, functools.partial(client.incoming.chunk, frame))
                 if client.incoming.arrived_bytes >= client.keep_at:
                     self._keep_part(client)
@@ -233,9 +248,16 @@ class Exchange(pb_grpc.ExchangeServicer):
                         client.began_at = self._progress.recorder.now()
                     client.transfer_id = frame.begin.transfer_id
                     client.keep_at = client_sessions.KEPT_EACH_BYTES
+                    answered = outbox.answered_by(client.transfer_id) or ""
+                    client.request = self._driver.outgoing(answered, client.node)
+                    session.traffic.receiving(frame.begin)
                     failpoints.reach("aggregator.reply-begins")
                     self._feed(client, functools.partial(client.incoming.begin, frame.begin))
+                case "arrived":
+                    session.traffic.downloaded(frame.arrived.transfer_id, frame.arrived.offset)
                 case "received":
+                    session.traffic.downloaded(frame.received.transfer_id)
+                    session.announce_encoding()
                     if client.outbox.received(frame.received):
                         self._driver.changed()  # the status shows the sent bytes while the client trains
                 case "log":
@@ -294,7 +316,7 @@ class Exchange(pb_grpc.ExchangeServicer):
                 case codec.HeaderReceived(header):
                     self._check_header(client, header)
                 case codec.MessageReceived(header):
-                    reply, client.reply = client.arriving(), None
+                    reply, client.reply, client.request = client.arriving(), None, None
                     if not reply.refused:
                         transfer = assembly.Transfer(header, client.began_at, self._progress.recorder.now())
                         checks = self._check(client, header, reply, transfer)
@@ -347,6 +369,7 @@ class Exchange(pb_grpc.ExchangeServicer):
                 refused = _unreadable(client, error)
         if refused is not None:
             client.drop(client.arriving())
+            client.request = None  # its differences are not decoded
             self._refuse(client, answered or header.reply_to_message_id, refused)
 
     async def _check(
@@ -423,7 +446,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         """A reply's bytes are invalid or too many. The refusal becomes the answer to its message."""
         message_id = outbox.answered_by(client.transfer_id)
         client.drop(client.reply)
-        client.reply = None
+        client.reply = client.request = None
         if message_id is None or isinstance(error, transfers.TransferNotBegun):
             if client.transfer_id and client.refused_transfer == client.transfer_id:
                 return  # the rest of a transfer that was already refused

@@ -9,6 +9,7 @@ import collections
 import dataclasses
 
 from coordinator.aggregator.rounds import (
+    deadlines,
     events,
     instructions,
     records,
@@ -74,6 +75,8 @@ class Batches(records.Ledger):
             length,
             tolerant=pushed.sender is not events.Sender.STRATEGY,
             is_for_gates=pushed.sender is events.Sender.MASKS,
+            opened_at=self._now,
+            timeout_seconds=pushed.timeout_seconds,
             unreplayed=set(pushed.answered),
         )
         begins_round = checked
@@ -158,12 +161,14 @@ class Batches(records.Ledger):
         """
         if batch.batch_id not in self._open_batches or batch.unreplayed:
             return
+        if batch.extended_until is not None:  # the cluster with the latest deadline may have replied
+            self._move_deadline(batch, deadlines.end_of(batch))
         if batch.checked and not self._enforce(self._tally(batch), batch.rules, batch.round, batch.batch_id):
             return
         if not batch.unsettled:
             self._close(batch)
         elif batch.is_overdue:
-            self._close_without(batch, _overdue(batch))
+            self._close_without(batch)
         elif batch.is_grace_over:
             grace = sentences.seconds(batch.rules.grace_seconds or 0)
             why = f"no reply within {grace} after enough clusters had reported"
@@ -189,7 +194,8 @@ class Batches(records.Ledger):
     def _missed_deadline(self, batch: records.BatchRecord) -> dict[int, round_rules.Failure]:
         missed = {}
         for node in map(self._node, batch.pending):
-            why, cause = _overdue(batch), reasons.TrainingReason.QUORUM_LOST
+            message = next(message for message in node.open.values() if message.batch is batch)
+            why, cause = deadlines.why_missed(message, self._now), reasons.TrainingReason.QUORUM_LOST
             if node.state is transitions.Node.CONNECTED:
                 cause = reasons.TrainingReason.DEADLINE_EXCEEDED
             elif node.pending_reason:
@@ -230,13 +236,27 @@ class Batches(records.Ledger):
             self._fail(violation.reason, f"{message}, then {failures.restart_on_hub(self.training)}")
         return False
 
+    def _extend_deadline(self, batch: records.BatchRecord) -> bool:
+        """Return whether a cluster has time left, because its deadline began after its download."""
+        end = deadlines.end_of(batch)
+        if batch.is_overdue or end <= self._now:
+            batch.extended_until = None
+            return False
+        self._move_deadline(batch, end)
+        return True
+
+    def _move_deadline(self, batch: records.BatchRecord, end: float) -> None:
+        if end != batch.extended_until:
+            batch.extended_until = end
+            self._set_timer(end, DEADLINE, batch.batch_id)
+
     def _deadline_reached(self, batch: records.BatchRecord) -> None:
         batch.is_overdue = True
         if _is_round(batch):
             self._training_round.failed |= self._missed_deadline(batch)
         elif not batch.waits:
             for message in [message for message in batch.in_order() if message.is_open]:
-                self._expire(message, _overdue(batch))
+                self._expire(message, deadlines.why_missed(message, self._now))
         self._check_batch(batch)
 
     def _round_grace_over(self, batch: records.BatchRecord) -> None:
@@ -246,7 +266,7 @@ class Batches(records.Ledger):
     def _close_without(
         self,
         batch: records.BatchRecord,
-        why: str,
+        why: str = "",
         reason: reasons.ClusterReason = reasons.ClusterReason.DEADLINE_EXCEEDED,
     ) -> None:
         """Close with the received replies. The other clusters are notified, and their replies are late."""
@@ -254,7 +274,7 @@ class Batches(records.Ledger):
         for message in late:
             self._step_message(message, MessageFact.BATCH_CLOSED)
             del self._node(message.node).open[message.message_id]
-            self._report_overdue(message, why, reason)
+            self._report_overdue(message, why or deadlines.why_missed(message, self._now), reason)
         self._close(batch)
         for message in late:
             self._emit(instructions.WithdrawMessage(message.message_id, message.node))
@@ -491,10 +511,6 @@ _ANSWERED = frozenset(
 def _is_round(batch: records.BatchRecord) -> bool:
     """Whether replies to the batch are updates of a round. Only these can be replaced by late ones."""
     return batch.kind is events.Kind.TRAIN and batch.waits
-
-
-def _overdue(batch: records.BatchRecord) -> str:
-    return f"no reply within {sentences.seconds(batch.deadline_seconds or 0)}"
 
 
 def _unavailable(node: records.NodeRecord, why: str) -> instructions.Error:

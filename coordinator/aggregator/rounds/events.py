@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import math
 
 from coordinator.aggregator.rounds.round_rules import RoundRules
+from federation.api import training
 
 
 class Kind(enum.StrEnum):
@@ -242,6 +244,35 @@ class ReplyArrived:
     now: float
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class Transfer:
+    """How far a message or a reply is, in decoded bytes. bytes_per_second: 0 if unknown."""
+
+    direction: training.Direction
+    done_bytes: int
+    total_bytes: int
+    bytes_per_second: int
+
+    @property
+    def is_complete(self) -> bool:
+        return self.done_bytes >= self.total_bytes
+
+    @property
+    def seconds_left(self) -> int | None:
+        speed = self.bytes_per_second
+        return math.ceil((self.total_bytes - self.done_bytes) / speed) if speed else None
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class TransferAdvanced:
+    """More of a message, or of its reply, had arrived at the time `at`. It does not move the clock."""
+
+    message_id: str
+    node: int
+    transfer: Transfer
+    at: float
+
+
 # -- Time, rules and stop -----------------------------------------------------------------------------------
 
 
@@ -281,6 +312,7 @@ Event = (
     | NodesAsked
     | AppFinished
     | ReplyArrived
+    | TransferAdvanced
     | TimePassed
     | RulesChanged
     | StopAsked

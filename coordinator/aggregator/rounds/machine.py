@@ -43,6 +43,7 @@ import heapq
 
 from coordinator.aggregator.rounds import (
     batches,
+    deadlines,
     events,
     instructions,
     records,
@@ -108,6 +109,9 @@ class RoundMachine(batches.Batches):
         """
         self._instructions = []
         for fact in facts:
+            if isinstance(fact, events.TransferAdvanced):
+                deadlines.note(self._node(fact.node), fact)
+                continue
             if not isinstance(fact, events.StopAsked):
                 self._advance(fact.now)
             self._dispatch(fact)
@@ -443,7 +447,7 @@ class RoundMachine(batches.Batches):
                     self._grace_over(self._node(int(key)))
             elif kind == batches.ROUND_GRACE:
                 self._round_grace_over(self._open_batches[str(key)])
-            else:
+            elif not self._extend_deadline(self._open_batches[str(key)]):
                 self._deadline_reached(self._open_batches[str(key)])
         gate = self._start_check_time()
         if gate is not None and gate <= self._now:

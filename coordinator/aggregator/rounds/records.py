@@ -80,6 +80,9 @@ class MessageRecord:
     expires_at: float | None
     state: transitions.Message = transitions.Message.HELD
     examples: int | None = None
+    progress: events.TransferAdvanced | None = None
+    downloaded_bytes: int = 0
+    downloaded_at: float = 0.0  # when its download last advanced
 
     @property
     def is_open(self) -> bool:
@@ -104,6 +107,9 @@ class BatchRecord:
     deadline_seconds: float | None
     tolerant: bool = False
     is_for_gates: bool = False
+    opened_at: float = 0.0
+    timeout_seconds: float | None = None  # the app's own limit
+    extended_until: float | None = None  # set once downloads have moved the deadline
     is_overdue: bool = False
     # set once the batch has enough replies, if the others get a grace period
     grace_until: float | None = None

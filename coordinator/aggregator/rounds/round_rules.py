@@ -28,6 +28,7 @@ class RoundRules:
     grace_seconds: how long a batch with enough replies waits for the others; None: until the deadline.
     over_provision_fraction: 0 to 1, how many more clusters are asked than a batch uses; 0: it uses all.
     rounds: from spec.strategy; 0 if only the app's ServerApp knows the number.
+    deadline_from: when a batch's deadline begins; None: when it is sent.
 
     The hub's operator sets the others, and they do not change:
     link_grace_seconds: how long a cluster may be disconnected before it counts as lost.
@@ -43,6 +44,7 @@ class RoundRules:
     grace_seconds: float | None = None
     over_provision_fraction: Fraction = Fraction(0)
     rounds: int = 0
+    deadline_from: training.DeadlineFrom | None = None
     link_grace_seconds: float = 30.0
     start_grace_seconds: float = 10.0
     start_deadline_seconds: float | None = None

@@ -202,6 +202,7 @@ class HanseGrid(Grid):
             closed = self._push(phase, batch, timeout=timeout)
             self._spool(phase.carried.values())  # the clients are training meanwhile
             received = closed.result()
+        _read_from_files(phase)
         return received
 
     def _phase(self, messages: Iterable[Message]) -> Phase | None:
@@ -317,6 +318,18 @@ class HanseGrid(Grid):
             values = self._progress.measured(number, kind.value, round_metrics.average(received))
             if kind is events.Kind.EVALUATE:
                 self._watcher.replied(values)
+
+
+def _read_from_files(phase: Phase) -> None:
+    """Let sent messages use the spooled arrays. They are kept for slow clients and for differences."""
+    regions = {
+        flower_messages.digest_of(array): source
+        for record in phase.carried.values()
+        for array in record.values()
+        if isinstance(source := flower_arrays.bytes_of(array), flower_arrays.SpoolRegion)
+    }
+    for _, outgoing in phase.sent if regions else ():
+        outgoing.arrays = {digest: regions.get(digest, array) for digest, array in outgoing.arrays.items()}
 
 
 def _resident_bytes(record: ArrayRecord) -> int:

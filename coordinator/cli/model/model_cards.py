@@ -178,6 +178,7 @@ def description(title: str, card: Card) -> Iterator[str]:
         "evaluation": ", ".join(_evaluation(card).clusters),
         "strategy": _pairs(configuration.get("strategy") or {}),
         "run config": _pairs(configuration.get("runConfig") or {}),
+        "updates": configuration.get("updatePrecision", ""),
         "images": _pairs(configuration.get("images") or {}),
         "versions": _pairs(configuration.get("versions") or {}),
     }

@@ -492,6 +492,17 @@ def _cluster(membership: selection.Membership, snap: snapshot.Snapshot, plan: de
             entry["lastUpdateAt"] = before["lastUpdateAt"]
         if progress.bytes_sent or progress.bytes_received:
             entry["bytesUp"], entry["bytesDown"] = progress.bytes_received, progress.bytes_sent
+        if (transfer := progress.transfer) and state in _AT_WORK:
+            entry["transfer"] = {
+                "direction": str(transfer.direction),
+                "doneBytes": transfer.done_bytes,
+                "totalBytes": transfer.total_bytes,
+            }
+            if transfer.bytes_per_second:
+                entry["transfer"] |= {
+                    "bytesPerSecond": transfer.bytes_per_second,
+                    "secondsLeft": transfer.seconds_left,
+                }
     else:
         entry |= {key: before[key] for key in _KEPT_OF_CLUSTER if key in before}
     return entry

@@ -436,6 +436,7 @@ export class TrainingPage {
                 el("button", { class: "plain", "data-do": "cluster", "data-name": membership.name, "aria-pressed": membership.name === this.cluster }, membership.name),
                 " ",
                 state(this.neverReplied(membership) ? (this.training.round ? "NoReply" : "NotAsked") : membership.state),
+                membership.transfer && !this.training.isOver && transferNote(membership.transfer),
                 membership.reason && !membership.hasFailed && el("p", { class: "why" }, membership.message?.split("\n")[0] || words.spaced(membership.reason)),
                 membership.reason && !membership.hasFailed && this.logButton(membership.name),
               ),
@@ -586,4 +587,9 @@ function gain(from, to, series) {
   const isBetter = words.isFalling(series) ? to < from : to > from;
   const isPlain = ["seconds", "bytes"].includes(series) || to === from;
   return el("span", { class: isPlain ? "gain" : isBetter ? "gain better" : "gain worse" }, words.change(from, to, series));
+}
+
+function transferNote({ direction, doneBytes, totalBytes, bytesPerSecond, secondsLeft }) {
+  const pace = bytesPerSecond ? ` at ${words.bytes(bytesPerSecond)}/s, ${words.duration(secondsLeft)} left` : "";
+  return el("p", { class: "why transfer" }, `${direction}s ${words.bytes(doneBytes)} of ${words.bytes(totalBytes)}${pace}`);
 }

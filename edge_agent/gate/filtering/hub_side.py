@@ -16,7 +16,7 @@ from federation import backoff
 from federation.runtime import tasks
 from federation.telemetry import logs
 from federation.trust import calls
-from federation.wire import codec, frames, outbox, protocol
+from federation.wire import codec, frames, limits, outbox, protocol
 from federation.wire import hanse_pb2 as pb
 
 _log = logs.get_logger(__name__)
@@ -53,6 +53,8 @@ class HubSide:
         self._queue = outbox.FrameQueue(self._outbox, lambda begin: pb.ClientFrame(begin=begin))
         self._wake = asyncio.Event()
         self._failures = 0
+        self._reports_positions = False
+        self._arriving_id = ""
 
     def send(self, reply: codec.OutgoingMessage) -> None:
         self._outbox.put(reply)
@@ -79,6 +81,7 @@ class HubSide:
             held=list(self._inbox.held),
             receiving=await waiting.in_thread(self._inbox.link_up),
             warm=True,
+            reports_positions=True,
         )
         self._greet(hello)
         await call.write(frames.serialise(pb.ClientFrame(hello=hello)))
@@ -113,6 +116,7 @@ class HubSide:
                         return
 
     async def _welcomed(self, welcome: pb.ClientWelcome) -> None:
+        self._reports_positions = welcome.wants_positions
         unconfirmed = self._outbox.waiting
         self._outbox.link_up(welcome.receiving, chunk_bytes=welcome.chunk_bytes)
         self._wake.set()
@@ -126,6 +130,13 @@ class HubSide:
             self._queue.send(pb.ClientFrame(received=pb.TransferReceived(transfer_id=transfer_id)))
             self._wake.set()
             await self._on_message()
+        elif not isinstance(frame, frames.Chunk):
+            self._arriving_id = frame.transfer_id
+        elif self._reports_positions and frame.offset // limits.CHUNK_BYTES < frame.end // limits.CHUNK_BYTES:
+            # By bytes and not by time, which an app could influence.
+            position = pb.TransferPosition(transfer_id=self._arriving_id, offset=frame.end)
+            self._queue.send(pb.ClientFrame(arrived=position))
+            self._wake.set()
 
     async def _settle(self, message_id: str) -> None:
         await self._on_settled(message_id)

@@ -7,9 +7,12 @@ import pytest
 import scene
 from hypothesis import given
 from hypothesis import strategies as st
+from rich.console import Console
 
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.hub_messages import ClusterProgress, Needs, Progress, RoundMetrics
+from coordinator.aggregator.rounds import events
+from coordinator.display import table
 from coordinator.hub.planning import desired, snapshot, status
 from federation import training_status
 from federation.api import training as api
@@ -52,6 +55,19 @@ def reasons(rendered: dict[str, object]) -> dict[str, str]:
     conditions = rendered["conditions"]
     assert isinstance(conditions, list)
     return {entry["type"]: f"{entry['status']} {entry['reason']}" for entry in conditions}
+
+
+def test_status_and_table_show_a_transfer() -> None:
+    upload = events.Transfer(api.Direction.UPLOAD, 4_000_000, 20_000_000, 2_000_000)
+    report = dataclasses.replace(BUSY, clusters={"budapest": ClusterProgress("Training", transfer=upload)})
+    progress = hub_messages.progress_from_wire(hub_messages.progress_to_wire(report))
+    rendered = scene.rendered(
+        dataclasses.replace(RUNNING, aggregator=dataclasses.replace(UP, progress=progress))
+    )
+    assert api.ClusterTransfer.model_validate(rendered["clusters"][0]["transfer"]).seconds_left == 8
+    console = Console(width=80, height=24, record=True)
+    console.print(table.render(rendered))
+    assert "budapest uploads 4.0 MB of 20.0 MB at 2.0 MB/s, 8 s left" in console.export_text()
 
 
 def test_a_running_training() -> None:

@@ -1,0 +1,72 @@
+"""When a batch's deadline ends, and what a cluster that missed it had transferred. Pure."""
+
+from __future__ import annotations
+
+import math
+
+from coordinator.aggregator.rounds import events, records, sentences
+from federation.api import sentences as words
+from federation.api import training
+
+_RESERVE = 1.1
+"""Speeds vary, so a suggested deadline is this much longer than the estimate."""
+
+
+def note(node: records.NodeRecord, progress: events.TransferAdvanced) -> None:
+    """Record a transfer. A download also delays the node's messages that wait behind it."""
+    transfer = progress.transfer
+    own = node.open.get(progress.message_id)
+    if transfer.direction is training.Direction.DOWNLOAD:
+        for message in node.open.values():
+            # Bytes that are sent again do not count, or a client that keeps restarting would stall a round.
+            is_news = transfer.done_bytes > message.downloaded_bytes
+            if is_news if message is own else not message.downloaded_bytes:
+                message.downloaded_at = progress.at
+        if own is not None:
+            own.downloaded_bytes = max(own.downloaded_bytes, transfer.done_bytes)
+    if own is not None:
+        own.progress = progress
+
+
+def end_of(batch: records.BatchRecord) -> float:
+    """Return the latest deadline of the open messages. A download that stands still counts as ended."""
+    start = max((_start(message) for message in batch.messages if message.is_open), default=batch.opened_at)
+    longest = training.LONGEST_ROUND_SECONDS if batch.timeout_seconds is None else batch.timeout_seconds
+    return min(start + (batch.deadline_seconds or 0), batch.opened_at + longest)
+
+
+def _counts_download(batch: records.BatchRecord) -> bool:
+    return batch.rules.deadline_from is not training.DeadlineFrom.DOWNLOAD_END
+
+
+def _start(message: records.MessageRecord) -> float:
+    batch = message.batch
+    return batch.opened_at if _counts_download(batch) else max(batch.opened_at, message.downloaded_at)
+
+
+def why_missed(message: records.MessageRecord, now: float) -> str:
+    """Return a clause with how much had arrived, and the deadline that would have sufficed."""
+    batch, progress = message.batch, message.progress
+    is_timeout = batch.timeout_seconds is not None and now >= batch.opened_at + batch.timeout_seconds
+    limit_seconds = (batch.timeout_seconds if is_timeout else batch.deadline_seconds) or 0
+    why = f"no reply within {sentences.seconds(limit_seconds)}"
+    if progress is None:
+        return why
+    transfer, counts_download = progress.transfer, is_timeout or _counts_download(batch)
+    is_upload = transfer.direction is training.Direction.UPLOAD
+    spent_seconds = progress.at - (batch.opened_at if counts_download else _start(message))
+    if transfer.is_complete:
+        is_notable = not is_upload and spent_seconds >= max(2, limit_seconds / 10)
+        return f"{why}, of which its download took {spent_seconds:.0f} s" if is_notable else why
+    amount = f"{words.size(transfer.done_bytes)} of {words.size(transfer.total_bytes)}"
+    why = f"{why}, it had {'uploaded' if is_upload else 'downloaded'} {amount}"
+    if transfer.seconds_left is None:
+        return why
+    if progress.at + transfer.seconds_left < now or not (is_upload or counts_download):
+        return f"{why}, and nothing in the last {now - progress.at:.0f} s"
+    needed_seconds = spent_seconds + transfer.seconds_left
+    if not is_upload and batch.kind is events.Kind.TRAIN:  # the update is as large as the model
+        needed_seconds += transfer.total_bytes / transfer.bytes_per_second
+    setting = "a timeout in the app" if is_timeout else "deadlineSeconds"
+    addition = "" if is_upload else " plus the app's time"
+    return f"{why}; {setting} of {math.ceil(needed_seconds * _RESERVE)}{addition} would have sufficed"

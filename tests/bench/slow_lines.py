@@ -1,0 +1,195 @@
+"""`python -m tests.bench.slow_lines`: a client, its gate and the aggregator on lines with 60 ms each way.
+
+They share this process. A proxy between gate and aggregator limits the speed and counts the bytes. It ends
+TCP, so no packet is lost. The models are synthetic: what differences save depends on the size of the change.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import functools
+import json
+import pathlib
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from flwr.app import Message
+
+from coordinator.aggregator import service
+from edge_agent.gate import passes
+from federation.api import training
+from federation.flower import messages
+from federation.telemetry import logs
+from federation.wire import differences, encoders, transfers
+from tests.bench.figures import Target
+from tests.chaos import proxy as proxies
+from tests.fakes import exchange, fine_tuning
+from tests.loopback import test_gate_streaming
+
+MB = 1_000_000
+LATENCY_SECONDS = 0.06
+CLUSTERS = 32
+"""From this many expected clusters on, windows and chunks have their smallest size."""
+RESULTS = pathlib.Path(__file__).resolve().parents[2] / "bench-results" / "slow_lines.json"
+
+Change = Callable[[fine_tuning.Values], fine_tuning.Values]
+
+
+@contextlib.contextmanager
+def line(
+    megabits: float, change: Change, **options: Any
+) -> Iterator[tuple[exchange.Federation, proxies.Proxy]]:
+    """Connect zurich over a line of this speed; 0 for any."""
+
+    def train(message: Message, _: object) -> Message:
+        return Message(fine_tuning.content(change(fine_tuning.values_of(message))), reply_to=message)
+
+    defaults: dict[str, Any] = {
+        "encoding": training.Encoding.AUTO,
+        "clusters": CLUSTERS,
+        "chunk_bytes": service.chunk_bytes(CLUSTERS),
+        "limits": dataclasses.replace(exchange.LIMITS, structure=training.Structure.ANY),
+    }
+    with (
+        tempfile.TemporaryDirectory(prefix="hanse-bench-") as directory,
+        exchange.Federation(pathlib.Path(directory), **defaults | options) as federation,
+    ):
+        proxy = federation.call(proxies.Proxy("127.0.0.1", federation.port).start())
+        proxy.bytes_per_second, proxy.latency_seconds = megabits * MB / 8, LATENCY_SECONDS
+        edge = test_gate_streaming.Edge(federation)
+        edge.publish(aggregator_address=proxy.address if megabits else federation.address)
+        edge.open()
+        client = exchange.Client(
+            edge.address, edge.pass_, "zurich", train, server_name=passes.SERVER_NAME
+        ).start()
+        try:
+            federation.started()
+            fine_tuning.one_round(federation, fine_tuning.weights(100))
+            yield federation, proxy
+        finally:
+            client.join()
+            edge.close()
+            federation.call(proxy.stop())
+
+
+def second_round(
+    megabits: float, model: fine_tuning.Values, change: Change, **options: Any
+) -> tuple[float, float, float]:
+    """Return its seconds, and the bytes down and up in percent of the model. The first sends a whole one."""
+    with line(megabits, change, **options) as (federation, proxy):
+        model = fine_tuning.one_round(federation, model)["zurich"]
+        before, began = dict(proxy.carried), time.monotonic()
+        update = fine_tuning.one_round(federation, model)["zurich"]
+        seconds = time.monotonic() - began
+        if not options.get("is_rounded") and update.tobytes() != change(model).tobytes():
+            raise AssertionError("the update has changed on its way")
+        down, up = (100 * (proxy.carried[way] - before[way]) / model.nbytes for way in ("downward", "upward"))
+        return seconds, down, up
+
+
+def speeds(megabits: int) -> Iterator[Target]:
+    """The model takes the line three seconds."""
+    model, arrivals = fine_tuning.weights(3 * megabits * MB // 8), []
+
+    def echo(values: fine_tuning.Values) -> fine_tuning.Values:
+        arrivals.append(time.monotonic())
+        return values
+
+    with line(megabits, echo, encoding=training.Encoding.PLAIN) as (federation, _):
+        began = time.monotonic()
+        fine_tuning.one_round(federation, model)
+        ended = time.monotonic()
+    for way, seconds in (("download", arrivals[-1] - began), ("upload", ended - arrivals[-1])):
+        ratio = (seconds - LATENCY_SECONDS) / 3
+        yield Target(
+            f"{megabits} Mbit/s: plain {way} at {megabits / ratio:.1f} Mbit/s",
+            1.1,
+            ratio,
+            "times the line's time",
+        )
+    seconds, down, up = second_round(megabits, model, fine_tuning.tuned)
+    yield Target(f"{megabits} Mbit/s: fine-tuning, down", 57, down, "% of the bytes")
+    yield Target(f"{megabits} Mbit/s: fine-tuning, up", 57, up, "% of the bytes")
+    yield Target(
+        f"{megabits} Mbit/s: fine-tuning, a round", 65, 100 * seconds / (ended - began), "% of the time"
+    )
+
+
+def other_models() -> Iterator[Target]:
+    model, adapt = fine_tuning.weights(3 * MB), functools.partial(fine_tuning.tuned, change=2e-3)
+    yield Target("LoRA (a change of 5 %)", 77, max(second_round(50, model, adapt)[1:]), "% of the bytes")
+    for name, change in (("fine-tuning", fine_tuning.tuned), ("LoRA", adapt)):
+        yield Target(
+            f"{name}, Rounded, up", 36, second_round(50, model, change, is_rounded=True)[2], "% of the bytes"
+        )
+
+    def grow(forest: fine_tuning.Values) -> fine_tuning.Values:
+        return fine_tuning.forest(forest.tobytes().count(b"splits") + 1)
+
+    yield Target(
+        "60 trees and a new one", 2, max(second_round(50, fine_tuning.forest(59), grow)[1:]), "% of the bytes"
+    )
+
+
+def fast_line() -> Iterator[Target]:
+    model = fine_tuning.weights(30 * MB)
+    with line(0, fine_tuning.tuned, clusters=1, chunk_bytes=service.chunk_bytes(1)) as (federation, _):
+        for _round in range(2):
+            before = sum(federation.progress.bytes_of("zurich"))
+            model = fine_tuning.one_round(federation, model)["zurich"]
+        part = (sum(federation.progress.bytes_of("zurich")) - before) / (2 * model.nbytes)
+    yield Target("no limit: Auto sends plain", 0, max(0, 100 * (1 - part)), "% saved")
+
+
+def slow_cluster() -> Iterator[Target]:
+    """Rounds end one second after geneva's reply. A model takes zurich two."""
+    rules = dataclasses.replace(exchange.RULES, grace_seconds=1, late_replies=training.LateReplies.NEXT_ROUND)
+    model, both, rounds = fine_tuning.weights(5 * MB), ("geneva", "zurich"), 0
+    with line(20, fine_tuning.tuned, rules=rules) as (federation, _):
+        federation.expect(*both)
+        federation.client("geneva", fine_tuning.train)
+        federation.until_state("geneva", "Ready")
+        while (rounds := rounds + 1) < 10 and "zurich" not in fine_tuning.one_round(federation, model, both):
+            model = fine_tuning.tuned(model)
+    yield Target("a download of two rounds, NextRound: the update counts after", 4, rounds, "rounds")
+
+
+def processor_time() -> Iterator[Target]:
+    model = fine_tuning.weights(100 * MB)
+    request, reply = (
+        messages.content_to_wire(fine_tuning.content(values)) for values in (model, fine_tuning.tuned(model))
+    )
+    reply.request, began = request, time.process_time()
+    chunks = list(transfers.Outgoing(reply).chunks(encoders=encoders.for_reply(reply)))
+    yield Target("encoding 100 MB", 0.3, time.process_time() - began, "processor seconds")
+    began = time.process_time()
+    for chunk in chunks:
+        if chunk.decoded_bytes:
+            differences.decode(chunk.data, chunk.decoded_bytes, request.arrays.get)
+    yield Target("decoding 100 MB", 0.3, time.process_time() - began, "processor seconds")
+
+
+def measure() -> Iterator[Target]:
+    for targets in (speeds(20), speeds(50), other_models(), fast_line(), slow_cluster(), processor_time()):
+        yield from targets
+
+
+def main() -> None:
+    logs.configure("bench", level="ERROR")
+    sys.stdout.write("| slow lines | measured | at most | |\n| --- | --- | ---: | --- |\n")
+    rows = []
+    for target in measure():
+        sys.stdout.write(
+            f"| {target.text} | {target.value:.3g} {target.unit} | {target.limit} | {target.verdict} |\n"
+        )
+        rows.append(dataclasses.asdict(target))
+    RESULTS.parent.mkdir(exist_ok=True)
+    RESULTS.write_text(json.dumps(rows, indent=2) + "\n", encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,194 @@
+"""Differences, slow clusters and the progress of transfers, over real gRPC."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import dataclasses
+from fractions import Fraction
+
+import numpy as np
+import pytest
+from flwr.app import Message
+
+from coordinator.aggregator import driver
+from edge_agent.client import link, saved_state
+from edge_agent.gate import passes
+from federation.api import training
+from federation.audit import events
+from federation.flower import messages
+from federation.wire import frames
+from federation.wire import hanse_pb2 as pb
+from tests.fakes import exchange as fakes
+from tests.fakes import waiting
+from tests.fakes.fine_tuning import content, one_round, train, tuned, values_of, weights
+from tests.loopback import test_gate_streaming
+
+MB = 1_000_000
+BOTH = ("geneva", "zurich")
+proxy = fakes.proxy
+edge = test_gate_streaming.edge
+
+
+@pytest.fixture
+def federation(tmp_path, request):
+    options = {"encoding": training.Encoding.DIFFERENCES, **getattr(request, "param", {})}
+    with fakes.Federation(tmp_path, **options) as running:
+        yield running
+
+
+@pytest.fixture
+def pool():
+    executor = concurrent.futures.ThreadPoolExecutor(1)
+    yield executor
+    executor.shutdown(wait=False)
+
+
+def connect(federation, proxy, **options):
+    federation.expect("zurich")
+    client = federation.client("zurich", train, address=proxy.address, **options)
+    federation.started()
+    return client
+
+
+def exact_round(federation, model):
+    update = one_round(federation, model)["zurich"]
+    assert update.tobytes() == tuned(model).tobytes()
+    return update
+
+
+@pytest.mark.parametrize("federation", [{"chunk_bytes": 65_536}], indirect=True)
+def test_differences_halve_both_directions_and_resume_after_cuts(federation, proxy):
+    connect(federation, proxy)
+    model = exact_round(federation, weights(10 * MB))
+    before = dict(proxy.carried)
+    federation.on_loop(lambda: proxy.cut_after(downward=4 * MB, upward=4 * MB))
+    exact_round(federation, model)
+    assert proxy.cuts == 2
+    assert all(proxy.carried[way] - before[way] < 9 * MB for way in before)
+
+
+@pytest.mark.parametrize(
+    "federation", [{"encoding": training.Encoding.AUTO, "is_rounded": True}], indirect=True
+)
+def test_only_updates_are_rounded_and_auto_shrinks_them_on_a_slow_line(federation, proxy):
+    proxy.bytes_per_second = 10 * MB
+    connect(federation, proxy)
+    model = weights(MB)
+    assert 0 < np.abs(one_round(federation, model)["zurich"] - tuned(model)).max() < 2e-6
+    assert proxy.carried["upward"] < 0.36 * MB
+    assert np.array_equal(one_round(federation, model, kind="evaluate")["zurich"], tuned(model))
+
+
+@pytest.mark.parametrize("way", ["upward", "downward"])
+def test_the_next_aggregator_continues_a_difference(federation, proxy, pool, way):
+    connect(federation, proxy)
+    first = weights(16 * MB)
+    second = exact_round(federation, first)
+    federation.on_loop(lambda: proxy.freeze_after(**{way: 6 * MB}))
+    interrupted = pool.submit(exact_round, federation, second)
+    waiting.until(lambda: proxy.is_frozen)
+    if way == "upward":
+        waiting.until(
+            lambda: any(part.position > 8 * MB for part, _ in federation.journal.partial_replies.read())
+        )
+    federation.dies()
+    assert isinstance(interrupted.exception(), driver.TrainingOver)
+    before = proxy.carried[way]
+    federation.on_loop(lambda: (proxy.lead_to(federation.port), proxy.cut(), proxy.thaw()))
+    federation.expect("zurich")
+    exact_round(federation, first)
+    pool.submit(exact_round, federation, second).result()
+    assert proxy.carried[way] - before < {"upward": 6 * MB, "downward": 15 * MB}[way]
+
+
+def test_the_next_client_continues_a_saved_reply(federation, proxy, pool, tmp_path, monkeypatch):
+    monkeypatch.setattr(saved_state, "WORTH_SAVING_SECONDS", 0.0)
+    client = connect(federation, proxy, keep=(state := saved_state.SavedState(tmp_path / "kept", bytes(32))))
+    federation.on_loop(lambda: proxy.freeze_after(upward=3 * MB))
+    update = pool.submit(exact_round, federation, weights(8 * MB))
+    federation.until(
+        lambda: (
+            (shown := federation.cluster_progress("zurich").transfer)
+            and shown.direction == "Upload"
+            and shown.done_bytes > 4 * MB
+        )
+    )
+    client.join()
+    state.close()
+    federation.client("zurich", train, keep=(state := saved_state.SavedState(tmp_path / "kept", bytes(32))))
+    model = update.result()
+    progress = federation.cluster_progress("zurich")
+    assert (progress.bytes_received < 7.5 * MB, progress.transfer) == (True, None)
+    exact_round(federation, model)
+    state.close()
+
+
+def first_reply_counts(late_replies):
+    return {
+        "rules": dataclasses.replace(
+            fakes.RULES, over_provision_fraction=Fraction(1), late_replies=late_replies
+        )
+    }
+
+
+@pytest.mark.parametrize(
+    ("federation", "finishes"),
+    [(first_reply_counts(rule), rule == "NextRound") for rule in training.LateReplies],
+    indirect=["federation"],
+)
+def test_a_slow_cluster_finishes_its_download_or_gets_no_more_of_it(federation, proxy, finishes):
+    model, small, sizes = weights(30 * MB), weights(100), []
+
+    def slow(message, _):
+        sizes.append(values_of(message).nbytes)
+        return train(message)
+
+    federation.expect(*BOTH)
+    geneva = federation.client("geneva", slow, address=proxy.address)
+    federation.client("zurich", train)
+    federation.started()
+    federation.on_loop(lambda: proxy.freeze_after(downward=MB))
+    for values, kind in ((model, "train"), (small, "evaluate"), (small, "train"), (small, "evaluate")):
+        assert list(one_round(federation, values, BOTH, kind)) == ["zurich"]
+    federation.call(federation.driver.written())
+    federation.on_loop(proxy.thaw)
+    waiting.until(lambda: len(geneva.withdrawn) == 4 - finishes)
+    if finishes:
+        federation.until(lambda: fakes.node("geneva") in federation.driver.replied_by)
+    update = one_round(federation, small, ("geneva",))["geneva"]
+    assert np.array_equal(update, tuned(model if finishes else small))
+    assert sizes == [update.nbytes]
+    assert (proxy.carried["downward"] > model.nbytes) == finishes
+
+
+def test_a_gate_counts_and_audits_the_bytes_that_leave(federation, edge, monkeypatch):
+    """The limit has room for one plain reply and two differences, but not for three plain replies."""
+    monkeypatch.setattr(link, "POSITION_SECONDS", 0)
+    edge.publish(egress_bytes_per_day=7 * MB)
+    edge.open()
+    client = fakes.Client(edge.address, edge.pass_, "zurich", train, server_name=passes.SERVER_NAME)
+    federation.clients.append(client.start())
+    federation.started()
+    model = weights(3 * MB)
+    for _ in range(3):
+        model = exact_round(federation, model)
+    lines = [line for line in edge.lines("train") if line.kind is events.Kind.SENT]
+    assert (
+        sum(line.size_bytes for line in lines)
+        == federation.cluster_progress("zurich").bytes_received
+        < 6 * MB
+    )
+    assert all(
+        line.details["decoded_bytes"] == line.details["total_bytes"] and line.examples == 1 for line in lines
+    )
+    assert {line.message_type for line in edge.lines()} == {"hello", "train"}
+    client.link.send(messages.to_wire(Message(content(model), 1, "train"), "fourth.reply"))
+    assert "egressBytesPerDay" in edge.until_held().message
+
+
+def test_a_gate_audits_a_position_that_the_hub_has_not_caused(edge):
+    edge.open()
+    edge.call_by_hand(
+        frames.serialise(pb.ClientFrame(arrived=pb.TransferPosition(transfer_id="a", offset=7)))
+    )
+    assert len(edge.lines("arrived")) == 1

@@ -1,0 +1,107 @@
+"""Deadlines on slow lines, and the measurement of a line. The deadline is 100 s."""
+
+from __future__ import annotations
+
+import dataclasses
+
+import pytest
+
+from coordinator.aggregator import service
+from coordinator.aggregator.exchange import lines
+from coordinator.aggregator.rounds import events, instructions
+from federation.api import training
+from federation.wire import frames
+from federation.wire import hanse_pb2 as pb
+from tests.unit.coordinator.aggregator.rounds.test_machine import RULES, machine_of, only, push, reply
+
+DOWN, UP = training.Direction.DOWNLOAD, training.Direction.UPLOAD
+MB = 1_000_000
+AFTER_DOWNLOAD = dataclasses.replace(RULES, quorum=1, deadline_from=training.DeadlineFrom.DOWNLOAD_END)
+
+
+def moved(direction, megabytes, at, message_id="b"):
+    return events.TransferAdvanced(
+        message_id, 2, events.Transfer(direction, megabytes * MB, 200 * MB, 2 * MB), at
+    )
+
+
+@pytest.mark.parametrize(
+    ("progress", "clause"),
+    [
+        (
+            moved(UP, 150, 99),
+            "it had uploaded 150.0 MB of 200.0 MB; deadlineSeconds of 137 would have sufficed",
+        ),
+        (moved(DOWN, 190, 99), "downloaded 190.0 MB of 200.0 MB; deadlineSeconds of 225 plus the app's time"),
+        (moved(DOWN, 200, 80), "no reply within 100 s, of which its download took 80 s"),
+        (moved(UP, 150, 30), "150.0 MB of 200.0 MB, and nothing in the last 70 s"),
+    ],
+)
+@pytest.mark.parametrize(
+    ("quorum", "report"), [(1, instructions.ReportCluster), (2, instructions.FailTraining)]
+)
+def test_a_missed_deadline_says_what_had_arrived(progress, clause, quorum, report):
+    machine = machine_of(2, dataclasses.replace(RULES, quorum=quorum))
+    machine.handle(push("r", ("a", 1), ("b", 2), now=0), reply("a", 1))
+    assert clause in only(machine.handle(progress, events.TimePassed(100)), report)[0].message
+
+
+@pytest.mark.parametrize(
+    ("facts", "timeout", "end"),
+    [
+        ([], None, 100),
+        ([moved(DOWN, 90, 90), moved(DOWN, 200, 180), moved(UP, 10, 270)], None, 280),
+        ([moved(DOWN, 90, 90), moved(DOWN, 200, 180)], 200, 200),
+        ([moved(DOWN, 90, 40), moved(DOWN, 80, 130)], None, 140),
+        ([moved(DOWN, 200, 60, "earlier")], None, 160),
+    ],
+    ids=["no download", "complete", "timeout of the app", "begun again", "behind another"],
+)
+def test_a_deadline_begins_when_the_download_ends_or_stands_still(facts, timeout, end):
+    machine = machine_of(2, AFTER_DOWNLOAD)
+    output = machine.handle(push("r", ("a", 1), ("b", 2), now=0, timeout=timeout), reply("a", 1))
+    for fact in facts:
+        output += machine.handle(events.TimePassed(fact.at), fact)
+    output += machine.handle(events.TimePassed(end - 1))
+    assert not only(output, instructions.CloseBatch)
+    assert only(output, instructions.WakeAt)[-1].time == end
+    assert only(machine.handle(events.TimePassed(end)), instructions.CloseBatch)[0].missing == ("b",)
+
+
+def test_a_silent_cluster_is_not_awaited_after_the_slow_one_has_replied():
+    machine = machine_of(2, AFTER_DOWNLOAD)
+    machine.handle(push("r", ("a", 1), ("b", 2), now=0), moved(DOWN, 200, 90), events.TimePassed(100))
+    assert only(machine.handle(reply("b", 2, now=120)), instructions.CloseBatch)[0].missing == ("a",)
+
+
+def test_each_direction_of_a_line_follows_its_latest_transfers():
+    line = lines.Line()
+
+    def measure(meter, megabits):
+        meter.begin(pb.TransferBegin(transfer_id="m", total_bytes=50 * MB), 0)
+        for number in range(50):
+            chunk, now = frames.Chunk(number * MB, bytes(MB)), (number + 1) * 8 / megabits
+            meter.count(chunk, now)
+            meter.advance("m", chunk.end, now)
+        return line.is_slow(DOWN), line.is_slow(UP)
+
+    assert measure(line.down, 400) == (True, True)
+    assert measure(line.down, 900) == (False, False)
+    assert measure(line.up, 50) == (False, True)
+    assert [measure(line.down, 20)[0] for _ in range(4)] == [False, False, False, True]
+
+
+@pytest.mark.parametrize(
+    ("wanted", "address", "advertised", "used"),
+    [
+        (None, "127.0.0.1:0", "", "Plain"),
+        (None, "127.0.0.1:0", "hub.example", "Auto"),
+        (None, "[::]:8443", "", "Auto"),
+        (training.Encoding.DIFFERENCES, "127.0.0.1:0", "", "Differences"),
+    ],
+)
+def test_auto_is_off_on_loopback(wanted, address, advertised, used):
+    assert (
+        service.traffic_settings(training.Communication(encoding=wanted), address, advertised).encoding
+        == used
+    )
