@@ -192,3 +192,15 @@ def test_a_gate_audits_a_position_that_the_hub_has_not_caused(edge):
         frames.serialise(pb.ClientFrame(arrived=pb.TransferPosition(transfer_id="a", offset=7)))
     )
     assert len(edge.lines("arrived")) == 1
+
+
+@pytest.mark.parametrize(
+    "federation", [{"limits": dataclasses.replace(fakes.LIMITS, maximum_update_bytes=2 * MB)}], indirect=True
+)
+def test_the_limit_of_an_update_counts_decoded_bytes(federation, proxy):
+    connect(federation, proxy)
+    (reply,) = federation.grid.send_and_receive(
+        [Message(content(weights(3 * MB)), fakes.node("zurich"), "train")]
+    )
+    assert "TooLarge" in reply.error.reason
+    exact_round(federation, weights(MB))

@@ -123,6 +123,25 @@ async def test_new_rounds_keep_the_zoom(tmp_path: Path, tab: async_api.Page) -> 
 
 
 @pytest.mark.full
+async def test_a_transfer_is_shown_beside_its_cluster(tmp_path: Path, tab: async_api.Page) -> None:
+    transfer = {
+        "direction": "Upload",
+        "doneBytes": 88_000_000,
+        "totalBytes": 688_000_000,
+        "bytesPerSecond": 2_500_000,
+        "secondsLeft": 240,
+    }
+    run = tmp_path / "run"
+    with results.claim(run):
+        histories.status(run, members=[{"name": "zurich", "state": "Training", "transfer": transfer}])
+        async with serving(tmp_path, tab) as page:
+            await tab.goto(page.address(run_directories.key_of(run)))
+            await expect(
+                tab.get_by_text("Uploads 88.0 MB of 688.0 MB at 2.5 MB/s, 4 min left")
+            ).to_be_visible()
+
+
+@pytest.mark.full
 async def test_text_of_clusters_stays_text(tmp_path: Path, tab: async_api.Page) -> None:
     """What an app or a cluster says is shown as it is, and runs nothing."""
     members = [{"name": "zurich", "state": "Failed", "reason": "ClientAppFailed", "message": NASTY}]
