@@ -62,9 +62,9 @@ def _time(
     return {key: figures.spread(seconds) for key, seconds in samples.items() if seconds}
 
 
-def _ratio(timings: Timings, system: str, other: str, size: int) -> float | None:
-    if (system, size) in timings and (other, size) in timings:
-        return timings[system, size].median / timings[other, size].median
+def _ratio(timings: Timings, system: str, baseline: str, size: int) -> float | None:
+    if (system, size) in timings and (baseline, size) in timings:
+        return timings[system, size].median / timings[baseline, size].median
     return None
 
 

@@ -14,18 +14,20 @@ def verdicts(run: parts.Run) -> dict[str, str]:
 
 
 @pytest.mark.parametrize(
-    ("size", "other", "fast", "slow", "text"),
+    ("size", "baseline", "fast", "slow", "text"),
     [
         (MB, rounds.FLOOR, 2.1, 2.3, "a round at 1 MB, against the floor"),
         (100 * MB, rounds.FLOOR, 1.3, 1.5, "a round at 100 MB, against the floor"),
         (100 * MB, rounds.FLOWER, 0.08, 0.09, "stock Flower's round at 100 MB, against Hanse's"),
     ],
 )
-def test_a_slow_round_misses_its_target(size: int, other: str, fast: float, slow: float, text: str) -> None:
+def test_a_slow_round_misses_its_target(
+    size: int, baseline: str, fast: float, slow: float, text: str
+) -> None:
     for seconds, verdict in ((fast, "met"), (slow, "not met")):
         run = parts.Run()
         rounds.judge(
-            run, {(rounds.HANSE, size): figures.spread([seconds]), (other, size): figures.spread([1])}
+            run, {(rounds.HANSE, size): figures.spread([seconds]), (baseline, size): figures.spread([1])}
         )
         assert verdicts(run)[text] == verdict
 
