@@ -28,6 +28,8 @@ OUTPUT_LOST = (OSError, SystemExit)
 _MOST_NAMED, _EXAMPLES = 16, 3
 """With more edges, plain lines count them, and name only the first that have a reason."""
 
+_JOINED_PER_LINE = 250
+
 _BEFORE_ROUNDS = frozenset({"Pending", "Waiting", "Preparing"})
 
 
@@ -115,6 +117,7 @@ class Lines(View):
             for (state, reason), count in counts.items()
             if reason or state in ("Training", "Completed")
         }
+        rough_counts[_STARTING, ""] = (len(states) - counts[_STARTING, ""]) // _JOINED_PER_LINE
         if rough_counts != self._rough_counts:
             self._rough_counts = rough_counts
             parts = (f"{count:,} {' '.join(state).rstrip()}" for state, count in counts.most_common())

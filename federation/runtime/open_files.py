@@ -3,8 +3,15 @@
 import contextlib
 import resource
 
+_ALLOWED_WITHOUT_LIMIT = 10_240
+"""macOS reports no hard limit, and may refuse to set more than this."""
 
-def raise_limit() -> None:
-    _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with contextlib.suppress(ValueError):  # some systems report no limit, and refuse to set that
-        resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
+
+def raise_limit() -> int:
+    """Return the limit afterwards. Later child processes inherit it."""
+    limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = max(limit, _ALLOWED_WITHOUT_LIMIT) if hard_limit == resource.RLIM_INFINITY else hard_limit
+    with contextlib.suppress(ValueError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard_limit))
+        limit = wanted
+    return limit

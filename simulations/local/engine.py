@@ -28,7 +28,7 @@ from typing import Any
 from coordinator.display import view
 from federation import gate_key
 from federation.api import sentences
-from federation.runtime import forkserver
+from federation.runtime import forkserver, open_files
 from federation.runtime.processes import Child, remove_tree, write_private_file
 from federation.telemetry import round_history, trace_ids
 from simulations.local import (
@@ -166,7 +166,7 @@ class Simulation:
         for drill in self._options.drills:
             if drill.edge != AGGREGATOR and drill.edge.removesuffix(".gate") not in edges:
                 raise SimulationError(f"--drill {drill.edge}@{drill.round}: there is no edge {drill.edge}")
-        if (allowed := processes.allow_open_files()) < self._layout.open_files:
+        if (allowed := open_files.raise_limit()) < self._layout.open_files:
             raise SimulationError(
                 f"{len(self._edges):,} edges need {self._layout.open_files:,} open files in a process, and "
                 f"`ulimit -Hn` allows {allowed:,}; raise that limit or simulate fewer edges"

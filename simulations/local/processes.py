@@ -9,13 +9,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-import resource
 import sys
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from federation.runtime import forkserver, library_settings, processes
+from federation.runtime import forkserver, library_settings, open_files, processes
 from federation.runtime.processes import Child
 
 PRELOADED = (
@@ -26,9 +25,6 @@ PRELOADED = (
     "coordinator.aggregator.app",
 )
 """Modules that all processes of a federation import, except the coordinator."""
-
-OPEN_FILES = 10_240
-"""Enough for a thousand gates in one process, and the most that macOS allows everywhere."""
 
 
 def environment() -> dict[str, str]:
@@ -51,18 +47,6 @@ def cores() -> int:
     return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
-def allow_open_files() -> int:
-    """Raise the limit of this process and its later children, and return it. Shells often set 1,024."""
-    allowed, most = (
-        sys.maxsize if limit == resource.RLIM_INFINITY else limit
-        for limit in resource.getrlimit(resource.RLIMIT_NOFILE)
-    )
-    raised = min(most, OPEN_FILES)
-    if allowed < raised:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (raised, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
-    return max(allowed, raised)
-
-
 def threads_of_each(clients: int) -> dict[str, str]:
     """Return the variables that divide this machine's cores among clients that train at the same time.
 
@@ -80,7 +64,7 @@ def fork_server(
     extra: additional environment variables. numpy reads its number of threads when it is imported, which
         happens in the server and not in the forks.
     """
-    allow_open_files()
+    open_files.raise_limit()
     # Hashes of strings must be the same with and without the server, because the aggregator may be restarted
     # without it.
     variables = {**environment(), **_import_path(), "PYTHONHASHSEED": "0", **(extra or {})}

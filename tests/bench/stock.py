@@ -80,6 +80,8 @@ def simulation(
     directory.mkdir(parents=True)
     home = directory / "home"
     home.mkdir()
+    # Without this file Ray asks the metadata addresses of three clouds, even with its usage stats off.
+    (home / "ray_bootstrap_config.yaml").write_text("{}\n", encoding="utf-8")
     shutil.copytree(example / "app", directory / "app", ignore=shutil.ignore_patterns("__pycache__"))
     config = {
         "app": str(directory / "app"),
@@ -120,6 +122,8 @@ def environment(home: Path) -> Mapping[str, str]:
         "FLWR_HOME": str(home),
         "HOME": str(home),
         "FLWR_TELEMETRY_ENABLED": "0",
+        "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",  # on any system: use the loopback address
+        "FLWR_DISABLE_UPDATE_CHECK": "1",
         "RAY_USAGE_STATS_ENABLED": "0",
         "PATH": os.pathsep.join((tools, os.environ.get("PATH", os.defpath))),
     }
