@@ -257,8 +257,9 @@ class Simulation:
         directory = state / "coordinator"
         directory.mkdir(mode=0o700, exist_ok=True)
         resumed = self._options.resumed
+        plan = scenario.with_accepted(self._plan, self._edges) if self._layout.pools else self._plan
         scenario.write_hub(
-            scenario.with_settings(self._plan, ["spec.suspend=true"] if resumed else []),
+            scenario.with_settings(plan, ["spec.suspend=true"] if resumed else []),
             directory / "hub.yaml",
         )
         expires_at = dt.datetime.now(dt.UTC) + TOKEN_LIFETIME + dt.timedelta(seconds=self._further_seconds)

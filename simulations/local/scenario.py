@@ -250,6 +250,16 @@ def with_edges(scenario: Scenario, number: int) -> Scenario:
     return dataclasses.replace(scenario, edges=tuple(edges), clusters=tuple(clusters))
 
 
+def with_accepted(scenario: Scenario, edges: Iterable[Edge]) -> Scenario:
+    """Add the missing EdgeClusters of these edges. The first round waits only for known clusters."""
+    missing = {edge.name for edge in edges} - {cluster.name for cluster in scenario.clusters}
+    added = (
+        EdgeCluster.model_validate({"metadata": {"name": name}, "spec": {"acceptance": "Accepted"}})
+        for name in sorted(missing)
+    )
+    return dataclasses.replace(scenario, clusters=(*scenario.clusters, *added))
+
+
 def _names(originals: list[str], number: int) -> list[str]:
     """Return the original names, then NAME-2, NAME-3, ... in turn, without names that are already used."""
     names = originals[:number]
