@@ -112,12 +112,14 @@ class ExchangeLink:
         on_withdrawn: Callable[[str], None] = lambda _: None,
         rng: random.Random,
         loop: asyncio.AbstractEventLoop | None = None,
+        share: Callable[[bytes, bytes], bytes] = lambda _, content: content,
     ) -> None:
         """Store the callbacks. They are called on the link's thread and must not block.
 
         on_confirmed: receives the transfer id of each reply that the aggregator has confirmed.
         on_withdrawn: receives the id of each message whose reply is no longer needed.
         loop: one that many links share. The caller then awaits `run` on it, in place of `start`.
+        share: takes a received array's digest and bytes, and may return an equal object.
         """
         self._address = address
         self._server_name = server_name
@@ -127,6 +129,7 @@ class ExchangeLink:
         self._on_confirmed = on_confirmed
         self._on_withdrawn = on_withdrawn
         self._rng = rng
+        self._share = share
         self._arriving = _Arriving()
         self._incoming = transfers.Incoming(
             cached=self._arriving.cached.__contains__,
@@ -379,7 +382,8 @@ class ExchangeLink:
                 case transfers.TransferRepeated(transfer_id):
                     self._confirm(transfer_id)
                 case codec.ArrayReceived(digest):
-                    self._arriving.received[digest] = b"".join(self._arriving.parts.pop(digest, ()))
+                    content = b"".join(self._arriving.parts.pop(digest, ()))
+                    self._arriving.received[digest] = self._share(digest, content)
                 case transfers.TransferAbandoned():
                     self._arriving.parts.clear()
                     self._arriving.received.clear()

@@ -4,7 +4,7 @@
 - `runtime`: how these agents start clients, and what happens when the second process dies.
 - `hosting`: the second process, in which clients take turns.
 - `process_state`: what makes a turn look like a process of its own; `app_modules` and `random_state` help.
-- `edge_logs`: gives each edge its log files.
+- `edge_logs`: gives each edge its log files. `shared_arrays` keeps one copy of a received model.
 
 Start reading in `hosting`.
 """

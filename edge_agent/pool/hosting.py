@@ -24,7 +24,7 @@ from flwr.app import Message
 
 from edge_agent.client import app, link, message_handler, saved_state
 from edge_agent.client import config as client_config
-from edge_agent.pool import config, edge_logs, process_state, random_state
+from edge_agent.pool import config, edge_logs, process_state, random_state, shared_arrays
 from federation.api import reasons
 from federation.flower import randomness
 from federation.runtime import allocator, lifeline
@@ -41,7 +41,7 @@ class _HostedClient:
     state: process_state.ProcessState
     client: app.Client
 
-    def __init__(self, order: config.Start, turns: Turns) -> None:
+    def __init__(self, order: config.Start, turns: Turns, arrays: shared_arrays.SharedArrays) -> None:
         """Raises: OSError."""
         self.order = order
         self.settings = settings = client_config.ClientConfig.read(order.config.read_bytes())
@@ -64,6 +64,7 @@ class _HostedClient:
             on_withdrawn=self.withdrawn.add,
             rng=random.Random(),  # noqa: S311  (spreads retries, not used for security)
             loop=asyncio.get_running_loop(),
+            share=arrays.share,
         )
         self.in_turn = threading.Lock()
         self.had_first_turn = asyncio.Event()
@@ -80,6 +81,7 @@ class Host:
         """turn: see `config.TURN_BYTES`. It tells the agents whose app has crashed the process."""
         self._turn = turn
         self._turns = Turns()
+        self._arrays = shared_arrays.SharedArrays()
         self._loop = asyncio.new_event_loop()
         self._clients: dict[int, _HostedClient] = {}
         self._environment = dict(os.environ)
@@ -169,7 +171,7 @@ class Host:
             agents.write(f"{notice.model_dump_json()}\n".encode())
 
         try:
-            hosted = self._clients[order.number] = _HostedClient(order, self._turns)
+            hosted = self._clients[order.number] = _HostedClient(order, self._turns, self._arrays)
         except OSError:
             with edge_logs.written_to(order.log):
                 _log.exception("client failed")
