@@ -43,7 +43,7 @@ class PooledBackend(process_backend.ProcessBackend):
 
 
 class _NoGate(gate_access.GateAccess):
-    def publish(self, wanted: Sequence[routes.Route]) -> None:
+    def publish(self, open_routes: Sequence[routes.Route]) -> None:
         pass
 
     def hold_of(self, route: routes.Route) -> holds.Hold | None:
@@ -63,8 +63,8 @@ class DirectBackend(PooledBackend):
         self, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
     ) -> workloads.WayOut:
         # This names the fields that need no gate, so that a new restriction is refused too.
-        others = dataclasses.replace(allowed, limits={}, policy="", other_rules=(), signed_by=())
-        if others != decision.Allowed(allowed.rule) or offer.protection is not None:
+        restrictions = dataclasses.replace(allowed, limits={}, policy="", other_rules=(), signed_by=())
+        if restrictions != decision.Allowed(allowed.rule) or offer.protection is not None:
             raise port.WorkloadImpossible(
                 assignment.name, f"rule {allowed.rule} needs a gate, and this edge has none; use --no-pool"
             )

@@ -72,11 +72,11 @@ def _log_handlers() -> set[tuple[str, logging.Handler]]:
     }
 
 
-def _set_environment(wanted: Mapping[str, str]) -> None:
+def _set_environment(variables: Mapping[str, str]) -> None:
     present = dict(os.environ)
-    for name in present.keys() - wanted.keys():
+    for name in present.keys() - variables.keys():
         del os.environ[name]
-    os.environ.update(wanted.items() - present.items())
+    os.environ.update(variables.items() - present.items())
 
 
 @contextlib.contextmanager

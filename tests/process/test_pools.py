@@ -121,12 +121,12 @@ def test_an_app_that_relies_on_its_process_gives_the_same_model(tmp_path: Path, 
     assert "a process each" not in pooled.stderr
     assert "take turns" not in separate.stderr
     unseeded = []
-    for edge, other in (("edge-1", "edge-2"), ("edge-2", "edge-1")):
+    for edge, neighbour in (("edge-1", "edge-2"), ("edge-2", "edge-1")):
         log = _log(pooled, f"{edge}.client")
         assert log.count(f"native output of {edge}") == 3
         assert "link up" in log
         assert "joined the federation" in _log(pooled, edge)
-        assert other not in log + _log(pooled, edge)
+        assert neighbour not in log + _log(pooled, edge)
         unseeded += [line for line in log.splitlines() if line.startswith("unseeded")]
     assert len(set(unseeded)) == len(unseeded) >= 4
 
