@@ -55,7 +55,7 @@ def scale_agent(clusters: Clusters, edge: str, replicas: int) -> None:
     clusters.kubectl(edge, "scale", "deployment/hanse-agent", "-n", "hanse", f"--replicas={replicas}")
 
 
-@pytest.mark.timeout(2400)
+@pytest.mark.timeout(3600)  # after each kill, the hub waits five minutes for the link
 def test_the_model_is_that_of_those_that_count_and_the_hub_has_no_update(
     clusters: Clusters, bare: provider.Bare, tmp_path: Path
 ) -> None:
