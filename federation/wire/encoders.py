@@ -11,8 +11,8 @@ from federation.wire import codec, differences, transfers
 KEPT_MODELS = 4
 """A client whose model is older than these gets a whole one."""
 
-RESIDENT_BYTES = 64 * 1024 * 1024
-"""Larger models are usually in files. Of those that are not, only the latest two are kept."""
+RESIDENT_BYTES, STORED_BYTES = 64 * 1024**2, 1024**3
+"""Of models that take more memory or disk, only the latest two are kept. Large ones are usually in files."""
 
 CACHED_BYTES = 32 * 1024 * 1024
 """Clients whose downloads are less than this apart share the work of encoding."""
@@ -51,7 +51,7 @@ class SentModels:
         is_held = all(digest in held for digest in model)
         pairs = {} if is_held else differences.pairs(message, self._models.values(), held)
         for age, (key, earlier) in enumerate(reversed(list(self._models.items()))):
-            if age >= KEPT_MODELS or (age >= 2 and _resident_bytes(earlier) > RESIDENT_BYTES):
+            if age >= KEPT_MODELS or (age >= 2 and _is_large(earlier)):
                 del self._models[key]
         return {
             digest: functools.partial(self._encode, pair)
@@ -70,5 +70,6 @@ class SentModels:
         return block
 
 
-def _resident_bytes(message: codec.OutgoingMessage) -> int:
-    return sum(len(array) for array in message.arrays.values() if isinstance(array, codec.Buffer))
+def _is_large(message: codec.OutgoingMessage) -> bool:
+    resident_bytes = sum(len(array) for array in message.arrays.values() if isinstance(array, codec.Buffer))
+    return resident_bytes > RESIDENT_BYTES or sum(map(len, message.arrays.values())) > STORED_BYTES

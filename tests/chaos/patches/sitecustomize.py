@@ -10,11 +10,12 @@ and not TLS records, because TLS rejects repeated data on a connection.
 """
 
 import datetime as dt
+import itertools
 import os
 import pathlib
 import sys
 import time
-from collections.abc import Iterator
+import weakref
 
 
 def _skew(seconds: float) -> None:
@@ -39,22 +40,25 @@ def _skew(seconds: float) -> None:
 
 
 def _repeat(visits: pathlib.Path) -> None:
-    from federation.wire import hanse_pb2 as pb
     from federation.wire import limits, outbox, transfers
 
-    once = outbox.Outbox._cut
+    once = outbox.Outbox._sent
+    repeated: weakref.WeakSet[transfers.Outgoing] = weakref.WeakSet()
 
-    def twice(
-        self: outbox.Outbox, transfer: transfers.Outgoing, receiving: pb.TransferPosition | None
-    ) -> Iterator[outbox.Frame]:
-        yield from once(self, transfer, receiving)
-        yield transfer.begin()
-        yield from transfer.chunks(limits.chunk_bytes(self._chunk_bytes))
-        if not transfer.done:
+    def twice(self: outbox.Outbox) -> None:
+        once(self)
+        if (transfer := self._transfer) is None or transfer.done:
+            return
+        if transfer in repeated:
             with visits.open("ab") as count:
                 count.write(b".")
+        else:
+            repeated.add(transfer)
+            self._frames = itertools.chain(
+                [transfer.begin()], transfer.chunks(limits.chunk_bytes(self._chunk_bytes))
+            )
 
-    outbox.Outbox._cut = twice  # type: ignore[method-assign]
+    outbox.Outbox._sent = twice  # type: ignore[method-assign]
 
 
 def _planned(file: pathlib.Path) -> list[str] | None:

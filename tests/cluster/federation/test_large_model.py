@@ -72,6 +72,7 @@ def train(clusters: Clusters, name: str, edges: Sequence[str]) -> None:
         client_app=counting.CLIENT_APP,
         server_app=SERVER_APP,
         clusters={"minimum": len(edges)},
+        communication={"encoding": "Plain"},  # the faults are timed by the bytes on the link
         round={"deadlineSeconds": 900},
         client={"maximumRestarts": 10},
         server={"maximumRestarts": 10},

@@ -26,6 +26,7 @@ ASSIGNMENT = assignments.Assignment(
     on_hold=True,
     generation=4,
     evaluates=assignments.EvaluatedModel("heart-risk", "hospitals", "20"),
+    signatures=("{}",),
 )
 
 
