@@ -177,7 +177,7 @@ class StreamAudit:
                 self._write(dataclasses.replace(note.reply, kind=events.Kind.SENDING))
         assert note.reply is not None
         self._hash.update(chunk.data)
-        size_bytes = len(chunk.data) + (note.reply.size_bytes if chunk.offset > transfer.offset else 0)
+        size_bytes = len(chunk.data) + ((note.reply.size_bytes or 0) if chunk.offset > transfer.offset else 0)
         line = dataclasses.replace(note.reply, size_bytes=size_bytes, sha256=self._hash.hexdigest())
         if size_bytes != (decoded_bytes := chunk.end - transfer.offset):
             line = dataclasses.replace(line, details={**line.details, "decoded_bytes": str(decoded_bytes)})

@@ -59,14 +59,14 @@ class Pair:
 
 
 def pairs(
-    message: codec.OutgoingMessage, earlier: Iterable[codec.OutgoingMessage], held: Container[bytes]
+    message: codec.OutgoingMessage, earlier: Iterable[codec.OutgoingMessage], held_digests: Container[bytes]
 ) -> dict[bytes, Pair]:
     """Return the arrays that have a base, by digest: a held array of the same name in an earlier message."""
     bases = {
-        name: (digest, other.arrays[digest])
-        for other in earlier
-        for name, digest in _large_arrays(other).items()
-        if digest in held
+        name: (digest, candidate.arrays[digest])
+        for candidate in earlier
+        for name, digest in _large_arrays(candidate).items()
+        if digest in held_digests
     }
     by_digest = {}
     for name, digest in _large_arrays(message).items():

@@ -36,7 +36,7 @@ class SentModels:
         self._cached_bytes = 0
 
     def encoders(
-        self, message: codec.OutgoingMessage, held: Container[bytes]
+        self, message: codec.OutgoingMessage, held_digests: Container[bytes]
     ) -> dict[bytes, transfers.Encode]:
         """Return encoders by digest for a client with these arrays, and keep the message as a later base."""
         model = frozenset(
@@ -48,15 +48,15 @@ class SentModels:
             return {}
         self._models.setdefault(model, message)
         self._models.move_to_end(model)
-        is_held = all(digest in held for digest in model)
-        pairs = {} if is_held else differences.pairs(message, self._models.values(), held)
+        is_held = all(digest in held_digests for digest in model)
+        pairs = {} if is_held else differences.pairs(message, self._models.values(), held_digests)
         for age, (key, earlier) in enumerate(reversed(list(self._models.items()))):
             if age >= KEPT_MODELS or (age >= 2 and _is_large(earlier)):
                 del self._models[key]
         return {
             digest: functools.partial(self._encode, pair)
             for digest, pair in pairs.items()
-            if digest not in held
+            if digest not in held_digests
         }
 
     def _encode(self, pair: differences.Pair, position: int, length: int) -> bytes | None:

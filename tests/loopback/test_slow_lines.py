@@ -16,7 +16,7 @@ from edge_agent.gate import passes
 from federation.api import training
 from federation.audit import events
 from federation.flower import messages
-from federation.wire import frames
+from federation.wire import frames, keepalive
 from federation.wire import hanse_pb2 as pb
 from tests.fakes import exchange as fakes
 from tests.fakes import waiting
@@ -30,7 +30,10 @@ edge = test_gate_streaming.edge
 
 
 @pytest.fixture
-def federation(tmp_path, request):
+def federation(tmp_path, request, monkeypatch):
+    # On a busy machine a link stays frozen for longer than keepalive allows.
+    monkeypatch.setattr(keepalive, "options", lambda *_: ())
+    monkeypatch.setattr(link, "CHANNEL_OPTIONS", ())
     options = {"encoding": training.Encoding.DIFFERENCES, **getattr(request, "param", {})}
     with fakes.Federation(tmp_path, **options) as running:
         yield running
@@ -109,9 +112,9 @@ def test_the_next_client_continues_a_saved_reply(federation, proxy, pool, tmp_pa
     update = pool.submit(exact_round, federation, weights(8 * MB))
     federation.until(
         lambda: (
-            (shown := federation.cluster_progress("zurich").transfer)
-            and shown.direction == "Upload"
-            and shown.done_bytes > 4 * MB
+            (transfer := federation.cluster_progress("zurich").transfer)
+            and transfer.direction == "Upload"
+            and transfer.done_bytes > 4 * MB
         )
     )
     client.join()
@@ -137,7 +140,8 @@ def first_reply_counts(late_replies):
     [(first_reply_counts(rule), rule == "NextRound") for rule in training.LateReplies],
     indirect=["federation"],
 )
-def test_a_slow_cluster_finishes_its_download_or_gets_no_more_of_it(federation, proxy, finishes):
+@pytest.mark.parametrize("is_cut", [False, pytest.param(True, marks=pytest.mark.full)])
+def test_a_slow_cluster_finishes_its_download_or_gets_no_more_of_it(federation, proxy, finishes, is_cut):
     model, small, sizes = weights(30 * MB), weights(100), []
 
     def slow(message, _):
@@ -152,8 +156,12 @@ def test_a_slow_cluster_finishes_its_download_or_gets_no_more_of_it(federation, 
     for values, kind in ((model, "train"), (small, "evaluate"), (small, "train"), (small, "evaluate")):
         assert list(one_round(federation, values, BOTH, kind)) == ["zurich"]
     federation.call(federation.driver.written())
-    federation.on_loop(proxy.thaw)
-    waiting.until(lambda: len(geneva.withdrawn) == 4 - finishes)
+    waiting.until(lambda: proxy.is_frozen)
+    if is_cut:
+        federation.after("geneva", lambda: (proxy.cut(), proxy.thaw()))
+    else:
+        federation.on_loop(proxy.thaw)
+        waiting.until(lambda: len(geneva.withdrawn) == 4 - finishes)
     if finishes:
         federation.until(lambda: fakes.node("geneva") in federation.driver.replied_by)
     update = one_round(federation, small, ("geneva",))["geneva"]

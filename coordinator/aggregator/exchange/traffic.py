@@ -55,10 +55,10 @@ class Traffic:
         self._update_status()
 
     def encoders(
-        self, message: codec.OutgoingMessage, held: frozenset[bytes]
+        self, message: codec.OutgoingMessage, held_digests: frozenset[bytes]
     ) -> Mapping[bytes, transfers.Encode]:
         return (
-            self._settings.models.encoders(message, held)
+            self._settings.models.encoders(message, held_digests)
             if self._encodes(training.Direction.DOWNLOAD)
             else {}
         )

@@ -115,9 +115,12 @@ def test_a_withdrawn_download_continues_only_for_a_message_with_its_arrays(follo
     box.drop("evaluate")
     assert box.next_frame() is None
     box.put(message(following, "train"))
-    rest = list(iter(box.next_frame, None))
-    assert isinstance(rest[0], first_frame)
-    assert sum(len(frame.data) for frame in rest if isinstance(frame, frames.Chunk)) < 1.01 * MODEL.nbytes
+    later_frames = list(iter(box.next_frame, None))
+    assert isinstance(later_frames[0], first_frame)
+    assert (
+        sum(len(frame.data) for frame in later_frames if isinstance(frame, frames.Chunk))
+        < 1.01 * MODEL.nbytes
+    )
 
 
 @pytest.mark.parametrize(("values", "offset"), [(MODEL, 5000), (MODEL + 1, 0)])

@@ -92,7 +92,7 @@ def test_each_direction_of_a_line_follows_its_latest_transfers():
 
 
 @pytest.mark.parametrize(
-    ("wanted", "address", "advertised", "used"),
+    ("encoding", "address", "advertised", "used"),
     [
         (None, "127.0.0.1:0", "", "Plain"),
         (None, "127.0.0.1:0", "hub.example", "Auto"),
@@ -100,8 +100,8 @@ def test_each_direction_of_a_line_follows_its_latest_transfers():
         (training.Encoding.DIFFERENCES, "127.0.0.1:0", "", "Differences"),
     ],
 )
-def test_auto_is_off_on_loopback(wanted, address, advertised, used):
+def test_auto_is_off_on_loopback(encoding, address, advertised, used):
     assert (
-        service.traffic_settings(training.Communication(encoding=wanted), address, advertised).encoding
+        service.traffic_settings(training.Communication(encoding=encoding), address, advertised).encoding
         == used
     )
