@@ -21,7 +21,7 @@ def weights(size_bytes: int) -> Values:
 def tuned(values: Values, change: float = 4e-5) -> Values:
     """Add a change with this standard deviation. The default is a few steps of AdamW at a rate of 2e-5."""
     rng = np.random.default_rng(list(values[:8].tobytes()))
-    return (values + rng.standard_normal(values.shape, np.float32) * np.float32(change)).astype(values.dtype)
+    return np.asarray(values + rng.standard_normal(values.shape, np.float32) * change, values.dtype)
 
 
 def forest(trees: int) -> Values:
