@@ -1,16 +1,8 @@
 """The version of Hanse that this process runs."""
 
-from __future__ import annotations
-
-import importlib.metadata
-
-UNKNOWN = "0+unknown"
-"""The version of a checkout that is not installed."""
+VERSION = "0.2.0"
+"""The only place to change. Wheel and images read it; `make generate` writes it into manifests and charts."""
 
 
 def version() -> str:
-    """Return the installed version, such as `0.1.0`."""
-    try:
-        return importlib.metadata.version("hanse")
-    except importlib.metadata.PackageNotFoundError:
-        return UNKNOWN
+    return VERSION

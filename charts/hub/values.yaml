@@ -6,7 +6,7 @@
 # door (hub): fields of the Service that edges reach, such as {type: LoadBalancer}
 # config (hub): settings to change, see docs/reference/settings.md
 registry: registry.example/hanse
-tag: 0.1.0
+tag: 0.2.0
 namespace:
   create: false
 crds:

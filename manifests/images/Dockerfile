@@ -1,7 +1,7 @@
 # Hanse's images: coordinator, edge-agent, client, and client and aggregator with more packages: -sklearn, -torch,
 # -transformers.
 #
-#   docker build -f manifests/images/Dockerfile --target coordinator -t hanse/coordinator:0.1.0 .
+#   docker build -f manifests/images/Dockerfile --target coordinator -t hanse/coordinator:VERSION .
 #
 # This needs BuildKit, which Docker uses by itself since 23.0; before, set DOCKER_BUILDKIT=1. The older builder
 # makes every stage, PyTorch's too, and does not read Dockerfile.dockerignore.

@@ -147,7 +147,7 @@ def main():
             )
         compile_modules(python, *venv.glob("lib/python3*/site-packages"))
         stamp(venv, name, want)
-    want = digest(ROOT / "pyproject.toml")
+    want = digest(ROOT / "pyproject.toml") + digest(ROOT / "federation" / "release.py")
     if not is_stamped(venv, "hanse", want):
         command = [create(venv), *PIP, "--no-index", "--no-deps", "--no-build-isolation", "-e", ROOT]
         if subprocess.run(command).returncode != 0:

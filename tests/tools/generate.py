@@ -11,6 +11,8 @@ from __future__ import annotations
 import argparse
 import difflib
 import os
+import re
+import runpy
 import shutil
 import subprocess
 import sys
@@ -46,6 +48,15 @@ COPIED = {
     for module in ("notation", "table_formats", "tables")
 }
 
+# Hand-written files in which the tags of Hanse's images follow federation/release.py.
+TAGGED = (
+    "docs/guide/trainings.md",
+    "manifests/gitops/jobs/argo-workflows.yaml",
+    "manifests/gitops/jobs/wait-for-model.yaml",
+    "manifests/release/kustomization.yaml",
+)
+TAG = re.compile(r"(newTag: |hanse/[a-z-]+:)\d+\.\d+\.\d+[\w.-]*")
+
 # What the generators read and write: the packages, and the places of what they make.
 NEEDED = ("coordinator", "edge_agent", "federation", "manifests", "simulations", "crds", "docs")
 MADE = (
@@ -56,6 +67,7 @@ MADE = (
     "manifests/monitoring/*",
     *PRINTED,
     *COPIED,
+    *TAGGED,
 )
 MEASURED = "docs/reference/benchmarks.md"  # by `make bench`
 
@@ -63,6 +75,9 @@ MEASURED = "docs/reference/benchmarks.md"  # by `make bench`
 def generate(where: Path) -> None:
     """Run every generator with `where` as the repository's root; end with its message if one fails."""
     environment = dict(os.environ, PYTHONPATH=str(where), PYTHONDONTWRITEBYTECODE="1")
+    version = runpy.run_path(str(where / "federation/release.py"))["VERSION"]
+    for file in TAGGED:
+        (where / file).write_text(TAG.sub(rf"\g<1>{version}", (where / file).read_text("utf-8")), "utf-8")
     for copy, original in COPIED.items():
         heading = f"# Copied by Hanse's `make generate` from {original}.\n"
         (where / copy).write_text(heading + (where / original).read_text("utf-8"), "utf-8")
@@ -96,7 +111,7 @@ def check() -> int:
         for name in NEEDED:
             if (ROOT / name).is_dir():
                 shutil.copytree(ROOT / name, copy / name, ignore=shutil.ignore_patterns("__pycache__"))
-        for path in made(copy):
+        for path in made(copy).keys() - TAGGED:
             (copy / path).unlink()
         generate(copy)
         want, have = made(copy), made(ROOT)

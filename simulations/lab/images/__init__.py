@@ -61,7 +61,7 @@ class Built:
 
     target: str
     name: str
-    """The name for pods: `localhost/hanse/client:0.1.0`."""
+    """The name for pods: `localhost/hanse/client:VERSION`."""
     digest: str
     sbom: Path
     image: Image

@@ -10,13 +10,13 @@ import hashlib
 import json
 import shutil
 import subprocess
-import tomllib
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from federation import release
 from simulations.lab import cache, debian, programs
 from simulations.lab.images import archive, locks, wheels
 from simulations.lab.images.sbom import Component, distributions
@@ -303,11 +303,9 @@ def hanse_version() -> str:
 
     Raises: ImagesMissing if there is no checkout.
     """
-    try:
-        version: str = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
-    except (FileNotFoundError, KeyError) as error:
-        raise ImagesMissing(_NO_CLONE) from error
-    return version
+    if not (ROOT / "pyproject.toml").exists():
+        raise ImagesMissing(_NO_CLONE)
+    return release.VERSION
 
 
 def keep_newest(root: Path, pattern: str, count: int) -> None:
@@ -378,7 +376,7 @@ def _remove(root: Path, pattern: str) -> None:
 
 
 def _describe_hanse(packages: Path, version: str) -> None:
-    """Write the metadata that pip would write for Hanse, so that it can read its own version."""
+    """Write the metadata that pip would write for Hanse, so that scanners and apps find its version."""
     described = packages / f"hanse-{version}.dist-info"
     described.mkdir()
     (described / "METADATA").write_text(

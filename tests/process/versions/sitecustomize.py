@@ -5,7 +5,6 @@ of failpoints says which process is which: for each module that is run by `-m MO
 each of its starts, the last for all that follow: `{"hanse": "0.2.0", "oldest": 1, "newest": 2}`.
 """
 
-import importlib.metadata
 import json
 import os
 import pathlib
@@ -14,10 +13,10 @@ import sys
 
 def _become(hanse: str, oldest: int, newest: int) -> None:
     import federation.trust  # noqa: F401  (before anything imports grpc)
+    from federation import release
     from federation.wire import protocol
 
-    real_version = importlib.metadata.version
-    importlib.metadata.version = lambda name: hanse if name == "hanse" else real_version(name)
+    release.VERSION = hanse
     protocol.OLDEST, protocol.NEWEST = oldest, newest  # type: ignore[misc]
     protocol.OURS = protocol.Versions(oldest, newest)  # type: ignore[misc]
     protocol.agree.__defaults__ = (protocol.OURS,)

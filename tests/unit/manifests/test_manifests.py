@@ -5,7 +5,6 @@ from __future__ import annotations
 import datetime as dt
 import pathlib
 import re
-import tomllib
 from collections.abc import Iterator
 from typing import Any
 
@@ -18,6 +17,7 @@ from coordinator.cli.common import kube_api
 from coordinator.hub import config
 from coordinator.hub.enrollment import certificate_authority
 from coordinator.hub.sni_router import envoy
+from federation import release
 from federation.api import resources, training
 from tests.fakes import fast_yaml, permissions
 
@@ -107,11 +107,9 @@ def test_every_object_has_a_home() -> None:
 
 
 def test_one_version() -> None:
-    """The release names every image at the version of pyproject.toml."""
-    version = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
-    release = fast_yaml.load((ROOT / "manifests/release/kustomization.yaml").read_text())
-    assert {image["newTag"] for image in release["images"]} == {version}
-    named = {image["name"] for image in release["images"]}
+    component = fast_yaml.load((ROOT / "manifests/release/kustomization.yaml").read_text())
+    assert {image["newTag"] for image in component["images"]} == {release.VERSION}
+    named = {image["name"] for image in component["images"]}
     for file in FILES:
         for manifest in objects(file):
             if manifest["kind"] == "Deployment":
