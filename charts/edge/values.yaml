@@ -1,14 +1,31 @@
 # Made by `make generate` from the Kustomize manifests.
-# registry, tag: where the images are
-# namespace.create: only for `helm template`; `helm install --create-namespace` makes it otherwise
-# crds.enabled: the resource definitions, which stay when the chart is uninstalled
-# pod: fields of the pod, such as imagePullSecrets, nodeSelector and tolerations
-# door (hub): fields of the Service that edges reach, such as {type: LoadBalancer}
-# config (hub): settings to change, see docs/reference/settings.md
-registry: registry.example/hanse
-tag: 0.2.0
+# Registry and path of the images.
+registry: "registry.example/hanse"
+# Tag of the images. Empty: the chart's version.
+tag: ""
 namespace:
+  # Include the namespace. Only for `helm template`.
   create: false
 crds:
+  # Include the resource definitions. Uninstalling keeps them.
   enabled: true
+# More labels for the chart's objects and pods.
+commonLabels: {}
+# More labels for the pods.
+podLabels: {}
+# More annotations for the pods.
+podAnnotations: {}
 pod: {}
+  # affinity (object): Affinity of the pods.
+  # hostAliases (array): Entries for the pods' /etc/hosts.
+  # imagePullSecrets (array): Secrets for the registry, such as `[{name: login}]`.
+  # nodeSelector (object): Labels of the nodes on which the pods may run.
+  # priorityClassName (string): PriorityClass of the pods.
+  # runtimeClassName (string): RuntimeClass of the pods.
+  # tolerations (array): Taints that the pods tolerate.
+resources:
+  # Requests and limits of the container `agent`.
+  agent: {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "512Mi"}}
+  # Requests and limits of the container `gate`.
+  gate: {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "512Mi"}}
+# global (object): Values of a parent chart. Not used.

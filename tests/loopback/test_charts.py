@@ -26,9 +26,59 @@ def test_helm_renders_what_is_compared_with_the_manifests(side: str) -> None:
     assert rendered == want
 
 
-def test_a_mistyped_value_is_refused() -> None:
-    with pytest.raises(AssertionError, match="regestry"):
-        helm.run("template", "hanse", str(CHARTS / "hub"), "--set", "regestry=example.org")
+@pytest.mark.parametrize(
+    ("side", "value", "named"),
+    [
+        ("hub", "regestry=example.org", "regestry"),
+        ("hub", "door.port=70000", "door.port"),
+        ("hub", "door.type=Loadbalancer", "LoadBalancer"),
+        ("hub", "resources.door.limit.memory=1Gi", "limit"),
+        ("edge", "replicas=2", "replicas"),
+        ("edge", r"podLabels.app\.kubernetes\.io/component=client", "component"),
+        ("edge", "tag=0.1.0", "--reset-then-reuse-values"),
+    ],
+)
+def test_a_wrong_value_is_refused(side: str, value: str, named: str) -> None:
+    with pytest.raises(AssertionError, match=named):
+        helm.run("template", "hanse", str(CHARTS / side), "--set", value)
+
+
+def rendered_with(side: str, values: str) -> by_hand.Objects:
+    text = helm.run("template", "hanse", str(CHARTS / side), "--set", values)
+    return by_hand.by_name(list(filter(None, fast_yaml.load_all(text))))
+
+
+@pytest.mark.parametrize(("side", "container"), [("hub", "door"), ("edge", "gate")])
+def test_labels_and_resources_are_added_to_the_defaults(side: str, container: str) -> None:
+    objects = rendered_with(
+        side,
+        f"commonLabels.team=ml,podLabels.tier=a,podAnnotations.note=b,resources.{container}.limits.memory=3Gi",
+    )
+    assert {manifest["metadata"]["labels"]["team"] for manifest in objects.values()} == {"ml"}
+    (spec,) = (manifest["spec"] for (kind, _), manifest in objects.items() if kind == "Deployment")
+    about, selector = spec["template"]["metadata"], spec["selector"]["matchLabels"]
+    assert "team" not in selector
+    assert about["labels"].items() >= {**selector, "team": "ml", "tier": "a"}.items()
+    assert about["annotations"]["note"] == "b"
+    resources = spec["template"]["spec"]["containers"][1]["resources"]
+    assert (resources["limits"], resources["requests"]["cpu"]) == ({"memory": "3Gi"}, "50m")
+
+
+def test_the_door_has_the_operators_ports_and_annotations() -> None:
+    values = "door.type=NodePort,door.port=8443,door.nodePort=31000,door.annotations.pool=public"
+    door = rendered_with("hub", values)["Service", "hanse-door"]
+    assert door["spec"]["ports"] == [{"name": "door", "port": 8443, "nodePort": 31000, "targetPort": "door"}]
+    assert door["metadata"]["annotations"] == {"pool": "public"}
+
+
+def test_one_replica_blocks_no_drain_and_new_settings_replace_it() -> None:
+    before, after = (
+        rendered_with("hub", f"replicas=1,config.log_level={level}") for level in ("INFO", "DEBUG")
+    )
+    old, new = (objects["Deployment", "hanse-coordinator"]["spec"] for objects in (before, after))
+    assert ("PodDisruptionBudget", "hanse-coordinator") not in after
+    assert new["replicas"] == 1
+    assert new["template"] != old["template"]
 
 
 async def test_values_reach_the_objects_and_uninstalling_keeps_the_trainings(

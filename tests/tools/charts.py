@@ -16,6 +16,7 @@ import sys
 from collections.abc import Iterator
 from typing import Any
 
+import chart_values
 import yaml
 
 from federation import release
@@ -23,15 +24,6 @@ from federation.api import yaml_text
 
 ROOT = pathlib.Path.cwd()
 Manifest = dict[str, Any]
-
-POD = {
-    name: {"type": kind}
-    for name, kind in (
-        ("affinity", "object"), ("imagePullSecrets", "array"), ("nodeSelector", "object"),
-        ("priorityClassName", "string"), ("runtimeClassName", "string"), ("tolerations", "array"),
-    )
-}  # fmt: skip
-"""Fields of the installation's own pod that the manifests leave to Kubernetes."""
 
 CHARTS: dict[str, dict[str, Any]] = {
     "hub": {
@@ -60,22 +52,9 @@ def main() -> None:
 def files(name: str, chart: dict[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield the paths and texts of a chart's files."""
     images = yaml.safe_load((ROOT / "manifests/release/kustomization.yaml").read_text())["images"]
-    registry, tag = images[0]["newName"].rpartition("/")[0], images[0]["newTag"]
-    values: dict[str, Any] = {"registry": registry, "tag": tag, "namespace": {"create": False}}
-    values |= {"crds": {"enabled": True}, "pod": {}}
-    fields: dict[str, Any] = {
-        "registry": {"type": "string"},
-        "tag": {"type": "string"},
-        "namespace": _object({"create": {"type": "boolean"}}),
-        "crds": _object({"enabled": {"type": "boolean"}}),
-        "pod": _object(POD),
-        "global": {"type": "object"},
-    }
-    if name == "hub":
-        values |= {"door": {}, "config": {}}
-        service = {"type": "string"}, {"type": "string"}, {"type": "integer"}
-        names = ("type", "loadBalancerClass", "healthCheckNodePort")
-        fields |= {"door": _object(dict(zip(names, service, strict=True))), "config": {"type": "object"}}
+    manifests = (*rendered(f"{name}/setup"), *rendered(f"{name}/base"))
+    (deployment,) = (manifest for manifest in manifests if manifest["kind"] == "Deployment")
+    schema = chart_values.schema(name, images[0]["newName"].rpartition("/")[0], deployment)
     about = {
         "apiVersion": "v2",
         "name": f"hanse-{name}",
@@ -85,10 +64,12 @@ def files(name: str, chart: dict[str, Any]) -> Iterator[tuple[str, str]]:
         "kubeVersion": ">=1.31.0-0",
     }
     yield "Chart.yaml", _MADE + _yaml(about)
-    yield "values.yaml", _MADE + _VALUES + _yaml(values)
-    yield "values.schema.json", json.dumps(_object(fields), indent=2) + "\n"
-    yield "templates/NOTES.txt", chart["notes"] + "\n"
-    for manifest in (*rendered(f"{name}/setup"), *rendered(f"{name}/base")):
+    yield "values.yaml", _MADE + "".join(chart_values.defaults(schema))
+    yield "values.schema.json", json.dumps(schema, indent=2) + "\n"
+    readme = _README.format(name=name, namespace=deployment["metadata"]["namespace"], **chart)
+    yield "README.md", readme + "".join(chart_values.table_rows(schema))
+    yield "templates/NOTES.txt", _OLD_VALUES + chart["notes"] + "\n"
+    for manifest in manifests:
         metadata = manifest["metadata"]
         kind = manifest["kind"].lower()
         if kind == "configmap" and metadata["name"] == chart["config"]:
@@ -123,18 +104,33 @@ def rendered(directory: str) -> list[Manifest]:
 
 
 _MADE = "# Made by `make generate` from the Kustomize manifests.\n"
-_VALUES = """\
-# registry, tag: where the images are
-# namespace.create: only for `helm template`; `helm install --create-namespace` makes it otherwise
-# crds.enabled: the resource definitions, which stay when the chart is uninstalled
-# pod: fields of the pod, such as imagePullSecrets, nodeSelector and tolerations
-# door (hub): fields of the Service that edges reach, such as {type: LoadBalancer}
-# config (hub): settings to change, see docs/reference/settings.md
+_README = """\
+# hanse-{name}
+
+<!-- Made by `make generate` from tests/tools/chart_values.py. -->
+
+{description} To install or upgrade it from a clone of Hanse's repository:
+
+    kubectl apply --server-side -f manifests/{name}/setup/namespace.yaml
+    helm upgrade --install hanse charts/{name} -n {namespace} --reset-then-reuse-values \\
+      --set registry=YOUR.REGISTRY/hanse
+
+{notes}
+
+To take over an installation by kubectl, add `--take-ownership --force-conflicts`.
+
+The values apply to the chart's own pods, not to those of trainings. Hanse's own labels and annotations cannot
+be replaced.
+
+| value | type | default | meaning |
+| --- | --- | --- | --- |
 """
-
-
-def _object(fields: dict[str, Any]) -> dict[str, Any]:
-    return {"type": "object", "properties": fields, "additionalProperties": False}
+_OLD_VALUES = """\
+{{- if or (eq .Values.tag "0.1.0") (not (hasKey .Values "resources")) }}
+{{- fail "these are values of version 0.1.0; upgrade with --reset-then-reuse-values --set tag=" }}
+{{- end -}}
+"""
+"""`--reuse-values` also keeps the old chart's defaults, and so its images."""
 
 
 def _yaml(value: Any) -> str:
@@ -142,39 +138,65 @@ def _yaml(value: Any) -> str:
 
 
 def _template(manifest: Manifest, config: str) -> str:
+    """Return a manifest with the values in it. Slots stand for Helm's expressions, which are not YAML."""
     kind, name = manifest["kind"], manifest["metadata"]["name"]
+    expressions: list[str] = []
+
+    def slot(expression: str) -> str:
+        expressions.append(expression)
+        return f"SLOT-{len(expressions) - 1}"
+
+    def extend(mapping: Manifest, expression: str) -> None:
+        mapping[slot(expression)] = None
+
+    if labels := manifest["metadata"].get("labels"):
+        extend(labels, ".Values.commonLabels")
+    else:
+        extend(manifest["metadata"], 'and .Values.commonLabels (dict "labels" .Values.commonLabels)')
     if kind == "Deployment":
-        manifest["spec"]["template"]["spec"]["VALUES-pod"] = None
+        about, pod = (manifest["spec"]["template"][part] for part in ("metadata", "spec"))
+        extend(about["labels"], "merge (dict) (or .Values.podLabels dict) (or .Values.commonLabels dict)")
+        extend(about["annotations"], ".Values.podAnnotations")
+        extend(pod, ".Values.pod")
+        for container in (*pod.get("initContainers", ()), *pod["containers"]):
+            container["resources"] = slot(f'index (or .Values.resources dict) "{container["name"]}" | toJson')
+        if config:
+            manifest["spec"]["replicas"] = slot(".Values.replicas")
+            extend(about["annotations"], _CONFIG_DIGEST)
     if kind == "Service" and name == "hanse-door":
-        manifest["spec"]["VALUES-door"] = None
+        (port,) = manifest["spec"]["ports"]
+        port["port"] = slot(".Values.door.port")
+        extend(port, 'pick .Values.door "nodePort"')
+        extend(manifest["metadata"], 'and .Values.door.annotations (pick .Values.door "annotations")')
+        extend(manifest["spec"], 'omit .Values.door "port" "nodePort" "annotations"')
     if kind == "ConfigMap" and name == config:
-        manifest["data"]["config.json"] = "VALUES-config"
+        manifest["data"]["config.json"] = slot(_CONFIG)
     text = _yaml(manifest).replace("{{", '{{ "{{" }}')
-    text = re.sub(r"\bhanse/(coordinator|edge-agent|client)\b(?!\.)", _image, text)
-    text = re.sub(r"^( *)VALUES-(\w+):.*$", _fields, text, flags=re.MULTILINE)
-    text = text.replace("VALUES-config", _CONFIG)
+    text = re.sub(r"\bhanse/(coordinator|edge-agent|client)\b(?!\.)", _IMAGE, text)
+    text = re.sub(
+        r"(?m)^( *)SLOT-(\d+):.*$", lambda key: _fields(expressions[int(key[2])], len(key[1])), text
+    )
+    text = re.sub(r"SLOT-(\d+)", lambda value: f"{{{{ {expressions[int(value[1])]} }}}}", text)
     condition = _CONDITIONS.get((kind, name)) or _CONDITIONS.get((kind, ""))
     return _MADE + (f"{{{{- if {condition} }}}}\n{text}{{{{- end }}}}\n" if condition else text)
 
 
-def _image(match: re.Match[str]) -> str:
-    return f'"{{{{ .Values.registry }}}}/{match[1]}:{{{{ .Values.tag }}}}"'
-
-
-def _fields(match: re.Match[str]) -> str:
-    return f"{{{{- with .Values.{match[2]} }}}}{{{{ toYaml . | nindent {len(match[1])} }}}}{{{{- end }}}}"
+def _fields(expression: str, indent: int) -> str:
+    return f"{{{{- with {expression} }}}}{{{{ toYaml . | nindent {indent} }}}}{{{{- end }}}}"
 
 
 _CONDITIONS = {
+    # With one pod, the budget would block every drain.
+    ("PodDisruptionBudget", ""): "gt (int .Values.replicas) 1",
     ("Namespace", ""): ".Values.namespace.create",
     ("CustomResourceDefinition", ""): ".Values.crds.enabled",
     # Kubernetes makes it with the namespace, and Helm refuses to install what exists.
     ("ServiceAccount", "default"): 'not (lookup "v1" "ServiceAccount" "hanse" "default")',
 }
 
-_CONFIG = (
-    '{{ mustMergeOverwrite (.Files.Get "config.json" | fromJson) .Values.config | toPrettyJson | quote }}'
-)
+_IMAGE = r'"{{ .Values.registry }}/\1:{{ .Values.tag | default .Chart.AppVersion }}"'
+_CONFIG = 'mustMergeOverwrite (.Files.Get "config.json" | fromJson) .Values.config | toPrettyJson | quote'
+_CONFIG_DIGEST = 'and .Values.config (dict "hanse.dev/settings-digest" (toJson .Values.config | sha256sum))'
 
 if __name__ == "__main__":
     main()

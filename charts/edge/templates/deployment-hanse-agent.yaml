@@ -8,6 +8,7 @@ metadata:
     app.kubernetes.io/name: hanse
     app.kubernetes.io/component: agent
     app.kubernetes.io/part-of: hanse
+{{- with .Values.commonLabels }}{{ toYaml . | nindent 4 }}{{- end }}
 spec:
   replicas: 1
   strategy:
@@ -24,9 +25,11 @@ spec:
         app.kubernetes.io/component: agent
         app.kubernetes.io/part-of: hanse
         sidecar.istio.io/inject: 'false'
+{{- with merge (dict) (or .Values.podLabels dict) (or .Values.commonLabels dict) }}{{ toYaml . | nindent 8 }}{{- end }}
       annotations:
         linkerd.io/inject: disabled
         kubectl.kubernetes.io/default-container: agent
+{{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{- end }}
     spec:
       serviceAccountName: hanse-agent
       automountServiceAccountToken: true
@@ -39,7 +42,7 @@ spec:
           type: RuntimeDefault
       containers:
       - name: agent
-        image: "{{ .Values.registry }}/edge-agent:{{ .Values.tag }}"
+        image: "{{ .Values.registry }}/edge-agent:{{ .Values.tag | default .Chart.AppVersion }}"
         args:
         - --config
         - /etc/hanse/config/config.json
@@ -53,9 +56,9 @@ spec:
             fieldRef:
               fieldPath: metadata.name
         - name: HANSE_AGENT_IMAGE
-          value: "{{ .Values.registry }}/edge-agent:{{ .Values.tag }}"
+          value: "{{ .Values.registry }}/edge-agent:{{ .Values.tag | default .Chart.AppVersion }}"
         - name: HANSE_CLIENT_IMAGE
-          value: "{{ .Values.registry }}/client:{{ .Values.tag }}"
+          value: "{{ .Values.registry }}/client:{{ .Values.tag | default .Chart.AppVersion }}"
         - name: HANSE_GATE_DIRECTORY
           value: /var/lib/hanse-gate
         readinessProbe:
@@ -72,12 +75,7 @@ spec:
           capabilities:
             drop:
             - ALL
-        resources:
-          requests:
-            cpu: 50m
-            memory: 128Mi
-          limits:
-            memory: 512Mi
+        resources: {{ index (or .Values.resources dict) "agent" | toJson }}
         volumeMounts:
         - name: config
           mountPath: /etc/hanse/config
@@ -95,7 +93,7 @@ spec:
         - name: gate
           mountPath: /var/lib/hanse-gate
       - name: gate
-        image: "{{ .Values.registry }}/edge-agent:{{ .Values.tag }}"
+        image: "{{ .Values.registry }}/edge-agent:{{ .Values.tag | default .Chart.AppVersion }}"
         command:
         - python3
         - -P
@@ -115,12 +113,7 @@ spec:
           capabilities:
             drop:
             - ALL
-        resources:
-          requests:
-            cpu: 50m
-            memory: 128Mi
-          limits:
-            memory: 512Mi
+        resources: {{ index (or .Values.resources dict) "gate" | toJson }}
         volumeMounts:
         - name: gate
           mountPath: /var/lib/hanse-gate

@@ -5,5 +5,6 @@ kind: ServiceAccount
 metadata:
   name: default
   namespace: hanse
+{{- with and .Values.commonLabels (dict "labels" .Values.commonLabels) }}{{ toYaml . | nindent 2 }}{{- end }}
 automountServiceAccountToken: false
 {{- end }}

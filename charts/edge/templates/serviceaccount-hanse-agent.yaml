@@ -8,4 +8,5 @@ metadata:
     app.kubernetes.io/name: hanse
     app.kubernetes.io/component: agent
     app.kubernetes.io/part-of: hanse
+{{- with .Values.commonLabels }}{{ toYaml . | nindent 4 }}{{- end }}
 automountServiceAccountToken: false

@@ -7,6 +7,7 @@ metadata:
     app.kubernetes.io/name: hanse
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/part-of: hanse
+{{- with .Values.commonLabels }}{{ toYaml . | nindent 4 }}{{- end }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole

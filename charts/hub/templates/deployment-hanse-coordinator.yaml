@@ -8,8 +8,9 @@ metadata:
     app.kubernetes.io/name: hanse
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/part-of: hanse
+{{- with .Values.commonLabels }}{{ toYaml . | nindent 4 }}{{- end }}
 spec:
-  replicas: 2
+  replicas: {{ .Values.replicas }}
   revisionHistoryLimit: 2
   selector:
     matchLabels:
@@ -22,8 +23,11 @@ spec:
         app.kubernetes.io/component: coordinator
         app.kubernetes.io/part-of: hanse
         sidecar.istio.io/inject: 'false'
+{{- with merge (dict) (or .Values.podLabels dict) (or .Values.commonLabels dict) }}{{ toYaml . | nindent 8 }}{{- end }}
       annotations:
         linkerd.io/inject: disabled
+{{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{- end }}
+{{- with and .Values.config (dict "hanse.dev/settings-digest" (toJson .Values.config | sha256sum)) }}{{ toYaml . | nindent 8 }}{{- end }}
     spec:
       serviceAccountName: hanse-coordinator
       automountServiceAccountToken: true
@@ -43,7 +47,7 @@ spec:
             app.kubernetes.io/component: coordinator
       initContainers:
       - name: door-configuration
-        image: "{{ .Values.registry }}/coordinator:{{ .Values.tag }}"
+        image: "{{ .Values.registry }}/coordinator:{{ .Values.tag | default .Chart.AppVersion }}"
         command:
         - python3
         - -P
@@ -56,18 +60,13 @@ spec:
           capabilities:
             drop:
             - ALL
-        resources:
-          requests:
-            cpu: 50m
-            memory: 64Mi
-          limits:
-            memory: 256Mi
+        resources: {{ index (or .Values.resources dict) "door-configuration" | toJson }}
         volumeMounts:
         - name: door
           mountPath: /run/hanse/door
       containers:
       - name: coordinator
-        image: "{{ .Values.registry }}/coordinator:{{ .Values.tag }}"
+        image: "{{ .Values.registry }}/coordinator:{{ .Values.tag | default .Chart.AppVersion }}"
         args:
         - --config
         - /etc/hanse/config/config.json
@@ -89,7 +88,7 @@ spec:
             fieldRef:
               fieldPath: status.podIP
         - name: HANSE_AGGREGATOR_IMAGE
-          value: "{{ .Values.registry }}/coordinator:{{ .Values.tag }}"
+          value: "{{ .Values.registry }}/coordinator:{{ .Values.tag | default .Chart.AppVersion }}"
         ports:
         - name: control
           containerPort: 8442
@@ -119,12 +118,7 @@ spec:
           capabilities:
             drop:
             - ALL
-        resources:
-          requests:
-            cpu: 100m
-            memory: 256Mi
-          limits:
-            memory: 1Gi
+        resources: {{ index (or .Values.resources dict) "coordinator" | toJson }}
         volumeMounts:
         - name: config
           mountPath: /etc/hanse/config
@@ -136,7 +130,7 @@ spec:
         - name: tmp
           mountPath: /tmp
       - name: door
-        image: "{{ .Values.registry }}/coordinator:{{ .Values.tag }}"
+        image: "{{ .Values.registry }}/coordinator:{{ .Values.tag | default .Chart.AppVersion }}"
         command:
         - envoy
         args:
@@ -153,12 +147,7 @@ spec:
           capabilities:
             drop:
             - ALL
-        resources:
-          requests:
-            cpu: 50m
-            memory: 64Mi
-          limits:
-            memory: 1536Mi
+        resources: {{ index (or .Values.resources dict) "door" | toJson }}
         volumeMounts:
         - name: door
           mountPath: /run/hanse/door

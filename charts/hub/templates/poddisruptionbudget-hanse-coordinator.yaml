@@ -1,4 +1,5 @@
 # Made by `make generate` from the Kustomize manifests.
+{{- if gt (int .Values.replicas) 1 }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -8,6 +9,7 @@ metadata:
     app.kubernetes.io/name: hanse
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/part-of: hanse
+{{- with .Values.commonLabels }}{{ toYaml . | nindent 4 }}{{- end }}
 spec:
   minAvailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -15,3 +17,4 @@ spec:
     matchLabels:
       app.kubernetes.io/name: hanse
       app.kubernetes.io/component: coordinator
+{{- end }}

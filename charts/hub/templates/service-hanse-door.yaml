@@ -8,6 +8,8 @@ metadata:
     app.kubernetes.io/name: hanse
     app.kubernetes.io/component: door
     app.kubernetes.io/part-of: hanse
+{{- with .Values.commonLabels }}{{ toYaml . | nindent 4 }}{{- end }}
+{{- with and .Values.door.annotations (pick .Values.door "annotations") }}{{ toYaml . | nindent 2 }}{{- end }}
 spec:
   ipFamilyPolicy: PreferDualStack
   selector:
@@ -16,6 +18,7 @@ spec:
     hanse.dev/leader: 'true'
   ports:
   - name: door
-    port: 443
+    port: {{ .Values.door.port }}
     targetPort: door
-{{- with .Values.door }}{{ toYaml . | nindent 2 }}{{- end }}
+{{- with pick .Values.door "nodePort" }}{{ toYaml . | nindent 4 }}{{- end }}
+{{- with omit .Values.door "port" "nodePort" "annotations" }}{{ toYaml . | nindent 2 }}{{- end }}

@@ -8,6 +8,8 @@ metadata:
     app.kubernetes.io/name: hanse
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/part-of: hanse
+    # The command for upgrades skips this label, so that settings from `kubectl edit` stay.
+    hanse.dev/settings: "true"
 data:
   config.json: |
     {

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import json
 import pathlib
 import re
@@ -27,12 +28,21 @@ def by_name(manifests: list[dict[str, Any]]) -> Objects:
 def by_hand(chart: pathlib.Path) -> str:
     """What `helm template` prints with the default values: the charts have few expressions."""
     values = fast_yaml.load((chart / "values.yaml").read_text())
+    version = fast_yaml.load((chart / "Chart.yaml").read_text())["appVersion"]
     texts = []
     for template in sorted(chart.glob("templates/*.yaml")):
         text = template.read_text()
         text = re.sub(r"{{- if [^}]+ }}\n(.*){{- end }}\n", r"\1", text, flags=re.DOTALL)
         text = re.sub(r"\n{{- with .*", "", text)
-        text = re.sub(r"{{ \.Values\.(registry|tag) }}", lambda match: values[match[1]], text)
+        text = re.sub(r"{{ \.Values\.tag .*?}}", version, text)
+        text = re.sub(
+            r"{{ \.Values\.(\S+) }}",
+            lambda path: str(functools.reduce(dict.get, path[1].split("."), values)),
+            text,
+        )
+        text = re.sub(
+            r'{{ index .*resources.*"(.+)".*', lambda name: json.dumps(values["resources"][name[1]]), text
+        )
         if "mustMergeOverwrite" in text:
             text = re.sub(r"{{ mustMerge.*", lambda _: json.dumps((chart / "config.json").read_text()), text)
         assert "{{" not in text, template
