@@ -37,9 +37,9 @@ STATE = pathlib.PurePosixPath("/hanse/state")
 MODELS = pathlib.PurePosixPath("/hanse/models")
 SCRATCH = pathlib.PurePosixPath("/tmp")  # noqa: S108
 
-ASSIGNMENT_ANNOTATION = "hanse.dev/assignment"
+ASSIGNMENT_ANNOTATION = "hanse.dev/gate-assignment"
 """The annotation with the client's assignment. A restarted agent reads it and continues to manage
-the client.
+the client. An agent of 0.1.0 reads another name, so after a rollback it replaces clients that need the gate.
 """
 
 MAXIMUM_NOTE_BYTES = 200 * 1024

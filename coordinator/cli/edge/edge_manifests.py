@@ -336,6 +336,8 @@ def _moved(manifest: Manifest, namespace: str) -> Manifest:
         moved["metadata"]["namespace"] = namespace
     for subject in moved.get("subjects", ()):
         subject["namespace"] = namespace
+    if parameters := moved.get("spec", {}).get("paramRef"):
+        parameters["namespace"] = namespace
     return dict(moved)
 
 
@@ -367,6 +369,7 @@ def _egress_to_hub_pods(host: str) -> list[Manifest]:
 _ORDER: Final = (
     "Namespace", "CustomResourceDefinition", "ServiceAccount", "ClusterRole", "Role", "RoleBinding",
     "NetworkPolicy", "Service", "ConfigMap", "Secret", "Deployment",
+    "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding",
 )  # fmt: skip
 
 

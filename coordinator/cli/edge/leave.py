@@ -25,11 +25,12 @@ _DECLARED = ("EdgeDataset", "EdgePolicy")
 """The kinds with which the owner declares data sets and policies."""
 _USER_ROLES = ("hanse-datasets-view", "hanse-datasets-edit")
 """ClusterRoles for these resources in all namespaces."""
-_KEEPS = (
-    ("ValidatingAdmissionPolicyBinding", "hanse-keep-edge"),
-    ("ValidatingAdmissionPolicy", "hanse-keep-edge"),
+_KEEPS = tuple(
+    (kind, name)
+    for name in ("hanse-keep-edge", "hanse-keep-rules", "hanse-keep-privacy")
+    for kind in ("ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicy")
 )
-"""Refuse to delete the CRDs where manifests/edge/base was applied."""
+"""Protect the CRDs. The first refuses to delete them where manifests/edge/base was applied."""
 _KEPT_SECONDS = 10.0
 """How long the API server may apply a policy that was deleted."""
 _SERVER_KINDS = ("Deployment", "HorizontalPodAutoscaler", "PodDisruptionBudget", "Service")

@@ -6,6 +6,7 @@ resources:
   - ../../../crds
   - namespace.yaml
   - people.yaml
+  - protections.yaml
 # Tools that delete what is no longer in Git, or in a chart, keep these.
 commonAnnotations:
   argocd.argoproj.io/sync-options: Prune=false,Delete=false

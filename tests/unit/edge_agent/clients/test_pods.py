@@ -134,7 +134,8 @@ def test_labels_and_note_tell_what_it_is() -> None:
         "hanse.dev/training-namespace": "cardiology",
         "hanse.dev/dataset": "heart-disease",
     }
-    note = workload.pod.annotations["hanse.dev/assignment"]
+    note = workload.pod.annotations[workloads.ASSIGNMENT_ANNOTATION]
+    assert "hanse.dev/assignment" not in workload.pod.annotations, "an agent of 0.1.0 would take it over"
     assert assignments.from_text(note) == ("hub.example", ASSIGNMENT)
     assert "k" not in json.loads(note)["assignment"].values()
     assert workload.pod.namespace == "hanse"
