@@ -5,6 +5,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 .PHONY: help simulate test test-all test-fast test-torch lint generate promises bench chaos lock clean
+.PHONY: dist dist-notes dist-wheel dist-manifests dist-charts dist-images push-images push-charts sign
 
 # Python keeps what it has compiled, whatever the shell says: a process that finds nothing compiled takes three times as
 # long to start.
@@ -24,7 +25,7 @@ help:  ## list the targets
 	@echo "Hanse trains one model over data that stays in many Kubernetes clusters. Start with:  make simulate"
 	@echo
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1|/' | \
-		while IFS='|' read -r name text; do printf '  make %-11s %s\n' "$$name" "$$text"; done
+		while IFS='|' read -r name text; do printf '  make %-14s %s\n' "$$name" "$$text"; done
 	@echo
 	@echo "  PYTHON=python3.12 chooses another Python. ARGS='...' adds arguments to the command that make runs."
 
@@ -81,6 +82,37 @@ chaos:  ## run small federations with random faults (ARGS='--seed 17 --runs 1'; 
 lock:  ## resolve the dependencies again into requirements/*.txt (ARGS='--upgrade')
 	@$(ENVIRONMENT) .venv base dev
 	tests/tools/lock.sh $(BIN)/uv $(ARGS)
+
+# The steps of .github/workflows/release.yaml. None needs Docker. Helm, crane and cosign come from PATH, or from
+# conda-forge where micromamba is installed. Options: make dist-images ARGS=--help
+REGISTRY ?=
+RELEASE = @$(ENVIRONMENT) .venv base && $(BIN)/python -m tests.tools.releasing $@ --registry '$(REGISTRY)' $(ARGS)
+
+dist: dist-manifests dist-charts dist-notes dist-wheel dist-images  ## build a release in dist/ (REGISTRY=HOST/PATH)
+
+dist-notes:  ## write this version's section of the changelog
+	$(RELEASE)
+
+dist-wheel:  ## build the wheel and the source archive
+	$(RELEASE)
+
+dist-manifests:  ## write hub-install.yaml and edge-install.yaml
+	$(RELEASE)
+
+dist-charts:  ## pack the Helm charts
+	$(RELEASE)
+
+dist-images:  ## build the images for this machine's processor, with SBOMs (on Debian)
+	$(RELEASE)
+
+push-images:  ## push the images in dist/ to REGISTRY, all processors under one tag
+	$(RELEASE)
+
+push-charts:  ## push the charts in dist/ to REGISTRY/charts
+	$(RELEASE)
+
+sign:  ## sign what was pushed, the SBOMs and the files' checksums (ARGS='--key cosign.key')
+	$(RELEASE)
 
 clean:  ## remove the environments and caches
 	rm -rf .venv .venv-torch .venv-bench .venv-s3-server .venv-mlflow-server .venv-model-clients .mypy_cache .pytest_cache .ruff_cache .hypothesis .import_linter_cache build dist *.egg-info

@@ -6,9 +6,11 @@ stored once. Nothing depends on the time, so the same content always has the sam
 
 from __future__ import annotations
 
+import gzip
 import hashlib
 import io
 import json
+import shutil
 import tarfile
 import tempfile
 from collections.abc import Mapping, Sequence
@@ -25,12 +27,14 @@ _COPY_BYTES = 1 << 22
 
 @dataclass(frozen=True, slots=True)
 class LayerFile:
-    """An uncompressed layer: a tar file and its SHA-256, which is both its digest and its diff ID."""
+    """A layer: a tar file and its SHA-256."""
 
     path: Path
     digest: str
     size: int
     comment: str
+    unpacked_digest: str = ""
+    """The SHA-256 before compression with gzip; empty if the file is not compressed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +63,10 @@ def config(image: Image) -> bytes:
                 "WorkingDir": "/",
                 "Labels": dict(image.labels),
             },
-            "rootfs": {"type": "layers", "diff_ids": [layer.digest for layer in image.layers]},
+            "rootfs": {
+                "type": "layers",
+                "diff_ids": [layer.unpacked_digest or layer.digest for layer in image.layers],
+            },
             "history": [
                 {"created": EPOCH, "created_by": "hanse lab images", "comment": layer.comment}
                 for layer in image.layers
@@ -77,7 +84,11 @@ def manifest(image: Image) -> bytes:
             "mediaType": f"{_OCI}.manifest.v1+json",
             "config": _descriptor(f"{_OCI}.config.v1+json", described),
             "layers": [
-                {"mediaType": f"{_OCI}.layer.v1.tar", "digest": layer.digest, "size": layer.size}
+                {
+                    "mediaType": f"{_OCI}.layer.v1.tar{'+gzip' if layer.unpacked_digest else ''}",
+                    "digest": layer.digest,
+                    "size": layer.size,
+                }
                 for layer in image.layers
             ],
         }
@@ -87,6 +98,14 @@ def manifest(image: Image) -> bytes:
 def digest(content: bytes) -> str:
     """Return the SHA-256 in OCI's format."""
     return "sha256:" + hashlib.sha256(content).hexdigest()
+
+
+def compressed(layer: LayerFile, directory: Path) -> LayerFile:
+    """Write a layer into a directory as registries store it."""
+    path = directory / layer.digest.removeprefix("sha256:")
+    with layer.path.open("rb") as source, gzip.GzipFile(path, "wb", compresslevel=4, mtime=0) as target:
+        shutil.copyfileobj(source, target, _COPY_BYTES)
+    return LayerFile(path, file_digest(path), path.stat().st_size, layer.comment, layer.digest)
 
 
 def write(images: Sequence[Image], path: Path) -> None:

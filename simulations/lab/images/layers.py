@@ -54,8 +54,24 @@ DROPPED = (
 
 DROPPED_OF_WHEELS = ("bin", "**/__pycache__", "**/tests")
 
-SOURCE_PACKAGES = ("coordinator", "edge_agent", "federation", "manifests", "simulations", "crds")
-SOURCE_KINDS = frozenset({".py", ".pyi", ".typed", ".proto", ".yaml", ".toml", ".json", ".csv", ".md"})
+SOURCE_PACKAGES = ("coordinator", "edge_agent", "federation", "hanse", "manifests", "simulations", "crds")
+SOURCE_KINDS = frozenset(
+    {
+        ".py",
+        ".pyi",
+        ".typed",
+        ".proto",
+        ".yaml",
+        ".toml",
+        ".json",
+        ".csv",
+        ".md",
+        ".html",
+        ".css",
+        ".js",
+        ".svg",
+    }
+)
 
 # Parts of CUDA that torch loads only if there is a GPU. A lab's images are for machines without one.
 # manifests/images/Dockerfile keeps them.
@@ -290,7 +306,7 @@ def source_files(root: Path) -> Iterator[Path]:
             inside = path.relative_to(root)
             hidden = any(part.startswith(".") or part == "__pycache__" for part in inside.parts)
             if (
-                path.suffix in SOURCE_KINDS
+                (path.suffix in SOURCE_KINDS or path.name in ("LICENSE", "Kustomization"))
                 and not hidden
                 and "binaries" not in inside.parts
                 and path.is_file()

@@ -1,0 +1,155 @@
+"""The steps of a release with the real programs. The registry is one that the test starts."""
+
+from __future__ import annotations
+
+import base64
+import dataclasses
+import json
+import re
+import socket
+import subprocess
+import zipfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from federation.release import VERSION
+from simulations.lab import images
+from simulations.lab.images import archive
+from tests.cluster import labs
+from tests.fakes import controlplane, fast_yaml, helm
+from tests.tools import conda, releasing
+from tests.tools.releasing import ROOT, run
+
+pytestmark = pytest.mark.process
+
+WORKFLOW = ROOT / ".github/workflows/release.yaml"
+
+
+def test_the_workflow_runs_every_step_through_make() -> None:
+    targets = " ".join(re.findall(r"run: make ([a-z -]+)", WORKFLOW.read_text())).split()
+    assert set(re.findall(r"releasing (\S+)", run("make", "-nC", ROOT, *targets))) == set(releasing.STEPS)
+
+
+@pytest.mark.full
+def test_actionlint_accepts_the_workflow() -> None:
+    assert run("actionlint", WORKFLOW) == ""
+
+
+def test_the_notes_are_this_versions_section_of_the_changelog(tmp_path: Path) -> None:
+    releasing.main(["dist-notes", f"--directory={tmp_path}", f"--git-tag=v{VERSION}"])
+    notes = (tmp_path / "notes.md").read_text()
+    assert f"## {VERSION}\n\n{notes}\n## " in (ROOT / "CHANGELOG.md").read_text()
+    assert "\n## " not in notes
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("dist-notes --git-tag=v0.0.9", "the tag is v0.0.9"),
+        ("dist-manifests", "set it to a host and path"),
+        ("dist-manifests --registry=https://own.example", "set it to a host and path"),
+        ("dist-manifests --registry=me/hanse", "set it to a host and path"),
+        ("push-images --registry=own.example", "first run: make dist-images"),
+    ],
+)
+def test_a_mistake_is_named(tmp_path: Path, arguments: str, message: str) -> None:
+    with pytest.raises(SystemExit, match=message):
+        releasing.main([*arguments.split(), f"--directory={tmp_path}"])
+
+
+def test_install_files_are_complete_and_name_the_releases_images(tmp_path: Path) -> None:
+    releasing.main(["dist-manifests", f"--directory={tmp_path}", "--registry=own.example/Team/"])
+    for side, targets in (("hub", ["coordinator"]), ("edge", ["edge-agent", "client"])):
+        text = (tmp_path / f"{side}-install.yaml").read_text()
+        kinds = [manifest["kind"] for manifest in fast_yaml.load_all(text)]
+        assert kinds.index("Namespace") < kinds.index("CustomResourceDefinition") < kinds.index("Deployment")
+        assert set(re.findall(r"(?:image|value): (\S+:\S+)", text)) == {
+            f"own.example/team/{target}:{VERSION}" for target in targets
+        }
+
+
+def test_images_have_the_pages_that_hanse_serves() -> None:
+    pages = {
+        path for name in ("federation/serving", "coordinator/ui") for path in (ROOT / name).glob("static/*.*")
+    }
+    assert pages and pages <= set(images.layers.source_files(ROOT))
+
+
+@pytest.mark.full
+def test_the_wheel_installs_edges_of_its_own_version(tmp_path: Path) -> None:
+    releasing.main(["dist-wheel", f"--directory={tmp_path}"])
+    with zipfile.ZipFile(tmp_path / f"hanse-{VERSION}-py3-none-any.whl") as wheel:
+        assert f"newTag: {VERSION}" in wheel.read("manifests/release/kustomization.yaml").decode()
+
+
+@pytest.fixture
+def registry(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
+    """An empty registry. Requests for other hosts, such as Sigstore's, end there too."""
+    crane, _, _ = conda.program("crane"), conda.program("cosign"), helm.program()
+    assert crane, "install crane or micromamba"
+    images.build(["client"], print)  # may download packages
+    (port,) = controlplane.free_ports(1)
+    address = f"127.0.0.1:{port}"
+    for name in ("HTTPS_PROXY", "HTTP_PROXY", "TUF_MIRROR"):
+        monkeypatch.setenv(name, f"http://{address}")
+    for name in ("DOCKER_CONFIG", "HELM_CONFIG_HOME", "HELM_CACHE_HOME", "TUF_ROOT"):
+        monkeypatch.setenv(name, str(tmp_path / name))
+    monkeypatch.setenv("COSIGN_PASSWORD", "")
+
+    def is_listening() -> bool:
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", port)) == 0
+
+    with subprocess.Popen(
+        [crane, "registry", "serve", f"--address={address}"], stderr=subprocess.DEVNULL
+    ) as server:
+        try:
+            labs.wait_for(is_listening, "the registry")
+            yield f"{address}/hanse"
+        finally:
+            server.kill()
+
+
+@pytest.mark.full
+def test_a_pushed_release_has_both_processors_sboms_and_signatures(tmp_path: Path, registry: str) -> None:
+    """A small image stands for the one that the machine with the other processor builds."""
+    dist, (built,) = tmp_path / "dist", images.build(["client"], print)
+    own = built.image.architecture
+    (other,) = {"amd64", "arm64"} - {own}
+    dist.mkdir()
+    small = dataclasses.replace(
+        built.image, architecture=other, layers=(archive.compressed(built.image.layers[-1], tmp_path),)
+    )
+    archive.write([small], dist / f"client_{VERSION}_{other}.tar")
+    (dist / f"client_{VERSION}_{other}.spdx.json").write_bytes(built.sbom.read_bytes())
+    run("cosign", "generate-key-pair", f"--output-key-prefix={tmp_path}/release")
+    options = (f"--directory={dist}", f"--registry={registry}", f"--key={tmp_path}/release.key")
+    for step in ("dist-charts", "dist-images", "push-images", "push-charts", "sign"):
+        releasing.main([step, *options, "--plain-http", "--targets=client"])
+
+    image, chart = f"{registry}/client:{VERSION}", f"{registry}/charts/hanse-edge:{VERSION}"
+    index = json.loads(run("crane", "manifest", image))
+    digests = {entry["platform"]["architecture"]: entry["digest"] for entry in index["manifests"]}
+    assert digests.keys() == {own, other}
+    variant = f"{registry}/client@{digests[own]}"
+    assert "PASS" in run("crane", "validate", f"--remote={variant}")
+    assert image in helm.run("template", "hanse", f"oci://{chart}", "--plain-http")
+
+    (tmp_path / "root.json").write_text(run("cosign", "trusted-root", "create"))
+    trust = (
+        f"--key={tmp_path}/release.pub",
+        "--insecure-ignore-tlog",
+        f"--trusted-root={tmp_path}/root.json",
+    )
+    for reference in (image, variant, chart):
+        run("cosign", "verify", *trust, reference)
+    envelope = json.loads(run("cosign", "verify-attestation", *trust, "--type=spdxjson", variant))
+    packages = json.loads(base64.b64decode(envelope["payload"]))["predicate"]["packages"]
+    assert {(package["name"], package["versionInfo"]) for package in packages} > {
+        (image, digests[own]),
+        ("hanse", VERSION),
+    }
+    run("cosign", "verify-blob", *trust, f"--bundle={dist}/SHA256SUMS.sigstore.json", dist / "SHA256SUMS")
+    subprocess.run(["sha256sum", "--check", "SHA256SUMS"], cwd=dist, check=True)
