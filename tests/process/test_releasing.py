@@ -117,13 +117,15 @@ def test_a_pushed_release_has_both_processors_sboms_and_signatures(tmp_path: Pat
     """A small image stands for the one that the machine with the other processor builds."""
     dist, (built,) = tmp_path / "dist", images.build(["client"], print)
     own = built.image.architecture
-    (other,) = {"amd64", "arm64"} - {own}
+    (second_architecture,) = {"amd64", "arm64"} - {own}
     dist.mkdir()
     small = dataclasses.replace(
-        built.image, architecture=other, layers=(archive.compressed(built.image.layers[-1], tmp_path),)
+        built.image,
+        architecture=second_architecture,
+        layers=(archive.compressed(built.image.layers[-1], tmp_path),),
     )
-    archive.write([small], dist / f"client_{VERSION}_{other}.tar")
-    (dist / f"client_{VERSION}_{other}.spdx.json").write_bytes(built.sbom.read_bytes())
+    archive.write([small], dist / f"client_{VERSION}_{second_architecture}.tar")
+    (dist / f"client_{VERSION}_{second_architecture}.spdx.json").write_bytes(built.sbom.read_bytes())
     run("cosign", "generate-key-pair", f"--output-key-prefix={tmp_path}/release")
     options = (f"--directory={dist}", f"--registry={registry}", f"--key={tmp_path}/release.key")
     for step in ("dist-charts", "dist-images", "push-images", "push-charts", "sign"):
@@ -132,7 +134,7 @@ def test_a_pushed_release_has_both_processors_sboms_and_signatures(tmp_path: Pat
     image, chart = f"{registry}/client:{VERSION}", f"{registry}/charts/hanse-edge:{VERSION}"
     index = json.loads(run("crane", "manifest", image))
     digests = {entry["platform"]["architecture"]: entry["digest"] for entry in index["manifests"]}
-    assert digests.keys() == {own, other}
+    assert digests.keys() == {own, second_architecture}
     variant = f"{registry}/client@{digests[own]}"
     assert "PASS" in run("crane", "validate", f"--remote={variant}")
     assert image in helm.run("template", "hanse", f"oci://{chart}", "--plain-http")

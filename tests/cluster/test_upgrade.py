@@ -1,0 +1,209 @@
+"""A hub and two edges of 0.1.0 become this version and go back, while one training runs."""
+
+from __future__ import annotations
+
+import json
+import multiprocessing.pool
+import os
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from federation import release
+from simulations.clusters import federation
+from simulations.lab import choose, port
+from tests.cluster.conftest import CHECKOUT, MINOR, print_step
+from tests.cluster.federation import counting, test_deaths
+from tests.cluster.federation.trainings import HUB, Clusters, eventually, hanse
+from tests.fakes import earlier_releases, helm
+from tests.fakes.earlier_releases import ROOT
+
+pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
+
+NAME = f"upgrade-{CHECKOUT}"
+EDGES = BY_JOIN, BY_TOOL = ("basel", "ghent")
+"""The first one uses `hanse join --apply`, the second one the same tool as the hub."""
+OLD = "0.1.0"
+TRAINING = "upgraded"
+BUILD = "from simulations.lab import images; print(images.ready({}, print)[0])"
+
+
+def python(source: Path, *arguments: str) -> str:
+    """Run Python with the Hanse of this directory."""
+    environment = {**os.environ, "PYTHONPATH": str(source)}
+    done = subprocess.run(
+        [sys.executable, *arguments], cwd=source, env=environment, capture_output=True, text=True
+    )
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def on_edges(action: Callable[[str], object]) -> None:
+    # Unlike an executor, this pool does not wait for its threads when the test's time is over.
+    with multiprocessing.pool.ThreadPool(len(EDGES)) as threads:
+        list(threads.imap_unordered(action, EDGES))
+
+
+@pytest.fixture(scope="module")
+def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return earlier_releases.checkout(earlier_releases.WITH_CHARTS, tmp_path_factory.mktemp("old"))
+
+
+@pytest.fixture
+def clusters(machine: choose.Machine, kubectl: Path, old: Path) -> Iterator[Clusters]:
+    """Clusters with the images of both versions."""
+    lab, plan = choose.lab(NAME), port.Plan(NAME, EDGES, MINOR)
+    lab.down(print_step)
+    try:
+        lab.up(plan, print_step)
+        for targets, nodes in ((["coordinator"], [HUB]), (["edge-agent", "client"], EDGES)):
+            archives = [
+                python(source, "-c", BUILD.format(targets)).splitlines()[-1] for source in (old, ROOT)
+            ]
+            lab.load(list(map(Path, archives)), nodes)
+        yield Clusters(lab, kubectl, EDGES, federation.Federation(lab, print).hub_address)
+    finally:
+        lab.down(print_step)
+
+
+class Operators:
+    """Runs the commands of the manual with `kubectl` or `helm`."""
+
+    def __init__(self, clusters: Clusters, tool: str, old: Path) -> None:
+        self._clusters, self._tool, self._old = clusters, tool, old
+
+    def install_hub(self) -> None:
+        self._install(HUB, "--set=door.type=NodePort")
+        node_port = json.dumps({"spec": {"ports": [{"port": 443, "nodePort": port.HUB_NODE_PORT}]}})
+        self._clusters.kubectl(HUB, "patch", "service/hanse-door", "-n", "hanse-system", "-p", node_port)
+        self._wait_for(HUB, OLD)
+
+    def install_edge(self, edge: str) -> None:
+        door = self._clusters.door
+        token = json.loads(
+            self._hanse(
+                self._old, HUB, "token", "create", "--cluster", edge, "--hub", door, "--approve", "-o", "json"
+            )
+        )
+        join = ("join", door, "--token", token["token"], "--ca-hash", token["caHash"], "--name", edge)
+        if edge == BY_JOIN:
+            self._hanse(self._old, edge, *join, "--registry", federation.REGISTRY, "--apply")
+        else:
+            invitation = self._hanse(self._old, edge, *join, "--only-invitation")
+            namespace = (self._old / "manifests/edge/setup/namespace.yaml").read_text()
+            self._clusters.kubectl(
+                edge, "apply", "--server-side", "-f-", stdin=f"{namespace}---\n{invitation}"
+            )
+            self._install(edge)
+        self._wait_for(edge, OLD)
+
+    def change(self, cluster: str, version: str) -> None:
+        source, (side, namespace) = self._old if version == OLD else ROOT, _place(cluster)
+        if cluster == BY_JOIN:
+            self._hanse(source, cluster, "join", "--apply")
+        elif self._tool == "kubectl":
+            for part in ("setup", "lab"):
+                self._clusters.kubectl(
+                    cluster, *earlier_releases.kubectl_upgrade(source / "manifests" / side / part)
+                )
+        elif version == OLD:
+            self._helm(cluster, "rollback", "hanse", "-n", namespace)
+        else:
+            self._helm(cluster, *earlier_releases.helm_upgrade(source / "charts" / side, namespace))
+        self._wait_for(cluster, version)
+
+    def change_edges(self, version: str) -> None:
+        """Return when each edge has replaced its client, which gains or loses the gate."""
+
+        def change_edge(edge: str) -> None:
+            self.change(edge, version)
+            eventually(lambda: self._versions(edge, "client") == {version}, f"client {version} on {edge}")
+
+        on_edges(change_edge)
+        hub = self._clusters.lab.kubeconfig(HUB)
+        eventually(
+            lambda: hanse("clusters", "list", kubeconfig=hub).count(version) == len(EDGES),
+            f"{version} in the list",
+        )
+
+    def _install(self, cluster: str, *values: str) -> None:
+        side, namespace = _place(cluster)
+        manifests = self._old / "manifests" / side
+        if self._tool == "kubectl":
+            for part in ("setup", "lab"):
+                self._clusters.kubectl(cluster, "apply", "--server-side", "-k", str(manifests / part))
+        else:
+            self._clusters.kubectl(
+                cluster, "apply", "--server-side", "-f", str(manifests / "setup/namespace.yaml")
+            )
+            chart = str(self._old / "charts" / side)
+            self._helm(
+                cluster,
+                "install",
+                "hanse",
+                chart,
+                "-n",
+                namespace,
+                f"--set=registry={federation.REGISTRY}",
+                *values,
+            )
+
+    def _wait_for(self, cluster: str, version: str) -> None:
+        program = "coordinator" if cluster == HUB else "agent"
+        self._clusters.kubectl(
+            cluster, "rollout", "status", f"deployment/hanse-{program}", "-n", _place(cluster)[1]
+        )
+        selector = f"{program},hanse.dev/leader=true" if cluster == HUB else program
+        eventually(
+            lambda: self._versions(cluster, selector) == {version}, f"{program} {version} on {cluster}"
+        )
+        print_step(cluster, f"runs {version}")
+
+    def _versions(self, cluster: str, component: str) -> set[str]:
+        selectors = (
+            f"--selector=app.kubernetes.io/component={component}",
+            "--field-selector=status.phase=Running",
+        )
+        pods = self._clusters.get(cluster, "pods", _place(cluster)[1], *selectors)
+        return {
+            container["image"].rpartition(":")[2] for pod in pods for container in pod["spec"]["containers"]
+        }
+
+    def _hanse(self, source: Path, cluster: str, *arguments: str) -> str:
+        kubeconfig = str(self._clusters.lab.kubeconfig(cluster))
+        return python(source, "-m", "coordinator.cli.main", *arguments, "--kubeconfig", kubeconfig)
+
+    def _helm(self, cluster: str, *arguments: str) -> None:
+        helm.run(*arguments, kubeconfig=self._clusters.lab.kubeconfig(cluster))
+
+
+def _place(cluster: str) -> tuple[str, str]:
+    return ("hub", "hanse-system") if cluster == HUB else ("edge", "hanse")
+
+
+@pytest.mark.promise("A training continues while its hub and edges are upgraded and rolled back")
+@pytest.mark.parametrize("tool", ["kubectl", "helm"])
+def test_a_training_continues_through_an_upgrade_and_a_rollback(
+    clusters: Clusters, old: Path, tool: str
+) -> None:
+    operators, client = Operators(clusters, tool, old), counting.Victim(clusters, BY_JOIN, TRAINING)
+    operators.install_hub()
+    on_edges(operators.install_edge)
+    test_deaths.train(clusters, "undisturbed", EDGES)
+    test_deaths.train(clusters, TRAINING, EDGES, held_count=2)
+    reference = test_deaths.outcome(clusters.ended("undisturbed"), EDGES)
+
+    for number, version in enumerate((release.VERSION, OLD), test_deaths.FIRST):
+        test_deaths.works_on(client, number, "the round before")
+        operators.change(HUB, version)
+        operators.change_edges(version)
+        test_deaths.works_on(client, number, f"the change to {version}")
+        clusters.release(TRAINING, [BY_JOIN])
+
+    assert test_deaths.outcome(clusters.ended(TRAINING), EDGES) == reference
+    for edge in EDGES:
+        (claim,) = clusters.get(edge, "pvc", "hanse", "--field-selector=metadata.name=hanse-gate")
+        assert "deletionTimestamp" not in claim["metadata"], "the audit log stays"

@@ -1,0 +1,39 @@
+"""Earlier releases from git's history, and the manual's commands that lead from one release to another."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import subprocess
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+FIRST = "b8a3235"
+"""0.1.0 without `setup` and charts. Its README used `kubectl apply` without `--server-side`."""
+WITH_CHARTS = "8cd4754a"
+"""0.1.0 with both."""
+
+
+def checkout(commit: str, directory: Path, *paths: str) -> Path:
+    """Write the files of a commit into a new directory below this one."""
+    packed = subprocess.run(["git", "-C", ROOT, "archive", commit, *paths], capture_output=True)
+    assert packed.returncode == 0, f"this clone lacks {commit}; run: git fetch --unshallow"
+    (directory / commit).mkdir()
+    subprocess.run(["tar", "-xC", directory / commit], input=packed.stdout, check=True)
+    return directory / commit
+
+
+def kubectl_upgrade(source: Path) -> list[str]:
+    """Return kubectl's arguments for a file or a kustomization."""
+    return [*_documented("kubectl apply")[:-2], "-k" if source.is_dir() else "-f", str(source)]
+
+
+def helm_upgrade(chart: Path, namespace: str) -> list[str]:
+    own = {"charts/hub": str(chart), "hanse-system": namespace}
+    return [own.get(word, word) for word in _documented("helm upgrade")]
+
+
+def _documented(start: str) -> list[str]:
+    page = (ROOT / "docs/operate/backup-upgrade.md").read_text("utf-8")
+    (line,) = re.findall(rf"(?m)^    {start} .*", page)
+    return shlex.split(line, comments=True)[1:]

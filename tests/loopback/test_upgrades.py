@@ -1,0 +1,201 @@
+"""The manual's commands for upgrade and rollback, from the real earlier releases, on a bare API server."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from edge_agent.agent import gate_claim
+from federation import release
+from federation.kube import client
+from tests.cluster import labs
+from tests.fakes import controlplane, earlier_releases, helm, kubectl
+from tests.fakes.earlier_releases import FIRST, ROOT, WITH_CHARTS
+from tests.tools import releasing
+
+pytestmark = [pytest.mark.controlplane, pytest.mark.full]
+
+NAMESPACES = {"hub": "hanse-system", "edge": "hanse"}
+SETTINGS = ("configmap/hanse-coordinator", "-n", "hanse-system")
+
+
+@pytest.fixture
+def cluster() -> Iterator[labs.Cluster]:
+    plane = controlplane.start(controllers=False, crds=False)
+    yield labs.Cluster("bare", plane.kubeconfig, kubectl.program())
+    plane.stop()
+
+
+@pytest.fixture(scope="module")
+def dist(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    directory = tmp_path_factory.mktemp("dist")
+    releasing.write_manifests(releasing.Release(directory, releasing.PLACEHOLDER))
+    return directory
+
+
+def kustomizations(source: Path, side: str) -> list[Path]:
+    parts = (source / "manifests" / side / part for part in ("setup", releasing.OVERLAYS[side]))
+    return [part for part in parts if part.exists()]
+
+
+def pod(cluster: labs.Cluster, side: str) -> dict[str, Any]:
+    (deployment,) = cluster.get("deployments", "-n", NAMESPACES[side])["items"]
+    return dict(deployment["spec"]["template"]["spec"])
+
+
+def images(cluster: labs.Cluster, side: str) -> list[str]:
+    return [container["image"] for container in pod(cluster, side)["containers"]]
+
+
+def resource(api_version: str, kind: str, name: str, spec: dict[str, Any]) -> dict[str, Any]:
+    return {
+        "apiVersion": api_version,
+        "kind": kind,
+        "metadata": {"name": name, "namespace": "hanse"},
+        "spec": spec,
+    }
+
+
+async def attach_claim(cluster: labs.Cluster) -> None:
+    """Let the agent change its Deployment, as at its first start."""
+    before = pod(cluster, "edge")
+    claim = {
+        "accessModes": ["ReadWriteOnce"],
+        "resources": {"requests": {"storage": "1Gi"}},
+        "volumeName": "a",
+    }
+    cluster.apply(
+        resource("v1", "Pod", "agent", before), resource("v1", "PersistentVolumeClaim", "hanse-gate", claim)
+    )
+    async with await client.Client.connect(cluster.kubeconfig) as api:
+        attaching = asyncio.create_task(gate_claim.attach(api, "hanse", "agent", None))
+        await asyncio.to_thread(
+            labs.wait_for, lambda: attaching.done() or pod(cluster, "edge") != before, "the claim"
+        )
+        assert attaching.cancel()
+
+
+@pytest.mark.parametrize("form", ["file", "kustomize"])
+@pytest.mark.parametrize("commit", [FIRST, WITH_CHARTS])
+def test_kubectl_upgrades_and_rolls_back(
+    cluster: labs.Cluster, dist: Path, tmp_path: Path, commit: str, form: str
+) -> None:
+    old = earlier_releases.checkout(commit, tmp_path, "manifests", "crds")
+    old_sources = [part for side in NAMESPACES for part in kustomizations(old, side)]
+    new_sources = [part for side in NAMESPACES for part in kustomizations(ROOT, side)]
+    for source in old_sources:
+        cluster.kubectl("apply", f"--server-side={commit != FIRST}", "-k", str(source))
+    old_hub, old_images = pod(cluster, "hub"), images(cluster, "edge")
+    if commit == FIRST:
+        with pytest.raises(AssertionError, match=r"conflicts? with .kubectl-client-side-apply"):
+            cluster.kubectl(
+                "apply",
+                "--server-side",
+                f"--dry-run={'server' if form == 'file' else 'none'}",
+                "-f",
+                str(dist / "hub-install.yaml"),
+            )
+    edited = {"config.json": '{"trust_domain": "clinics.example"}'}
+    cluster.kubectl("patch", *SETTINGS, "-p", json.dumps({"data": edited}))
+
+    for source in sorted(dist.iterdir()) if form == "file" else new_sources:
+        cluster.kubectl(*earlier_releases.kubectl_upgrade(source))
+    assert cluster.get(*SETTINGS)["data"] == edited
+    for side in NAMESPACES:
+        (deployment,) = (
+            manifest
+            for manifest in kubectl.rendered(kustomizations(ROOT, side)[1])
+            if manifest["kind"] == "Deployment"
+        )
+        deployment["metadata"]["name"] = "fresh"
+        fresh = cluster.kubectl("create", "--dry-run=server", "-o=json", "-f-", stdin=json.dumps(deployment))
+        assert pod(cluster, side) == json.loads(fresh)["spec"]["template"]["spec"], "no old field remains"
+
+    for source in kustomizations(old, "hub"):
+        cluster.kubectl("apply", "--server-side", "-k", str(source), check=False)
+    assert (pod(cluster, "hub"), cluster.get(*SETTINGS)["data"]) == (old_hub, edited)
+
+    asyncio.run(attach_claim(cluster))
+    for source in old_sources:
+        cluster.kubectl(*earlier_releases.kubectl_upgrade(source))
+    assert (pod(cluster, "hub"), images(cluster, "edge")) == (old_hub, old_images)
+
+
+@pytest.mark.parametrize(("side", "is_taken_over"), [("edge", False), ("hub", False), ("hub", True)])
+def test_helm_upgrades_with_the_operators_values_and_rolls_back(
+    cluster: labs.Cluster, tmp_path: Path, side: str, is_taken_over: bool
+) -> None:
+    def run(*arguments: str) -> None:
+        helm.run(*arguments, "-n", NAMESPACES[side], kubeconfig=cluster.kubeconfig)
+
+    old, chart = (
+        earlier_releases.checkout(WITH_CHARTS, tmp_path, "charts", "manifests", "crds"),
+        ROOT / "charts" / side,
+    )
+    options = ("--create-namespace", "--set=registry=own.example")
+    if is_taken_over:
+        options = ("--take-ownership", "--force-conflicts")
+        for source in kustomizations(old, side):
+            cluster.kubectl("apply", "--server-side", "-k", str(source))
+    run("install", "hanse", str(old / "charts" / side), *options)
+    old_images = images(cluster, side)
+    new_images = [old_images[0].replace("0.1.0", release.VERSION)] * 2
+    with pytest.raises(AssertionError, match="--reset-then-reuse-values"):
+        run("upgrade", "hanse", str(chart), "--reuse-values")
+    run(*earlier_releases.helm_upgrade(chart, NAMESPACES[side]))
+    assert images(cluster, side) == new_images
+    if side == "edge":
+        asyncio.run(attach_claim(cluster))
+    run("rollback", "hanse")
+    assert images(cluster, side) == old_images
+    run(*earlier_releases.helm_upgrade(chart, NAMESPACES[side]))
+    assert images(cluster, side) == new_images
+
+
+@pytest.mark.promise("A rollback does not lift the limits of an edge's owner")
+def test_old_definitions_are_refused_while_they_would_drop_a_protection(
+    cluster: labs.Cluster, dist: Path, tmp_path: Path
+) -> None:
+    old = earlier_releases.checkout(WITH_CHARTS, tmp_path, "manifests", "crds")
+    upgrade = earlier_releases.kubectl_upgrade(dist / "edge-install.yaml")
+    rollback = earlier_releases.kubectl_upgrade(old / "manifests/edge/setup")
+    cluster.kubectl(*upgrade)
+    cluster.kubectl("wait", "--for=condition=Established", "crds", "--all")
+
+    def refusal() -> str:
+        return kubectl.run(*rollback, "--dry-run=server", kubeconfig=cluster.kubeconfig).stderr
+
+    api, rule = "hanse.dev/v1alpha1", {"name": "all", "limits": {"memory": "1Gi"}}
+    dataset = {"name": "visits", "volume": {"configMap": {"name": "visits"}}, "declare": {"examples": 900}}
+    cluster.apply(
+        resource(api, "EdgePolicy", "plain", {"rules": [rule]}),
+        resource(api, "EdgeDataset", "plain", dataset),
+    )
+    for kind, name, spec in (
+        ("EdgePolicy", "filtered", {"rules": [rule, {"name": "few", "release": {}}]}),
+        ("EdgePolicy", "masked", {"rules": [rule | {"privacy": {"secureAggregation": {"knownMembers": 3}}}]}),
+        ("EdgeDataset", "private", dataset | {"privacy": {"epsilon": "2", "unit": "Record"}}),
+    ):
+        cluster.apply(resource(api, kind, name, spec))
+        labs.wait_for(lambda named=f"{kind} {name}": named in refusal(), refusal, every=2)
+        cluster.kubectl(*upgrade)
+        cluster.kubectl("delete", kind, name, "-n", "hanse")
+    labs.wait_for(lambda: not refusal(), refusal)
+
+
+def test_deleting_an_install_file_keeps_namespace_and_definitions(cluster: labs.Cluster, dist: Path) -> None:
+    for side, namespace in NAMESPACES.items():
+        file = str(dist / f"{side}-install.yaml")
+        cluster.kubectl("apply", "--server-side", "-f", file)
+        definitions = cluster.kubectl("get", "crds", "-o=name")
+        trial = ("delete", "namespace", namespace, "--dry-run=server")
+        labs.wait_for(lambda trial=trial: not cluster.kubectl(*trial, check=False), "the policy")
+        cluster.kubectl("delete", "--wait=false", "-f", file, check=False)
+        assert not cluster.get("deployments", "-n", namespace)
+        assert cluster.get("namespace", namespace)["status"]["phase"] == "Active"
+        assert cluster.kubectl("get", "crds", "-o=name") == definitions
