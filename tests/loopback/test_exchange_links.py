@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import concurrent.futures
 import datetime as dt
+import functools
 import threading
 
 import numpy as np
@@ -93,7 +94,7 @@ def test_many_cuts_change_nothing(federation: fakes.Federation, proxy: proxies.P
         arrays = record(150_000, seed)
         want = arrays["w"].data
         federation.on_loop(
-            lambda s=seed: proxy.cut_after(downward=150_000 * (s + 1), upward=200_000 * s + 3_000)
+            functools.partial(proxy.cut_after, downward=150_000 * (seed + 1), upward=200_000 * seed + 3_000)
         )
         assert ask(federation, arrays).content["arrays"]["w"].data == want  # type: ignore[union-attr]
     assert proxy.cuts >= 4
