@@ -46,8 +46,10 @@ many megabytes. A window takes memory only while the aggregator reads more slowl
 """
 
 WIDEST_WINDOW_BYTES = 4 * 1024 * 1024
-NARROWEST_WINDOW_BYTES = 1024 * 1024
-"""The limits for one client's share: 280 and 70 Mbit/s at a round-trip time of 120 ms."""
+NARROWEST_WINDOW_BYTES = 1536 * 1024
+"""The limits for one client's share. A round trip carries little more than half a window: at 120 ms,
+1 MiB gives 39 Mbit/s.
+"""
 
 
 CHUNKS_BYTES = 2 * 1024 * 1024

@@ -182,7 +182,11 @@ def test_many_clients_have_no_more_in_memory_than_few() -> None:
     for clusters in (2, 4, 8, 16, 32):
         options = dict(service.server_options(clusters))
         assert clusters * service.chunk_bytes(clusters) == service.CHUNKS_BYTES
-        assert 2**20 <= options["grpc.http2.lookahead_bytes"] <= max(2**20, service.WINDOWS_BYTES / clusters)
+        assert (
+            1.5 * 2**20
+            <= options["grpc.http2.lookahead_bytes"]
+            <= max(1.5 * 2**20, service.WINDOWS_BYTES / clusters)
+        )
     assert service.chunk_bytes(1) == wire_limits.CHUNK_BYTES
     assert service.chunk_bytes(1000) == service.SHORTEST_CHUNK_BYTES
 
