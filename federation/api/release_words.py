@@ -32,11 +32,11 @@ def bytes_per_training(release: api.Release) -> int:
     return release.maximum_replies * release.array_bytes + metric_bytes
 
 
-def describe(release: api.Release | None) -> list[str]:
+def describe(release: api.Release | None, *, states_rounds: bool = True) -> list[str]:
     """Return sentences about what leaves the edge. None is a rule without `release`."""
     if release is None:
         return ["Everything that the app sends leaves: arrays, metrics, error texts and log lines."]
-    lines = [*_arrays(release), _metrics(release)]
+    lines = [*_arrays(release), _metrics(release, states_rounds)]
     lines.append("The example count is the one that the data set declares.")
     if release.minimum_examples:
         lines.append(f"Nothing leaves with fewer than {release.minimum_examples:,} examples.")
@@ -63,9 +63,14 @@ def _arrays(release: api.Release) -> list[str]:
     return lines
 
 
-def _metrics(release: api.Release) -> str:
+def _metrics(release: api.Release, states_rounds: bool) -> str:
     if not release.app_metrics:
         return "No metrics leave."
+    if release.metrics is api.MetricRounds.LAST_ROUND and not states_rounds:
+        return (
+            f"Metrics named {', '.join(release.app_metrics)} may leave in the last round, but the training "
+            "states no rounds, so none do; set num-server-rounds in spec.app.runConfig."
+        )
     rounds = "each round" if release.metrics is api.MetricRounds.EACH_ROUND else "the last round"
     return (
         f"Metrics named {', '.join(release.app_metrics)} leave in {rounds}, "

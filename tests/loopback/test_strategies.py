@@ -201,7 +201,10 @@ def test_a_site_that_lacks_a_metric_keeps_its_weights(training: Training, auc: d
     assert training.measured("Train", "auc") == {1: pytest.approx(0.6), 2: pytest.approx(0.6)}
     lacks = training.federation.cluster_progress("geneva")
     assert (lacks.reason, lacks.examples) == ("MetricMissing", 10)
-    assert lacks.message == "its reply has no finite value for auc, which is averaged over the other clusters"
+    assert lacks.message == (
+        "its reply has no finite value for auc, which is averaged over the other clusters; "
+        "the app has none, or the owner's policy withholds it"
+    )
     assert training.federation.cluster_progress("zurich").reason == ""
 
 

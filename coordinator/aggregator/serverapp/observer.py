@@ -254,7 +254,10 @@ class Watcher:
             consistency.average_the_rest(joint, replies, *average)
         for index, names in consistency.lacking(replies).items():
             listed = ", ".join(names[:_NAMED_METRICS]) + (", ..." if len(names) > _NAMED_METRICS else "")
-            why = f"its reply has no finite value for {listed}, which is averaged over the other clusters"
+            why = (
+                f"its reply has no finite value for {listed}, which is averaged over the other clusters; "
+                "the app has none, or the owner's policy withholds it"
+            )
             node = replies[index].metadata.src_node_id
             self._driver.report_fault(node, number, reasons.ClusterReason.METRIC_MISSING, why)
         return result

@@ -215,7 +215,7 @@ def _document(
         return document
     if eventual.masks is not None and eventual.masks.has_all_metrics:
         eventual = dataclasses.replace(eventual, release=None)  # the owner has set none
-    leaves = release_words.describe(eventual.release)
+    leaves = release_words.describe(eventual.release, states_rounds=assignment.rounds > 0)
     if eventual.privacy is not None and eventual.release is not None:
         leaves = private_data.describe(eventual.privacy, eventual.release)
     if eventual.release is None:

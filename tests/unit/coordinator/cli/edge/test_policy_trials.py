@@ -2,8 +2,10 @@
 
 import json
 import pathlib
+import shutil
 
 import pytest
+import yaml
 from typer.testing import CliRunner
 
 from coordinator.cli import hanse
@@ -74,3 +76,13 @@ def test_the_name_of_a_hub_is_not_guessed(tried):
     rules = [{"name": "ours", "trainings": [{"hub": "*.example"}]}]
     assert "--hub" in tried(rules, code=2)
     assert "Allowed" in tried(rules, "--hub", "hub.example")
+
+
+def test_it_says_why_a_training_without_rounds_gets_no_metrics(tried, tmp_path):
+    training = shutil.copytree(HOSPITALS, tmp_path / "hospitals") / "training.yaml"
+    rules = [{"name": "last", "release": {}}]
+    assert "states no rounds" not in tried(rules, "-o", "json", training=training)
+    manifest = yaml.safe_load(training.read_text())
+    del manifest["spec"]["app"]["runConfig"]
+    training.write_text(yaml.safe_dump(manifest))
+    assert "states no rounds" in tried(rules, "-o", "json", training=training)
