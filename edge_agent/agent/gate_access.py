@@ -60,6 +60,7 @@ class GateAccess:
             aggregator_server_name=assignment.aggregator_server_name,
             credential_directory=self.routes_directory / name / workloads.CREDENTIALS.name,
             egress_bytes_per_day=allowed.egress_bytes_per_day,
+            egress_rule=allowed.egress_rule,
             release=allowed.release,
             masks=allowed.masks,
             run_config=None if allowed.masks is None else assignment.run_config,

@@ -32,7 +32,7 @@ _EVERYTHING = 2**63
 
 
 def path_of(state_directory: pathlib.Path, route: routes.Route) -> pathlib.Path:
-    rule_digest = hashlib.sha256(f"{route.policy}/{route.rule}".encode()).hexdigest()[:32]
+    rule_digest = hashlib.sha256("/".join(route.limiting_rule).encode()).hexdigest()[:32]
     return state_directory / "egress" / f"{rule_digest}.json"
 
 
@@ -121,7 +121,8 @@ class Egress:
             self._count.subtract(size_bytes, day)
 
     def _hold(self, size_bytes: int, limit_bytes: int) -> holds.Hold:
-        limit = f"policy {self._route.rule} of {self._cluster} lets {limit_bytes:,} bytes leave in a day"
+        _, rule = self._route.limiting_rule
+        limit = f"policy {rule} of {self._cluster} lets {limit_bytes:,} bytes leave in a day"
         request = "ask its owner to raise limits.egressBytesPerDay"
         until = None
         if size_bytes > limit_bytes:

@@ -52,7 +52,8 @@ class Route(pydantic.BaseModel):
     aggregator_server_name: str
     credential_directory: pathlib.Path
     egress_bytes_per_day: Annotated[int, pydantic.Field(ge=0)] | None = None
-    """Of all routes with this policy and rule together."""
+    """Of all routes with the same `limiting_rule` together."""
+    egress_rule: tuple[str, str] | None = None
     release: Release | None = None
     """None: all that the client sends leaves."""
     privacy: budget.Terms | None = None
@@ -68,6 +69,11 @@ class Route(pydantic.BaseModel):
         if (self.masks or self.privacy) is not None and self.release is None:
             raise ValueError("a route with masks or privacy needs a release")
         return self
+
+    @property
+    def limiting_rule(self) -> tuple[str, str]:
+        """The policy and the rule that set `egress_bytes_per_day`."""
+        return self.egress_rule or (self.policy, self.rule)
 
     @property
     def terms(self) -> str:

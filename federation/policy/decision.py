@@ -84,6 +84,7 @@ class Allowed:
     the rule's.
 
     policy: the EdgePolicy that has the rule.
+    egress_rule: the policy and the rule that set the daily limit, if that is another rule.
     privacy: set by `private_data` for a private data set.
     other_rules: those that allow the training too.
     """
@@ -92,6 +93,7 @@ class Allowed:
     limits: Mapping[str, str] = dataclasses.field(default_factory=dict)
     policy: str = ""
     egress_bytes_per_day: int | None = None
+    egress_rule: tuple[str, str] | None = None
     release: release_api.Release | None = None
     masks: members.Masks | None = None
     privacy: budget.Terms | None = None
@@ -248,12 +250,14 @@ def _by_strictest(request: Request, allowing: Sequence[rules.Rule]) -> Decision:
         return Refused(
             finding.reason, rule.name, f"policy {rule.name} of {request.cluster} {finding.message}"
         )
+    limiting = rule if by_egress[0].egress_bytes_per_day is None else by_egress[0]
     return Allowed(
         rule.name,
         _granted(request, rule),
         policy=rule.policy,
         signed_by=_signatures(request, rule),
-        egress_bytes_per_day=by_egress[0].egress_bytes_per_day,
+        egress_bytes_per_day=limiting.egress_bytes_per_day,
+        egress_rule=None if limiting is rule else (limiting.policy, limiting.name),
         release=rule.release,
         other_rules=tuple(other.name for other in allowing if other is not rule),
     )

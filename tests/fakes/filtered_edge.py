@@ -153,6 +153,13 @@ class Edge:
         )
         routes.RouteDirectory(self.path / "routes").publish(route)
 
+    def reassign(self, dataset: str) -> None:
+        """Give the route another data set, and the client a pass for it."""
+        published = routes.RouteDirectory(self.path / "routes")
+        published.publish(published.read()[NAME].model_copy(update={"dataset": dataset}))
+        holder = passes.Pass(NAME, 0, passes.purpose_of(dataset, ""))
+        directory.write(self.path / "pass", passes.Authority(self.path / "pass-authority").issue(holder))
+
     async def start(self) -> tuple[pb.ClientHello, pb.ClientWelcome]:
         """Start a gate and connect both peers. Return how it greets them."""
         settings = config.GateConfig(

@@ -283,3 +283,25 @@ async def test_a_reply_waits_for_its_message_at_a_gate_that_starts_in_mid_round(
         await edge.client.send(reply("m1", records(TRAINED)))
         await edge.hub.send(message("m1", MODEL))
         assert (await edge.hub.receive()).header.has_content
+
+
+@pytest.mark.parametrize(("dataset", "bias"), [("rows", [1, 1]), ("public", [0, 0])])
+async def test_an_unfiltered_reply_is_kept_only_for_its_data_set(
+    tmp_path: pathlib.Path, dataset: str, bias: list[int]
+) -> None:
+    async with running(tmp_path) as edge:
+        await edge.hub.send(message("m1", MODEL))
+        await edge.hub.send(message("m2", MODEL))
+        while (await edge.hub.until("received")).transfer_id != "m2":
+            pass
+        await edge.client.receive()
+        await edge.client.send(reply("m2", records(TRAINED)))  # it waits behind the unanswered m1
+        await waiting.until_async((edge.spool / "2.copy-0").exists)
+        await edge.stop()
+        edge.reassign(dataset)
+        await edge.start()
+        for message_id in ("m1", "m2"):
+            await edge.client.send(reply(message_id, records(MODEL)))
+        released = [await edge.hub.receive(), await edge.hub.receive()]
+        (second,) = (answer for answer in released if answer.header.reply_to_message_id == "m2")
+        assert content_of(second)["arrays"]["bias"].numpy().tolist() == bias

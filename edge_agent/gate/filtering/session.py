@@ -40,7 +40,13 @@ _NO_DISK = holds.Hold(
     "the edge's gate cannot store messages; ask its owner to check the gate's log and volume",
 )
 
-_UNRELATED_TO_CONTENT = {"aggregator_address", "aggregator_server_name", "rounds", "egress_bytes_per_day"}
+_UNRELATED_TO_CONTENT = {
+    "aggregator_address",
+    "aggregator_server_name",
+    "rounds",
+    "egress_bytes_per_day",
+    "egress_rule",
+}
 """Fields of a route that may change while a stored reply stays valid."""
 
 
@@ -77,8 +83,9 @@ class Filtering:
         self._turn = asyncio.Lock()
 
     async def run(self) -> None:
+        source = f"{self._route.dataset} {self._route.app_digest} {len(self._copies)}"
         try:
-            await waiting.in_thread(self._spool.open)
+            await waiting.in_thread(self._spool.open, source)
             self._is_open.set()
             async with self._tasks:
                 await self._take_new_messages()

@@ -19,8 +19,11 @@ import pydantic
 
 from edge_agent.gate.filtering import reading
 from federation import durable
+from federation.telemetry import logs
 from federation.wire import digests
 from federation.wire import hanse_pb2 as pb
+
+_log = logs.get_logger(__name__)
 
 MAXIMUM_OPEN_MESSAGES = 32
 REMEMBERED_MESSAGES = 1024
@@ -44,6 +47,7 @@ class Entry(pydantic.BaseModel, frozen=True):
 
 
 class _Tally(pydantic.BaseModel, frozen=True):
+    source: str = ""
     messages: int = 0
     app_messages: int = 0
     last_round_kinds: frozenset[str] = frozenset()
@@ -60,19 +64,28 @@ class Spool:
         self._path = directory / "tally.json"
         self._tally = _Tally()
 
-    def open(self) -> None:
-        """Read what an earlier process has left. A damaged tally is an error, and is never reset."""
+    def open(self, source: str = "") -> None:
+        """Read what an earlier process has left. A damaged tally is an error, and is never reset.
+
+        source: names the data and the app of the copies. Unfiltered replies of another source are removed,
+            because they would leave under a rule that is not theirs.
+        """
         durable.make_directory(self.directory, mode=0o700)
         try:
             self._tally = _Tally.model_validate_json(self._path.read_bytes())
         except FileNotFoundError:
-            pass
+            self._tally = _Tally(source=source)
         except ValueError as error:
             raise OSError(errno.EIO, "the file is damaged", str(self._path)) from error
         numbers = {str(entry.number) for entry in self.entries.values()}
         for path in self.directory.iterdir():
             if path.suffix == ".new" or (path.stem.isdecimal() and path.stem not in numbers):
                 path.unlink()
+        if self._tally.source != source:
+            for path in self.directory.glob("*copy-*"):
+                path.unlink()
+            durable.sync(self.directory)
+            self._save(source=source)
 
     @property
     def entries(self) -> dict[str, Entry]:
@@ -104,8 +117,14 @@ class Spool:
         """Move a message of the hub here, unless it is a repeated one or too many are open."""
         key = digests.digest(header.message_id.encode())[:8].hex()
         with self._lock:
-            is_repeated = key in self._tally.remembered or header.message_id in self.entries
-            if is_repeated or len(self.entries) >= MAXIMUM_OPEN_MESSAGES:
+            if key in self._tally.remembered or header.message_id in self.entries:
+                return
+            if len(self.entries) >= MAXIMUM_OPEN_MESSAGES:
+                _log.warning(
+                    "message dropped, because too many are unanswered",
+                    name=self.directory.parent.name,
+                    message_id=header.message_id,
+                )
                 return
             entry = Entry(message_id=header.message_id, number=self._tally.messages + 1)
             file.replace(self.message_path(entry))

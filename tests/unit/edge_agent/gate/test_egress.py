@@ -6,7 +6,12 @@ import datetime as dt
 import pathlib
 import random
 
+from edge_agent.agent import gate_access
+from edge_agent.datasets import offers
 from edge_agent.gate import egress
+from federation.api import policy
+from federation.policy import decision
+from federation.wire import assignments
 
 DAY, NEXT_DAY = dt.date(2031, 3, 4), dt.date(2031, 3, 5)
 LIMIT = 100_000
@@ -40,3 +45,19 @@ def test_a_damaged_count_closes_the_gate_for_one_day(tmp_path: pathlib.Path) -> 
     (tmp_path / "count").write_text('["2031-03')
     assert not egress.DailyCount(tmp_path / "count", DAY).add(1, LIMIT, DAY)
     assert egress.DailyCount(tmp_path / "count", NEXT_DAY).add(1, LIMIT, NEXT_DAY)
+
+
+def test_trainings_with_different_releases_share_the_count_of_a_common_limit(tmp_path: pathlib.Path) -> None:
+    rules = [
+        {"name": "all", "limits": {"egressBytesPerDay": "1Ki"}},
+        *({"name": name, "trainings": [{"name": name}], "release": {}} for name in ("heart", "lungs")),
+    ]
+    owners = policy.EdgePolicy.model_validate({"metadata": {"name": "owner"}, "spec": {"rules": rules}})
+    gate, count_paths = gate_access.GateAccess(tmp_path, tmp_path, tmp_path), set()
+    for name in ("heart", "lungs", "unfiltered"):
+        assignment = assignments.Assignment(name, "lab", name, "rows", "", "tiny:app", "", "hub", "{}")
+        request = decision.Request("hub", "north", "lab", name, "rows", "", "", declared_examples=20)
+        allowed = decision.decide(request, [owners], dt.datetime.combine(DAY, dt.time(), dt.UTC))
+        route = gate.route_of("hub", assignment, allowed, offers.Offer("rows", 20))
+        count_paths.add(egress.path_of(tmp_path, route))
+    assert len(count_paths) == 1
