@@ -18,7 +18,7 @@ FILTERED = {
 
 
 @pytest.fixture
-def tried(tmp_path):
+def policy_test(tmp_path):
     def run(rules, *options, training=HOSPITALS, code=0):
         metadata = {"name": "cardiology", "namespace": "hanse"}
         draft = {
@@ -45,44 +45,46 @@ def tried(tmp_path):
     return run
 
 
-def test_it_says_which_rule_applies_and_how_many_bytes_leave(tried):
-    assert "bytes per round have no limit" in tried([{"name": "any"}])
-    text = tried([{"name": "any"}, FILTERED])
+def test_it_says_which_rule_applies_and_how_many_bytes_leave(policy_test):
+    assert "bytes per round have no limit" in policy_test([{"name": "any"}])
+    text = policy_test([{"name": "any"}, FILTERED])
     assert "Allowed: rule filtered of EdgePolicy cardiology\nAlso allowed by any." in text
     assert "248 bytes per round" in text
 
 
-def test_an_owner_sees_what_would_leave_before_approving(tried):
+def test_an_owner_sees_what_would_leave_before_approving(policy_test):
     rule = FILTERED | {"approval": "Manual", "schedule": {"windows": ["Mon 03:00-03:01"]}}
-    document = json.loads(tried([rule], "-o", "json"))
+    document = json.loads(policy_test([rule], "-o", "json"))
     assert (document["decision"], document["bytesPerRound"]) == ("Waiting", 248)
 
 
-def test_a_packed_training_gets_the_same_answer(tried, tmp_path):
+def test_a_packed_training_gets_the_same_answer(policy_test, tmp_path):
     packed = tmp_path / "packed.yaml"
     packed.write_text(
         CliRunner().invoke(hanse.app, ["app", "manifests", f"{HOSPITALS}/training.yaml"]).stdout
     )
-    assert tried([FILTERED], training=packed) == tried([FILTERED])
+    assert policy_test([FILTERED], training=packed) == policy_test([FILTERED])
 
 
-def test_a_refusal_has_its_cause(tried):
-    assert "allows 2 rounds" in tried([{"name": "short", "limits": {"rounds": 2}}], code=1)
-    assert "offers no data set lungs" in tried([FILTERED], "--set", "spec.dataset=lungs", code=1)
-    assert "has 5" in tried([{"name": "many", "release": {"minimumExamples": 11}}], "--examples", "5", code=1)
+def test_a_refusal_has_its_cause(policy_test):
+    assert "allows 2 rounds" in policy_test([{"name": "short", "limits": {"rounds": 2}}], code=1)
+    assert "offers no data set lungs" in policy_test([FILTERED], "--set", "spec.dataset=lungs", code=1)
+    assert "has 5" in policy_test(
+        [{"name": "many", "release": {"minimumExamples": 11}}], "--examples", "5", code=1
+    )
 
 
-def test_the_name_of_a_hub_is_not_guessed(tried):
+def test_the_name_of_a_hub_is_not_guessed(policy_test):
     rules = [{"name": "ours", "trainings": [{"hub": "*.example"}]}]
-    assert "--hub" in tried(rules, code=2)
-    assert "Allowed" in tried(rules, "--hub", "hub.example")
+    assert "--hub" in policy_test(rules, code=2)
+    assert "Allowed" in policy_test(rules, "--hub", "hub.example")
 
 
-def test_it_says_why_a_training_without_rounds_gets_no_metrics(tried, tmp_path):
+def test_it_says_why_a_training_without_rounds_gets_no_metrics(policy_test, tmp_path):
     training = shutil.copytree(HOSPITALS, tmp_path / "hospitals") / "training.yaml"
     rules = [{"name": "last", "release": {}}]
-    assert "states no rounds" not in tried(rules, "-o", "json", training=training)
+    assert "states no rounds" not in policy_test(rules, "-o", "json", training=training)
     manifest = yaml.safe_load(training.read_text())
     del manifest["spec"]["app"]["runConfig"]
     training.write_text(yaml.safe_dump(manifest))
-    assert "states no rounds" in tried(rules, "-o", "json", training=training)
+    assert "states no rounds" in policy_test(rules, "-o", "json", training=training)
