@@ -66,7 +66,7 @@ def step_of(clip_norm: float, parts: int) -> float:
 
 
 def _changed(step: float, array: replies.Array, noisy: grid.Integers) -> replies.Array:
-    changed = array.with_change(lambda start, stop: noisy[start:stop] * step)
+    changed = array.with_change(lambda start, stop: noisy[start:stop].astype(np.float64) * step)
     return dataclasses.replace(changed, noisy_steps=noisy)
 
 
