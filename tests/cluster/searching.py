@@ -22,6 +22,8 @@ def found_in(root: Path, needles: Mapping[str, bytes]) -> dict[str, list[str]]:
             content = path.read_bytes()
         except OSError:
             continue  # gone meanwhile
+        # Most of etcd's preallocated files are zeros, in which a search for numbers is slow.
+        content = content[: len(content.rstrip(b"\0")) + max(map(len, needles.values()))]
         for label, needle in needles.items():
             if needle in content:
                 hits.setdefault(label, []).append(str(path.relative_to(root)))
