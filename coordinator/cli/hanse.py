@@ -15,9 +15,10 @@ from coordinator.cli.common import groups
 from coordinator.cli.dataset import datasets
 from coordinator.cli.edge import approvals, audit, gate, join, leave, policies
 from coordinator.cli.experiment import run_commands
+from coordinator.cli.health import doctor
 from coordinator.cli.membership import join_tokens, memberships
 from coordinator.cli.model import models, report, serve
-from coordinator.cli.simulation import checkpoint_commands, doctor, lab, new, simulate
+from coordinator.cli.simulation import checkpoint_commands, lab, new, simulate
 from coordinator.cli.training import apply, apps, assistant, journal, logs, tracking, trainings, ui, watch
 from federation import release
 
@@ -53,7 +54,7 @@ app.add_typer(memberships.app)
 app.add_typer(join_tokens.app)
 app.add_typer(apps.app)
 app.command("mcp", connects=True)(assistant.serve)
-app.command("doctor")(doctor.doctor)
+app.command("doctor", connects=True)(doctor.doctor)
 app.command("completion")(completion.completion)
 
 

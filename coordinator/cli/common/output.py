@@ -155,6 +155,11 @@ def command(*words: str) -> str:
     return " ".join([_program(), *words, *map(shlex.quote, cluster_options())])
 
 
+def kubectl(*words: str) -> str:
+    """Like `command`, for kubectl."""
+    return " ".join(["kubectl", *words, *map(shlex.quote, cluster_options())])
+
+
 def cluster_options() -> list[str]:
     """Return --kubeconfig and --context as they were given to the command that runs."""
     context = click.get_current_context(silent=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 
 from coordinator.cli.common import kube_api, output
 from federation.api import conditions
@@ -20,8 +20,7 @@ def obstacle(pod: client.Object) -> str:
     status = pod.get("status") or {}
     if (scheduled := conditions.get(status, "PodScheduled"))["status"] == "False":
         return f"the pod cannot be scheduled: {scheduled['message']}"
-    for container in status.get("containerStatuses") or ():
-        waiting = (container.get("state") or {}).get("waiting") or {}
+    for container, waiting in _waiting(pod):
         reason = str(waiting.get("reason", ""))
         if reason in _IMAGE:
             return (
@@ -32,6 +31,13 @@ def obstacle(pod: client.Object) -> str:
     return ""
 
 
+def _waiting(pod: client.Object) -> Iterator[tuple[client.Object, client.Object]]:
+    """Yield the status of each container, with why it waits."""
+    for group in ("initContainerStatuses", "containerStatuses"):
+        for container in (pod.get("status") or {}).get(group) or ():
+            yield container, (container.get("state") or {}).get("waiting") or {}
+
+
 def is_running(pod: client.Object) -> bool:
     """Return whether one of its containers is running."""
     statuses = (pod.get("status") or {}).get("containerStatuses") or ()
@@ -39,18 +45,22 @@ def is_running(pod: client.Object) -> bool:
 
 
 @contextlib.asynccontextmanager
-async def temporary(api: client.Client, pod: client.Object, seconds: float) -> AsyncIterator[str]:
+async def temporary(
+    api: client.Client, pod: client.Object, seconds: float, *, retries_pull: bool = True
+) -> AsyncIterator[str]:
     """Create a pod, yield its name once it is running, and delete it afterwards. Raises: Refused."""
     metadata = (await api.create(pod))["metadata"]
     name, namespace = str(metadata["name"]), str(metadata["namespace"])
     try:
-        await wait_until_running(api, namespace, name, seconds)
+        await wait_until_running(api, namespace, name, seconds, retries_pull=retries_pull)
         yield name
     finally:
         await kube_api.existed(api.delete("Pod", name, namespace, uid=metadata["uid"], grace_seconds=0))
 
 
-async def wait_until_running(api: client.Client, namespace: str, name: str, seconds: float) -> None:
+async def wait_until_running(
+    api: client.Client, namespace: str, name: str, seconds: float, *, retries_pull: bool = True
+) -> None:
     """Wait until the pod is running. Raises: Refused if it has ended, or is not running in time."""
     last: client.Object = {}
     try:
@@ -62,6 +72,8 @@ async def wait_until_running(api: client.Client, namespace: str, name: str, seco
                 last = present.get(name, {})
                 if _has_started(last, name):
                     return
+                if not retries_pull and any(waiting.get("reason") in _IMAGE for _, waiting in _waiting(last)):
+                    raise output.Refused(obstacle(last), output.FAILED)
     except TimeoutError as error:
         why = obstacle(last) or "no node has started it; see `kubectl get nodes`"
         raise output.Refused(

@@ -69,7 +69,7 @@ def create(
     token, record = tokens.create(random_bytes, expires_at=now + lifetime, cluster=cluster, approves=approve)
 
     async def work(api: client.Client) -> tuple[str, str, str]:
-        where = hub or await _door(api, namespace)
+        where = hub or await external_address(api, namespace)
         ca_hash = await _ca_hash(api, namespace)
         try:  # report errors here that the edge would report later
             edge_manifests.Invitation(where, token.text, ca_hash, cluster or "any")
@@ -210,7 +210,7 @@ async def _ca_hash(api: client.Client, namespace: str) -> str:
         raise output.Refused(f"Secret {CA_SECRET} in {namespace} holds no CA certificate: {error}") from error
 
 
-async def _door(api: client.Client, namespace: str) -> str:
+async def external_address(api: client.Client, namespace: str) -> str:
     """Return the hub's external address from its Service. Raises: Refused."""
     service = await kube_api.absent_is_none(api.get("Service", DOOR, namespace))
     if service is None:

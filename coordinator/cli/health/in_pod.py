@@ -1,0 +1,83 @@
+"""Runs in a pod as `python3 -c TEXT FUNCTION ARGUMENT...`, and prints the function's result as JSON.
+
+The image may be of an earlier release, or a user's. So Hanse's modules are imported only where needed.
+"""
+
+from __future__ import annotations
+
+import importlib.metadata
+import json
+import os
+import pkgutil
+import shutil
+import socket
+import sys
+import time
+from pathlib import Path
+from typing import Any
+
+ENFORCEMENT_SECONDS = 10
+"""A network plugin may enforce policies only some seconds after a pod has started."""
+
+
+def _connects(host: str, port: str) -> bool:
+    try:
+        socket.create_connection((host, int(port)), 1).close()
+    except OSError:
+        return False
+    return True
+
+
+def program(host: str, port: str) -> dict[str, Any]:
+    report = {
+        "time": time.time(),
+        "version": importlib.metadata.version("hanse"),
+        "listens": _connects(host, port),
+    }
+    if directory := os.environ.get("HANSE_GATE_DIRECTORY"):
+        claim = Path(directory, "claim")
+        report["disk"] = shutil.disk_usage(claim if claim.is_dir() else directory)._asdict()
+    return report
+
+
+def settings(settings_class: str, text: str) -> dict[str, Any]:
+    import pydantic
+
+    try:
+        pkgutil.resolve_name(settings_class).model_validate_json(text)
+    except pydantic.ValidationError as error:
+        return {"errors": [f"{'.'.join(map(str, entry['loc']))}: {entry['msg']}" for entry in error.errors()]}
+    return {"errors": []}
+
+
+def hub(settings_class: str) -> dict[str, Any]:
+    """Connect to the hub as the agent does."""
+    from federation.trust import bundle, pinning
+
+    text = Path("/etc/hanse/config/config.json").read_bytes()
+    config = pkgutil.resolve_name(settings_class).model_validate_json(text)
+    address = config.enrollment_address
+    try:
+        if getattr(config, "proxy", ""):
+            proxy = getattr(config, "proxy_with_login", lambda: config.proxy)()
+            os.environ.clear()
+            os.environ["HTTPS_PROXY"] = proxy
+        bundle.find_pinned(pinning.presented_chain(address, pinning.TIMEOUT_SECONDS), config.pin())
+    except (pinning.HubUnreachable, pinning.HubNotTrusted, bundle.PinNotFound, OSError, ValueError) as error:
+        return {"address": address, "error": str(error)}
+    return {"address": address, "error": ""}
+
+
+def isolation(host: str, port: str) -> dict[str, Any]:
+    """One failure shows nothing: in a pod's first second every address may seem blocked."""
+    deadline, failures = time.monotonic() + ENFORCEMENT_SECONDS, 0
+    while failures < 3:
+        failures = 0 if _connects(host, port) else failures + 1
+        if not failures and time.monotonic() > deadline:
+            return {"blocked": False}
+        time.sleep(0.5)
+    return {"blocked": True}
+
+
+if __name__ == "__main__":
+    json.dump(globals()[sys.argv[1]](*sys.argv[2:]), sys.stdout)

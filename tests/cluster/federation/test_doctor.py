@@ -1,0 +1,104 @@
+"""`hanse doctor` finds nothing on a sound hub and edge, and each of ten faults that are planted there."""
+
+from __future__ import annotations
+
+import base64
+import concurrent.futures
+import json
+import subprocess
+import sys
+from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from coordinator.hub.enrollment import authority
+from tests.cluster.federation import conftest
+from tests.cluster.federation.trainings import HUB, Clusters
+
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
+
+EDGE = "bergen"
+
+
+@pytest.fixture
+def own_clusters(kubectl: Path) -> Iterator[Clusters]:
+    """A lab that no other test uses afterwards."""
+    yield from conftest.federated("doctor", (EDGE,), kubectl)
+
+
+def faults(clusters: Clusters) -> dict[tuple[str, str], str]:
+    """Return the text of each warning, failure and skipped check, by side and check."""
+
+    def examine(cluster: str) -> list[dict[str, Any]]:
+        command = [sys.executable, "-m", "coordinator.cli.main", "doctor", "-o", "json", "--timeout", "10m"]
+        kubeconfig = f"--kubeconfig={clusters.lab.kubeconfig(cluster)}"
+        done = subprocess.run([*command, kubeconfig], capture_output=True, text=True, check=False)
+        print(done.stdout, done.stderr)
+        findings = json.loads(done.stdout)
+        assert done.returncode == any(finding["result"] == "failed" for finding in findings)
+        assert all(finding["toDo"] for finding in findings if finding["result"] in ("failed", "warning"))
+        assert not clusters.kubectl(cluster, "get", "pods", "-A", "-l", "app.kubernetes.io/component=doctor")
+        return findings
+
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        return {
+            (finding["wantedFor"], finding["name"]): finding["found"]
+            for findings in threads.map(examine, (HUB, EDGE))
+            for finding in findings
+            if not finding["ok"]
+        }
+
+
+@pytest.mark.promise("`hanse doctor` finds the faults of a running hub and edge")
+def test_ten_planted_faults_are_found(own_clusters: Clusters) -> None:
+    clusters = own_clusters
+
+    def patch(cluster: str, target: str, change: object) -> None:
+        namespace = "hanse-system" if cluster == HUB else "hanse"
+        form = "json" if isinstance(change, list) else "merge"
+        clusters.kubectl(cluster, "-n", namespace, "patch", target, "--type", form, "-p", json.dumps(change))
+
+    def configure(cluster: str, namespace: str, name: str, **changes: str) -> None:
+        (config_map,) = clusters.get(cluster, "cm", namespace, f"--field-selector=metadata.name={name}")
+        settings = json.loads(config_map["data"]["config.json"])
+        settings["kubernetes"] |= changes
+        patch(cluster, f"cm/{name}", {"data": {"config.json": json.dumps(settings)}})
+
+    clusters.offer(EDGE, "tides")
+    clusters.kubectl(EDGE, "-n", "hanse", "wait", "pods", "--all", "--for=condition=Ready", "--timeout=10m")
+    rollout = ("rollout", "status", "deployment/hanse-coordinator")
+    clusters.kubectl(HUB, "-n", "hanse-system", *rollout)
+    before = faults(clusters)
+
+    patch(HUB, "service/hanse-door", [{"op": "replace", "path": "/spec/ports/0/targetPort", "value": 8440}])
+    patch(HUB, "networkpolicy/hanse-default-deny", {"spec": {"ingress": [{}], "egress": [{}]}})
+    old_ca = authority.new_ca("hanse.local", datetime.now(UTC) - authority.CA_LIFETIME + timedelta(days=9))
+    patch(HUB, "secret/hanse-ca", {"data": {"tls.crt": base64.b64encode(old_ca.chain_pem).decode()}})
+    clusters.kubectl(HUB, "delete", "validatingadmissionpolicybinding", "hanse-coordinator")
+    clusters.kubectl(HUB, "delete", "storageclass", "--all")
+    configure(HUB, "hanse-system", "hanse-coordinator", model_size="20Gi")
+    field = "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/audit"
+    patch(EDGE, "crd/edgepolicies.hanse.dev", [{"op": "remove", "path": field}])
+    patch(EDGE, "role/hanse-agent", [{"op": "remove", "path": "/rules/1"}])
+    patch(EDGE, "service/hanse-gate", {"spec": {"selector": {"app.kubernetes.io/component": "gate"}}})
+    configure(EDGE, "hanse", "hanse-agent", client_image="localhost/hanse/Client:1")
+    after = faults(clusters)
+
+    assert before == {}
+    for check, words in {
+        ("hub", "address"): "no hub answers",
+        ("edge", "address"): "no hub answers",
+        ("hub", "network policies"): "not enforced",
+        ("hub", "certificates"): "the CA expires",
+        ("hub", "admission"): "hanse-coordinator is missing",
+        ("hub", "storage"): "no default StorageClass",
+        ("hub", "settings"): "kubernetes.model_size",
+        ("edge", "definitions"): "lacks .status.audit",
+        ("edge", "permissions"): "may not patch edgedatasets/status",
+        ("edge", "gate"): "leads to no pod",
+        ("edge", "images"): "Client:1 cannot be pulled",
+    }.items():
+        assert words in after.get(check, ""), (check, after)
