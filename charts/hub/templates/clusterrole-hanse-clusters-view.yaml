@@ -20,3 +20,11 @@ rules:
   - get
   - list
   - watch
+- apiGroups:
+  - apps
+  resources:
+  - deployments
+  resourceNames:
+  - hanse-coordinator
+  verbs:
+  - get
