@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
+import difflib
 import enum
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Annotated
@@ -70,6 +73,10 @@ def apply(
     timeout: Annotated[
         float | None, times.option("Stop watching after this time, such as 10m (default: never).")
     ] = None,
+    yes: Annotated[
+        bool,
+        typer.Option("-y", "--yes", help="Create a missing namespace without asking, as without a terminal."),
+    ] = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Start a training on clusters: pack its app, apply both on the hub, and show the progress.
@@ -83,6 +90,8 @@ def apply(
         output.refuse("name one manifest, as in `hanse apply training.yaml`")
     objects = packed(Path(file or filename), settings or [], namespace, signature_paths or ())
     names = training_names(objects)
+    if dry_run is DryRun.NONE and not yes:
+        _confirm_namespaces(objects)
     if dry_run is not DryRun.CLIENT:
         kube_api.run(lambda api: send(api, objects, dry_run=dry_run is DryRun.SERVER))
     if dry_run is not DryRun.NONE:
@@ -149,14 +158,38 @@ def _file(place: Path) -> Path:
     return Path("/dev/stdin") if str(place) == "-" else place
 
 
-async def create_namespaces(api: client.Client, objects: Sequence[client.Object]) -> None:
+def _confirm_namespaces(objects: Sequence[client.Object]) -> None:
+    """Ask a person at a terminal before a namespace is created, because its name may be mistyped."""
+    if not all(stream is not None and stream.isatty() for stream in (sys.stdin, sys.stdout, sys.stderr)):
+        return
+    for name in kube_api.run(lambda api: _missing_namespaces(api, objects)):
+        similar = difflib.get_close_matches(name, kube_api.run(_visible_namespaces), 1)
+        hint = f", but {similar[0]} does" if similar else ""
+        if not typer.confirm(f"Namespace {name} does not exist{hint}. Create {name}?", err=True):
+            output.refuse("nothing was applied; choose the namespace with -n or metadata.namespace")
+
+
+async def _visible_namespaces(api: client.Client) -> list[str]:
+    with contextlib.suppress(errors.Forbidden):
+        return [namespace["metadata"]["name"] for namespace in (await api.list("Namespace")).items]
+    return []
+
+
+async def _missing_namespaces(api: client.Client, objects: Sequence[client.Object]) -> list[str]:
+    missing = []
     for name in dict.fromkeys(manifest["metadata"].get("namespace") or "" for manifest in objects):
-        try:
+        with contextlib.suppress(errors.Forbidden):
             if name and await kube_api.absent_is_none(api.get("Namespace", name)) is None:
-                await api.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
-                output.note(f"namespace {name} is new")
-        except (errors.Forbidden, errors.AlreadyExists):
-            continue  # another user has to create it; if it is missing, the next request fails
+                missing.append(name)
+    return missing
+
+
+async def create_namespaces(api: client.Client, objects: Sequence[client.Object]) -> None:
+    for name in await _missing_namespaces(api, objects):
+        # If another user has to create it, the next request fails.
+        with contextlib.suppress(errors.Forbidden, errors.AlreadyExists):
+            await api.create({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
+            output.note(f"namespace {name} is new")
 
 
 async def _apply(api: client.Client, manifest: client.Object, *, dry_run: bool = False) -> None:
