@@ -1330,6 +1330,11 @@ spec:
                   maxLength: 71
                   pattern: ^sha256:[0-9a-f]{64}$
                   type: string
+                originalUid:
+                  description: originalUid is the uid before an import or a restore. Journal and edges know the
+                    training by it. At most 128 characters. Set by the hub.
+                  maxLength: 128
+                  type: string
                 run:
                   description: run describes the current run; absent for the first. Set by the hub.
                   properties:

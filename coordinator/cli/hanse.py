@@ -11,6 +11,7 @@ from typing import Annotated
 import typer
 
 from coordinator.cli import completion
+from coordinator.cli.backup import commands as backup
 from coordinator.cli.common import groups
 from coordinator.cli.dataset import datasets
 from coordinator.cli.edge import approvals, audit, gate, join, leave, policies
@@ -52,6 +53,8 @@ app.add_typer(gate.app)
 app.add_typer(datasets.app)
 app.add_typer(memberships.app)
 app.add_typer(join_tokens.app)
+app.command("export", connects=True)(backup.export)
+app.command("import", connects=True)(backup.import_)
 app.add_typer(apps.app)
 app.command("mcp", connects=True)(assistant.serve)
 app.command("doctor", connects=True)(doctor.doctor)

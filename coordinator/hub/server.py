@@ -170,6 +170,7 @@ class Coordinator:
             stop_grace_seconds=settings.stop_grace_seconds,
             certificate_seconds=max(lifetimes.aggregator_seconds, lifetimes.client_seconds),
             finished_kept=settings.finished_trainings_kept,
+            hub_namespace=kubernetes.namespace,
         )
         self._enrollment = service.Enrollment(
             self.tokens,

@@ -1135,6 +1135,13 @@ class FederatedTrainingStatus(Model):
             Change.BY_HUB,
         ),
     ] = None
+    original_uid: Annotated[
+        meta.Word | None,
+        Doc(
+            "is the uid before an import or a restore. Journal and edges know the training by it.",
+            Change.BY_HUB,
+        ),
+    ] = None
     run: Annotated[
         RunStatus | None, Doc("describes the current run; absent for the first.", Change.BY_HUB)
     ] = None

@@ -453,6 +453,17 @@ async def without_steps(scene: Scene) -> bool:
     return "--before" not in main(await scene.deployed("20"))["command"]
 
 
+async def test_objects_that_a_backup_restored_without_owner_are_adopted(scene: Scene) -> None:
+    await scene.trained("20")
+    await scene.serve()
+    await scene.deployed("20")
+    await scene.api.patch("Service", "heart", scene.namespace, {"metadata": {"ownerReferences": None}})
+    await scene.trained("30")
+    await scene.deployed("30")
+    (owner,) = (await scene.api.get("Service", "heart", scene.namespace))["metadata"]["ownerReferences"]
+    assert owner["kind"] == "ModelService"
+
+
 async def test_status_says_what_is_wrong(scene: Scene) -> None:
     """A name that is taken, an image that is not allowed, and what a pod says before it ends."""
     theirs = {"ports": [{"port": 80}], "selector": {"app": "theirs"}}

@@ -346,9 +346,12 @@ class ModelServices:
         """Return why an object cannot be applied: its name is taken. Empty if it can."""
         namespace, name = _key_of(manifest)
         existing = await stores.find(self._api, manifest["kind"], name, namespace)
-        if existing is None or any(
-            owner["uid"] == uid for owner in existing["metadata"].get("ownerReferences") or ()
-        ):
+        if existing is None:
+            return ""
+        owners = [owner["uid"] for owner in existing["metadata"].get("ownerReferences") or ()]
+        labels = existing["metadata"].get("labels") or {}
+        # A backup restores the service's objects with their labels, and without their owner.
+        if uid in owners or (not owners and manifest["metadata"]["labels"].items() <= labels.items()):
             return ""
         return (
             f"{manifest['kind']} {name} exists in this namespace and does not belong to this service; delete "

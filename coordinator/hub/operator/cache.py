@@ -63,6 +63,10 @@ class Cache(Mapping[stores.Key, stores.Object]):
         self._items[key] = resource
         return effects
 
+    def revive(self, uid: str) -> None:
+        """Accept the uid of a deleted resource again, because it was restored from a backup."""
+        self._deleted_uids.pop(uid, None)
+
     def replace(self, listing: stores.Listing) -> list[stores.Change]:
         """Process a complete list. Return its effects, which include the deletions during a gap."""
         changes = [

@@ -213,7 +213,8 @@ def _restored(status: dict[str, Any], generation: int) -> dict[str, Any]:
         else entry
         for entry in status["conditions"]
     ]
-    first = {name: value for name, value in status.items() if name != "run"}
+    # Users can edit this record, so it must not choose the uid.
+    first = {name: value for name, value in status.items() if name not in ("run", runs.ORIGINAL_UID)}
     return {**first, "conditions": conditions, "observedGeneration": generation}
 
 

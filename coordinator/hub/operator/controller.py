@@ -18,7 +18,7 @@ from coordinator.hub.enrollment import edge_clusters
 from coordinator.hub.operator import cache, completed
 from coordinator.hub.planning import desired, prerequisites, runs, snapshot, status, status_events
 from coordinator.hub.sessions import links
-from coordinator.hub.storage import app_bundles
+from coordinator.hub.storage import app_bundles, restored_trainings
 from coordinator.hub.trainings import exports, workloads
 from federation.api import cluster as cluster_api
 from federation.api import reasons
@@ -106,12 +106,15 @@ class Controller:
         stop_grace_seconds: float = STOP_GRACE_SECONDS,
         certificate_seconds: float = 86_400.0,
         finished_kept: int | None = None,
+        hub_namespace: str = "",
     ) -> None:
         """Nothing runs before `run`.
 
         certificate_seconds: how long a certificate of a deleted training may still be valid.
         finished_kept: how many finished trainings are kept in each namespace; None for all.
+        hub_namespace: where the records for backups are; empty for a hub without Kubernetes.
         """
+        self._records = restored_trainings.Records(store, hub_namespace) if hub_namespace else None
         self._launcher = launcher
         self._certificate_seconds = certificate_seconds
         self._store = store
@@ -200,9 +203,12 @@ class Controller:
             self._unlisted_kinds.discard(kind)
             self.notify()
         elif kind == TRAINING:
-            for effect in self._trainings.observe(stores.Change(change.type, runs.of_run(change.object))):
+            training = runs.of_run(change.object, self._trainings.get(stores.key_of(change.object)))
+            for effect in self._trainings.observe(stores.Change(change.type, training)):
                 if effect.type == "DELETED":
-                    self._forget(effect.object)
+                    self._forget(effect.object, is_restored=_is_restored(effect.object, training))
+                    if self._records is not None and change.type == "DELETED":
+                        self._records.deleted(stores.key_of(effect.object))
                 else:
                     self.notify(effect.object["metadata"]["uid"])
                 if effect.type != "MODIFIED":  # a new training may have the name of a deleted one
@@ -263,6 +269,8 @@ class Controller:
             self._restore_slots()
             self.notify()
         self.reconciled += 1
+        if self._records is not None:
+            await self._records.prune()
         due = self._due_trainings.take(moment)
         for key in sorted(self._trainings, key=stores.list_order):
             if key not in self._trainings or (uid := self._trainings[key]["metadata"]["uid"]) not in due:
@@ -291,6 +299,14 @@ class Controller:
     async def _try_reconcile(self, key: stores.Key, uid: str) -> None:
         """Reconcile one training and store the result."""
         try:
+            if self._records is not None and key in self._trainings:
+                if (restored := await self._records.reconcile(self._trainings[key])) is not None:
+                    # Plan it in this pass: an edge deletes the state of a training that is not assigned.
+                    uid = runs.uid(restored)
+                    self._trainings.revive(uid)
+                    self.observe(stores.Change("MODIFIED", restored))
+                if not self._exists(key, uid):
+                    return
             outcome = await self._reconcile_training(key)
         except Exception as error:
             # An error that one training's app or edges caused, or an unreachable store, must not end the hub
@@ -536,13 +552,14 @@ class Controller:
         )
         asyncio.get_running_loop().call_later(RECREATION_SECONDS, self._agents.end_session, cluster, reason)
 
-    def _forget(self, resource: stores.Object) -> None:
+    def _forget(self, resource: stores.Object, *, is_restored: bool) -> None:
         """A training was deleted. Its aggregator is stopped now, and its assignments are removed by the next
-        reconcile.
+        reconcile. is_restored: it continues under another uid, so its record and its journal stay.
         """
         key, uid = stores.key_of(resource), resource["metadata"]["uid"]
         self._deleted[key.namespace, key.name] = self._now() + self._certificate_seconds
-        self._completed.deleted(resource)
+        if not is_restored:
+            self._completed.deleted(resource)
         self._apps.forget(uid)
         self._exports.forget(uid)
         self._slots_changed(self._slots.forget(uid))
@@ -553,7 +570,7 @@ class Controller:
         self._matching.forget(uid)
         self._due_trainings.forget(uid)
         self._dirty.set()
-        self._workloads.forget(uid, self._cleanup_workload(resource))
+        self._workloads.forget(uid, None if is_restored else self._cleanup_workload(resource))
 
     def _cleanup_workload(self, resource: stores.Object) -> runtimes.Workload | None:
         """Return the workload that deletes the journal of a deleted training. A training that had ended has
@@ -572,6 +589,12 @@ class Controller:
         except (prerequisites.UnusableStore, runtimes.RuntimeFailure) as error:
             _log.warning("journal not removed", uid=training.uid, error=str(error))
             return None
+
+
+def _is_restored(cached: stores.Object, training: stores.Object) -> bool:
+    """Whether the same object now has another original uid."""
+    is_same = cached["metadata"][runs.OBJECT_UID] == training["metadata"][runs.OBJECT_UID]
+    return is_same and runs.original_uid(cached) != runs.original_uid(training)
 
 
 def _has_transition(before: Mapping[str, Any], now: Mapping[str, Any]) -> bool:

@@ -22,6 +22,8 @@ from federation.api import training as api
 
 OBJECT_UID = "objectUid"
 """The key of metadata for the uid that the API server gave the object, where `uid` is that of the run."""
+ORIGINAL_UID = "originalUid"
+"""The key of a status for the uid that a restored training had first; see `storage.restored_trainings`."""
 
 _NOT_TRAINED = frozenset(
     {"ttl_seconds_after_finished", "signatures", "suspend", "retrain_policy", "tracking"}
@@ -29,19 +31,33 @@ _NOT_TRAINED = frozenset(
 """Fields that do not affect what is trained."""
 
 
+def original_uid(training: Mapping[str, Any]) -> str:
+    """Return the uid of a FederatedTraining's first run: the object's own, unless it was restored."""
+    metadata, status = training["metadata"], training.get("status") or {}
+    return str(status.get(ORIGINAL_UID) or metadata.get(OBJECT_UID) or metadata["uid"])
+
+
 def uid(training: Mapping[str, Any]) -> str:
-    """Return the uid of a FederatedTraining's current run. That of the first is the object's own."""
-    own = str(training["metadata"].get(OBJECT_UID) or training["metadata"]["uid"])
+    """Return the uid of a FederatedTraining's current run."""
+    own = original_uid(training)
     number = ((training.get("status") or {}).get("run") or {}).get("number", 1)
     return own if number == 1 else str(uuid.uuid5(uuid.NAMESPACE_OID, f"{own}/{number}"))
 
 
-def of_run(training: dict[str, Any]) -> dict[str, Any]:
-    """Return a FederatedTraining as the API server has it, with the uid of its current run."""
+def of_run(training: dict[str, Any], previous: Mapping[str, Any] | None = None) -> dict[str, Any]:
+    """Return a FederatedTraining as the API server has it, with the uid of its current run.
+
+    previous: the last result for this name. An object keeps its original uid if a backup tool overwrites its
+    status.
+    """
     metadata = training["metadata"]
     if "uid" not in metadata:
         return training
     own = metadata.get(OBJECT_UID) or metadata["uid"]
+    if previous is not None and previous["metadata"][OBJECT_UID] == own and original_uid(previous) != own:
+        training = training | {
+            "status": (training.get("status") or {}) | {ORIGINAL_UID: original_uid(previous)}
+        }
     return {**training, "metadata": {**metadata, "uid": uid(training), OBJECT_UID: own}}
 
 
@@ -73,7 +89,7 @@ def is_due(training: snapshot.Training) -> bool:
 def next_status(status: Mapping[str, Any], now: float) -> dict[str, Any]:
     """Return the first status of the next run. The last model stays in it until there is another one."""
     number = (status.get("run") or {}).get("number", 1) + 1
-    carried_over = {"model": status["model"]} if "model" in status else {}
+    carried_over = {name: status[name] for name in ("model", ORIGINAL_UID) if name in status}
     run = {"number": number, "createdAt": snapshot.timestamp(now)}
     return {"observedGeneration": meta.NOT_OBSERVED, "run": run, **carried_over}
 

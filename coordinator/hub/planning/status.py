@@ -128,10 +128,12 @@ def _still_ended(training: snapshot.Training) -> dict[str, Any]:
 
 
 def _of_runs(training: snapshot.Training, status: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields of a training that trains again when its spec changes."""
+    """Return the fields of a training that trains again when its spec changes, or was restored."""
     fields: dict[str, Any] = {}
     if runs.counts(training.spec):
         fields["specDigest"] = runs.digest(training.spec)
+    if runs.ORIGINAL_UID in training.status:
+        fields[runs.ORIGINAL_UID] = training.status[runs.ORIGINAL_UID]
     if "run" in training.status:
         fields["run"] = training.status["run"]
         if "model" in training.status and "model" not in status:

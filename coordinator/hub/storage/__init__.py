@@ -1,3 +1,4 @@
 """What the hub reads and stores besides its own kinds: apps (`app_bundles`), the history of rounds
-(`round_histories`), and other Kubernetes objects (`cluster_objects`).
+(`round_histories`), records for backups (`restored_trainings`), and other Kubernetes objects
+(`cluster_objects`).
 """

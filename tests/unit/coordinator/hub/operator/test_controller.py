@@ -183,8 +183,10 @@ class Scene:
         finished_kept: int | None = None,
         apps: app_bundles.Apps | None = None,
         stop_grace_seconds: float = 0.0,
+        hub_namespace: str = "",
+        first_uid: int = 1,
     ) -> None:
-        uids = (f"uid-{n}" for n in itertools.count(1))
+        uids = (f"uid-{n}" for n in itertools.count(first_uid))
         self.now = START
         self.changes: list[stores.Change] = []
         self.store = memory.MemoryStore(
@@ -208,6 +210,7 @@ class Scene:
             limits=snapshot.GracePeriods(),
             stop_grace_seconds=stop_grace_seconds,
             finished_kept=finished_kept,
+            hub_namespace=hub_namespace,
         )
 
     async def launch(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:

@@ -1,4 +1,4 @@
-"""`hanse doctor` finds nothing on a sound hub and edge, and each of ten faults that are planted there."""
+"""`hanse doctor`, `export` and `import` on a running hub and edge."""
 
 from __future__ import annotations
 
@@ -15,18 +15,37 @@ from typing import Any
 import pytest
 
 from coordinator.hub.enrollment import authority
-from tests.cluster.federation import conftest
-from tests.cluster.federation.trainings import HUB, Clusters
+from tests.cluster.federation import conftest, counting
+from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, eventually, hanse
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 EDGE = "bergen"
 
 
-@pytest.fixture
+@pytest.fixture(scope="module")
 def own_clusters(kubectl: Path) -> Iterator[Clusters]:
-    """A lab that no other test uses afterwards."""
+    """A lab that no other file uses afterwards."""
     yield from conftest.federated("doctor", (EDGE,), kubectl)
+
+
+@pytest.fixture
+def repair(own_clusters: Clusters) -> Iterator[None]:
+    """Put back what the test damages."""
+    of_hub = (
+        "-n hanse-system service/hanse-door networkpolicy/hanse-default-deny secret/hanse-ca "
+        "cm/hanse-coordinator validatingadmissionpolicybinding/hanse-coordinator"
+    )
+    of_edge = "-n hanse crd/edgepolicies.hanse.dev role/hanse-agent service/hanse-gate cm/hanse-agent"
+    saved = [
+        (cluster, json.loads(own_clusters.kubectl(cluster, "get", "-o", "json", *names.split()))["items"])
+        for cluster, names in ((HUB, of_hub), (HUB, "storageclasses"), (EDGE, of_edge))
+    ]
+    yield
+    for cluster, objects in saved:
+        for resource in objects:
+            del resource["metadata"]["uid"], resource["metadata"]["resourceVersion"]
+        own_clusters.apply(cluster, *objects)
 
 
 def faults(clusters: Clusters) -> dict[tuple[str, str], str]:
@@ -53,6 +72,7 @@ def faults(clusters: Clusters) -> dict[tuple[str, str], str]:
 
 
 @pytest.mark.promise("`hanse doctor` finds the faults of a running hub and edge")
+@pytest.mark.usefixtures("repair")
 def test_ten_planted_faults_are_found(own_clusters: Clusters) -> None:
     clusters = own_clusters
 
@@ -102,3 +122,33 @@ def test_ten_planted_faults_are_found(own_clusters: Clusters) -> None:
         ("edge", "images"): "Client:1 cannot be pulled",
     }.items():
         assert words in after.get(check, ""), (check, after)
+
+
+def test_a_hub_that_lost_its_objects_in_mid_round_continues_from_an_export(
+    own_clusters: Clusters, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    clusters, kubeconfig = own_clusters, own_clusters.lab.kubeconfig(HUB)
+    monkeypatch.setenv("HANSE_PASSPHRASE", "salt and herring")
+    clusters.offer(EDGE, "moved", {"held-2": True})
+    clusters.train("moved", rounds=3, client_app=counting.CLIENT_APP, round={"deadlineSeconds": 1800})
+    client = counting.Victim(clusters, EDGE, "moved")
+    eventually(lambda: "works on round 2 after 1 calls" in client.log(), "the second round")
+    clusters.in_round("moved", 2)
+    client_uid = client.uid()
+    print(hanse("export", tmp_path / "hub.hanse", kubeconfig=kubeconfig))
+
+    scale = ("-n", "hanse-system", "scale", "deployment/hanse-coordinator", "--replicas")
+    clusters.kubectl(HUB, *scale, "0")
+    eventually(lambda: not clusters.get(HUB, "pods", "hanse-system"), "the coordinator's end")
+    clusters.kubectl(HUB, "-n", NAMESPACE, "delete", "ft,jobs,pods,cm,edgeclusters", "--all")
+    clusters.kubectl(
+        HUB, "-n", "hanse-system", "delete", "secrets,cm", "-l", "app.kubernetes.io/managed-by=hanse"
+    )
+    print(hanse("import", tmp_path / "hub.hanse", kubeconfig=kubeconfig))
+    clusters.kubectl(HUB, *scale, "2")
+
+    eventually(lambda: clusters.get(HUB, "pods", NAMESPACE), "a new aggregator")
+    assert client.uid() == client_uid
+    clusters.release("moved")  # a training that had started again would be held in round 2 once more
+    status = clusters.ended("moved")
+    assert (status["phase"], status["model"]["round"]) == ("Completed", 3)

@@ -1,0 +1,252 @@
+"""Roles, `hanse doctor`, `export` and `import` on API servers with a hub's objects. No pod runs."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import datetime as dt
+import gzip
+import json
+import os
+import pathlib
+import pty
+import subprocess
+import sys
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from coordinator.hub.enrollment import authority
+from coordinator.hub.planning import runs
+from coordinator.hub.storage import cluster_objects, restored_trainings
+from federation.kube import round_history, stores
+from tests.fakes import controlplane, kubectl
+from tests.loopback.test_cli_cluster import Cluster, claim, namespace
+
+pytestmark = pytest.mark.controlplane
+
+ROOT = pathlib.Path(__file__).parents[2]
+HUB, TEAM, TRAINING = "hanse-system", "harbour", "FederatedTraining"
+THEN = "2026-03-01T12:00:00Z"
+BINDINGS = (
+    ("scientist", "hanse-data-scientist", TEAM),
+    ("scientist", "hanse-clusters-view", ""),
+    ("operator", "hanse-hub-operator", ""),
+    # These two make up the role `edit`, which a controller would assemble.
+    ("operator", "system:aggregate-to-edit", HUB),
+    ("operator", "system:aggregate-to-view", HUB),
+    ("auditor", "hanse-auditor", ""),
+)
+USERS = ("scientist", "operator", "auditor")
+
+
+def resource(kind: str, name: str, spec: dict[str, Any], **status: Any) -> dict[str, Any]:
+    metadata = {"name": name} if kind == "EdgeCluster" else {"name": name, "namespace": TEAM}
+    manifest = {"apiVersion": "hanse.dev/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec}
+    return manifest | ({"status": status} if status else {})
+
+
+def training(name: str, **status: Any) -> dict[str, Any]:
+    spec = {
+        "app": {"source": {"configMap": {"name": "tides-app"}}},
+        "dataset": "tides",
+        "server": {"envFrom": [{"secretRef": {"name": "weather"}}]},
+    }
+    return resource(TRAINING, name, spec, **status)
+
+
+def core(kind: str, name: str, place: str = TEAM, component: str = "", **fields: Any) -> dict[str, Any]:
+    return cluster_objects.manifest(stores.Key(kind, name, place), component) | fields
+
+
+@contextlib.contextmanager
+def installed_hub() -> Iterator[Cluster]:
+    if lacking := controlplane.missing():
+        pytest.skip(lacking)
+    plane = controlplane.start(controllers=False, users=dict.fromkeys(USERS, ()))
+    try:
+        hub = Cluster(plane.kubeconfig)
+        for part in ("setup", "base"):
+            manifests = kubectl.rendered(ROOT / "manifests/hub" / part)
+            hub.put(*(manifest for manifest in manifests if manifest["kind"] != "CustomResourceDefinition"))
+        files = authority.new_ca("hanse.local", dt.datetime.now(dt.UTC)).files
+        texts = {name: pem.decode() for name, pem in files.items()}
+        hub.put(core("Secret", "hanse-ca", HUB, type="kubernetes.io/tls", stringData=texts))
+        yield hub
+    finally:
+        plane.stop()
+
+
+@pytest.fixture(scope="module")
+def hub() -> Iterator[Cluster]:
+    with installed_hub() as hub:
+        hub.put(namespace(TEAM))
+        for user, role, place in BINDINGS:
+            hub.put(
+                {
+                    "apiVersion": "rbac.authorization.k8s.io/v1",
+                    "kind": "RoleBinding" if place else "ClusterRoleBinding",
+                    "metadata": {"name": role, "namespace": place},
+                    "roleRef": {"kind": "ClusterRole", "name": role},
+                    "subjects": [{"kind": "User", "name": user}],
+                }
+            )
+        yield hub
+
+
+def run(hub: Cluster, user: str, *arguments: object, code: int = 0) -> str:
+    """Return the command's result, or its refusal if the exit code is to be 2."""
+    result = hub.hanse(*map(str, arguments), kubeconfig=hub.kubeconfig.with_name(f"{user}.kubeconfig"))
+    assert result.exit_code == code, (result.output, result.exception)
+    return result.stderr if code == 2 else result.stdout
+
+
+@pytest.mark.parametrize(
+    ("verb", "target", "place", "allowed"),
+    [
+        ("create", TRAINING, TEAM, "scientist"),
+        ("create", TRAINING, "others", ""),
+        ("list", TRAINING, "others", "operator auditor"),
+        ("patch", TRAINING, TEAM, "scientist operator"),
+        ("delete", "ModelService", TEAM, "scientist operator"),
+        ("patch", f"{TRAINING}/status", TEAM, ""),
+        ("list", "EdgeCluster", "", "scientist operator auditor"),
+        ("patch", "EdgeCluster", "", "operator"),
+        ("patch", "EdgeCluster/status", "", ""),
+        ("get", "ConfigMap", TEAM, "scientist operator auditor"),
+        ("patch", "ConfigMap", TEAM, "scientist"),
+        ("patch", "ConfigMap", HUB, "operator"),
+        ("get", "Secret", HUB, "operator"),
+        ("get", "Secret", TEAM, ""),
+        ("create", "Pod/exec", TEAM, "scientist"),
+        ("create", "Pod/exec", HUB, "operator"),
+        ("get", "Pod/log", TEAM, "scientist"),
+        ("create", "Job", TEAM, ""),
+        ("delete", "NetworkPolicy", TEAM, ""),
+        ("delete", "PersistentVolumeClaim", TEAM, ""),
+        ("create", "Namespace", "", ""),
+        ("list", "ClusterRoleBinding", "", "auditor"),
+        ("create", "RoleBinding", TEAM, ""),
+        ("delete", "ValidatingAdmissionPolicyBinding", "", ""),
+    ],
+)
+def test_who_may_what(hub: Cluster, verb: str, target: str, place: str, allowed: str) -> None:
+    kind, _, subresource = target.partition("/")
+
+    async def permitted(api: Any) -> list[str]:
+        return [
+            user for user in USERS if await api.may(verb, kind, place, subresource=subresource, user=user)
+        ]
+
+    assert hub.do(permitted) == allowed.split()
+
+
+def test_each_role_suffices_for_its_commands(hub: Cluster) -> None:
+    name = f"{TEAM}/hospitals"
+    hub.put(resource("EdgeCluster", "riga", {}))
+    run(hub, "scientist", "apply", ROOT / "simulations/hospitals", "-n", TEAM, "--no-watch")
+    assert "riga" in run(hub, "scientist", "clusters", "list")
+    assert hub.do(lambda api: api.may("get", "Deployment", HUB, "hanse-coordinator", user="scientist"))
+    assert "administrator" in run(hub, "scientist", "clusters", "approve", "riga", code=2)
+    run(hub, "operator", "clusters", "approve", "riga")
+    run(hub, "operator", "trainings", "suspend", name)
+    run(hub, "auditor", "trainings", "describe", name)
+    assert "administrator" in run(hub, "auditor", "trainings", "resume", name, code=2)
+    run(hub, "scientist", "trainings", "delete", name, "--yes")
+
+
+def test_doctor_reports_a_hub_without_pods_and_skips_what_a_user_may_not_see(hub: Cluster) -> None:
+    findings = json.loads(run(hub, "operator", "doctor", "-o", "json", code=1))
+    results = {finding["name"]: finding["result"] for finding in findings}
+    assert {name for name, result in results.items() if result == "failed"} == {"pods", "storage"}
+    assert {results[name] for name in ("definitions", "permissions", "admission", "certificates")} == {"ok"}
+    assert (results["address"], results["network policies"]) == ("warning", "skipped")
+    assert "administrator" not in str(findings)
+    assert "skipped certificates" in run(hub, "scientist", "doctor", "--strict", code=1)
+    assert "neither a hub" in run(hub, "admin", "doctor", "-n", TEAM, code=2)
+
+
+def test_apply_asks_before_it_creates_a_namespace_but_not_in_scripts(hub: Cluster) -> None:
+    apply = ("apply", str(ROOT / "simulations/hospitals"), "--no-watch", "-n")
+    person, terminal = pty.openpty()
+    try:
+        for answer, code in ((b"\n", 2), (b"y\n", 0)):
+            os.write(person, answer)
+            command = [sys.executable, "-m", "coordinator.cli.main", f"--kubeconfig={hub.kubeconfig}"]
+            done = subprocess.run(
+                [*command, *apply, "harbor"], stdin=terminal, stdout=terminal, stderr=terminal
+            )
+            assert b"Namespace harbor does not exist, but harbour does." in os.read(person, 4096)
+            assert (done.returncode, hub.get("Namespace", "harbor") is None) == (code, bool(code))
+    finally:
+        os.close(person)
+        os.close(terminal)
+    run(hub, "admin", *apply, "scripted")
+    assert hub.get(TRAINING, "hospitals", "scripted")
+
+
+@pytest.mark.full
+def test_a_hub_moves_to_another_api_server(hub: Cluster, tmp_path: pathlib.Path) -> None:
+    hub.put(
+        resource("EdgeCluster", "bergen", {"acceptance": "Expelled"}, joinedAt=THEN),
+        core("ConfigMap", "tides-app", data={"app.fab": "packed"}),
+        core("ConfigMap", "unrelated"),
+        core("ConfigMap", "hanse-finished-1", component="record"),
+        training("tides", phase="Running", startedAt=THEN, run={"number": 2, "createdAt": THEN}),
+        resource("ModelService", "forecast", {"model": {"training": "tides"}}),
+    )
+    before = hub.get(TRAINING, "tides", TEAM)
+    part = core("ConfigMap", round_history.part_name(before["metadata"]["uid"], 0), component="rounds")
+    part["metadata"]["ownerReferences"] = [restored_trainings.owner_reference(before)]
+    hub.put(part | {"binaryData": {round_history.KEY: base64.b64encode(gzip.compress(b"{}\n")).decode()}})
+    run(hub, "operator", "token", "create", "--hub", "hub.example:443")
+    file, passphrase = tmp_path / "hub.hanse", tmp_path / "passphrase"
+    options = (file, "--passphrase-file", passphrase)
+
+    assert "no terminal" in run(hub, "operator", "export", file, code=2)
+    passphrase.write_text("short")
+    assert "12 to 1024" in run(hub, "operator", "export", *options, code=2)
+    passphrase.write_text("salt and herring\n")
+    assert f"copy separately: Secret {TEAM}/weather" in run(hub, "operator", "export", *options)
+    assert file.stat().st_mode & 0o077 == 0
+    assert "exists" in run(hub, "operator", "export", *options, code=2)
+    assert "administrator" in run(hub, "operator", "import", *options, code=2)
+
+    with installed_hub() as target:
+
+        def replicas() -> int:
+            return target.get("Deployment", "hanse-coordinator", HUB)["spec"]["replicas"]
+
+        passphrase.write_text("salt and mackerel")
+        assert "passphrase is wrong" in run(target, "admin", "import", *options, code=2)
+        passphrase.write_text("salt and herring\r\n", encoding="utf-16")
+        target.put(resource("EdgeCluster", "bergen", {"acceptance": "Accepted"}, joinedAt=THEN))
+        assert "another CA" in run(target, "admin", "import", *options, code=2)
+        target.do(lambda api: api.replace_status("EdgeCluster", "bergen", "", {}))
+        assert "copy the volume first" in run(target, "admin", "import", *options, code=2)
+        assert "starts again" in run(target, "admin", "import", *options, "--restart-unfinished", "--check")
+        assert (target.get("Namespace", TEAM), replicas()) == (None, 2)
+
+        none = {"configmaps": "0"}
+        quota = core("ResourceQuota", "tight", spec={"hard": none}, status={"hard": none, "used": none})
+        target.put(namespace(TEAM), claim("hanse-models", TEAM), quota)
+        run(target, "admin", "import", *options, code=1)
+        assert replicas() == 0
+        target.do(lambda api: api.delete("ResourceQuota", "tight", TEAM))
+        for _ in range(2):
+            assert f"still to copy: Secret {TEAM}/weather" in run(target, "admin", "import", *options)
+
+        after, bergen = target.get(TRAINING, "tides", TEAM), target.get("EdgeCluster", "bergen")
+        assert (replicas(), runs.uid(after), after["status"]["phase"]) == (2, runs.uid(before), "Running")
+        assert (bergen["spec"]["acceptance"], bergen["status"]["joinedAt"]) == ("Expelled", THEN)
+        uid = after["metadata"]["uid"]
+        assert target.do(lambda api: round_history.read_part(api, TEAM, uid, 0)) == b"{}\n"
+        config_maps = target.do(lambda api: api.list("ConfigMap", TEAM)).items
+        names = {config_map["metadata"]["name"] for config_map in config_maps}
+        assert names == {"tides-app", "hanse-finished-1", round_history.part_name(uid, 0)}
+        assert target.get("ModelService", "forecast", TEAM)
+        assert target.get("Secret", "hanse-ca", HUB)["data"] == hub.get("Secret", "hanse-ca", HUB)["data"]
+        assert run(target, "admin", "token", "list", "-o", "json") == run(
+            hub, "admin", "token", "list", "-o", "json"
+        )
