@@ -167,6 +167,31 @@ def test_doctor_reports_a_hub_without_pods_and_skips_what_a_user_may_not_see(hub
     assert "neither a hub" in run(hub, "admin", "doctor", "-n", TEAM, code=2)
 
 
+def test_doctor_finds_faults_in_the_objects_of_an_edge(hub: Cluster) -> None:
+    manifests = kubectl.rendered(ROOT / "manifests/edge/base")
+    (role,) = (manifest for manifest in manifests if manifest["kind"] == "Role")
+    del role["rules"][1]
+    settings = {"config.json": json.dumps({"kubernetes": {"client_state_class": "fast"}})}
+    hub.put(namespace("hanse"), *manifests, core("ConfigMap", "hanse-agent", "hanse", data=settings))
+    hub.do(lambda api: api.delete("NetworkPolicy", "hanse-gate", "hanse"))
+    field = "/spec/versions/0/schema/openAPIV3Schema/properties/status/properties/audit"
+    removal = [{"op": "remove", "path": field}]
+    hub.do(lambda api: api.patch("CustomResourceDefinition", "edgepolicies.hanse.dev", "", removal))
+    text = run(hub, "admin", "doctor", "-n", "hanse", code=1)
+    hub.do(lambda api: api.delete("Deployment", "hanse-agent", "hanse"))
+    for line in (
+        "failed  definitions: edgepolicies.hanse.dev lacks .status.audit",
+        "failed  permissions: hanse-agent may not patch edgedatasets/status, patch edgepolicies/status\n",
+        "failed  certificates: the agent has no certificate",
+        "failed  storage: there is no StorageClass fast",
+        "warning gate: it has no claim",
+        "failed  network policies: missing: hanse-gate",
+        "warning offers: there is no EdgePolicy",
+    ):
+        assert line in text
+
+
+@pytest.mark.full
 def test_apply_asks_before_it_creates_a_namespace_but_not_in_scripts(hub: Cluster) -> None:
     apply = ("apply", str(ROOT / "simulations/hospitals"), "--no-watch", "-n")
     person, terminal = pty.openpty()

@@ -22,7 +22,7 @@ async def _certificates(edge: Installation) -> Findings:
 
 
 async def _address(edge: Installation) -> Findings:
-    report = await probes.ask(edge, "hub", edge.side.settings_class)
+    report = await probes.ask(edge, "hub", edge.side.settings_class, "/etc/hanse/config/config.json")
     if report["error"]:
         yield findings.failed(
             report["error"],

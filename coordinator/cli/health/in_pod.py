@@ -16,9 +16,6 @@ import time
 from pathlib import Path
 from typing import Any
 
-ENFORCEMENT_SECONDS = 10
-"""A network plugin may enforce policies only some seconds after a pod has started."""
-
 
 def _connects(host: str, port: str) -> bool:
     try:
@@ -50,11 +47,11 @@ def settings(settings_class: str, text: str) -> dict[str, Any]:
     return {"errors": []}
 
 
-def hub(settings_class: str) -> dict[str, Any]:
+def hub(settings_class: str, settings_file: str) -> dict[str, Any]:
     """Connect to the hub as the agent does."""
     from federation.trust import bundle, pinning
 
-    text = Path("/etc/hanse/config/config.json").read_bytes()
+    text = Path(settings_file).read_bytes()
     config = pkgutil.resolve_name(settings_class).model_validate_json(text)
     address = config.enrollment_address
     try:
@@ -68,9 +65,9 @@ def hub(settings_class: str) -> dict[str, Any]:
     return {"address": address, "error": ""}
 
 
-def isolation(host: str, port: str) -> dict[str, Any]:
+def isolation(host: str, port: str, patience_seconds: str) -> dict[str, Any]:
     """One failure shows nothing: in a pod's first second every address may seem blocked."""
-    deadline, failures = time.monotonic() + ENFORCEMENT_SECONDS, 0
+    deadline, failures = time.monotonic() + float(patience_seconds), 0
     while failures < 3:
         failures = 0 if _connects(host, port) else failures + 1
         if not failures and time.monotonic() > deadline:

@@ -21,6 +21,8 @@ from federation.runtime import pods as workload_pods
 
 MAXIMUM_REPORT_BYTES = 2**20
 TRIAL = "doctor"
+ENFORCEMENT_SECONDS = 10
+"""A network plugin may enforce policies only some seconds after a pod has started."""
 
 
 async def running_pod(installation: Installation) -> client.Object:
@@ -60,7 +62,9 @@ async def trial(installation: Installation) -> dict[str, Any]:
         pod, seconds = await _trial_pod(installation, image), installation.timeout_seconds
         try:
             async with pods.temporary(installation.api, pod, seconds, retries_pull=False) as name:
-                report = await _run(installation, name, TRIAL, "isolation", *address)
+                report = await _run(
+                    installation, name, TRIAL, "isolation", *address, str(ENFORCEMENT_SECONDS)
+                )
         except output.Refused as error:
             report = {"error": str(error)}
         installation.pod_reports[TRIAL] = report | {"image": image}
