@@ -6,6 +6,7 @@ metadata:
   labels:
     app.kubernetes.io/name: hanse
     app.kubernetes.io/part-of: hanse
+{{- with .Values.commonLabels }}{{ toYaml . | nindent 4 }}{{- end }}
   annotations:
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     helm.sh/resource-policy: keep
