@@ -133,7 +133,7 @@ def simulate(
         bool,
         typer.Option(
             "--offline",
-            help="Block downloads by the app's libraries, as on a cluster, where clients reach only the hub.",
+            help="Block downloads by the app's libraries, as on a cluster, where clients reach only a gate.",
         ),
     ] = False,
     private: Annotated[
