@@ -73,7 +73,6 @@ promises:  ## list what Hanse promises its users, and the tests that show it
 bench:  ## measure Hanse and stock Flower side by side, and write docs/reference/benchmarks.md
 	@$(ENVIRONMENT) .venv-bench bench dev torch
 	.venv-bench/bin/python -m tests.bench $(ARGS)
-	.venv-bench/bin/python -m tests.bench.slow_lines >&2
 
 chaos:  ## run small federations with random faults (ARGS='--seed 17 --runs 1'; 500 runs)
 	@$(ENVIRONMENT) .venv base

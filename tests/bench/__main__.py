@@ -24,6 +24,7 @@ from tests.bench import (
     report,
     rounds,
     runner,
+    slow_lines,
 )
 
 PAGE = hanse.ROOT / "docs" / "reference" / "benchmarks.md"
@@ -34,6 +35,7 @@ PARTS = (
     reconnect.PART,
     memory.PART,
     gate_cost.PART,
+    slow_lines.PART,
     hospitals.PART,
     many_edges.PART,
     many_edges.TORCH_PART,

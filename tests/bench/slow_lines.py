@@ -1,4 +1,4 @@
-"""`python -m tests.bench.slow_lines`: a client, its gate and the aggregator on lines with 60 ms each way.
+"""A client, its gate and the aggregator on lines with 60 ms each way.
 
 They share this process. A proxy between gate and aggregator limits the speed and counts the bytes. It ends
 TCP, so no packet is lost. The models are synthetic: what differences save depends on the size of the change.
@@ -9,9 +9,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import functools
-import json
 import pathlib
-import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -25,6 +23,7 @@ from federation.api import training
 from federation.flower import messages
 from federation.telemetry import logs
 from federation.wire import differences, encoders, transfers
+from tests.bench import parts
 from tests.bench.figures import Target
 from tests.chaos import proxy as proxies
 from tests.fakes import exchange, fine_tuning
@@ -34,7 +33,6 @@ MB = 1_000_000
 LATENCY_SECONDS = 0.06
 CLUSTERS = 32
 """From this many expected clusters on, windows and chunks have their smallest size."""
-RESULTS = pathlib.Path(__file__).resolve().parents[2] / "bench-results" / "slow_lines.json"
 
 Change = Callable[[fine_tuning.Values], fine_tuning.Values]
 
@@ -173,23 +171,20 @@ def processor_time() -> Iterator[Target]:
     yield Target("decoding 100 MB", 0.3, time.process_time() - began, "processor seconds")
 
 
-def measure() -> Iterator[Target]:
-    for targets in (speeds(20), speeds(50), other_models(), fast_line(), slow_cluster(), processor_time()):
-        yield from targets
-
-
-def main() -> None:
+def _measure(run: parts.Run) -> None:
     logs.configure("bench", level="ERROR")
-    sys.stdout.write("| slow lines | measured | at most | |\n| --- | --- | ---: | --- |\n")
-    rows = []
-    for target in measure():
-        sys.stdout.write(
-            f"| {target.text} | {target.value:.3g} {target.unit} | {target.limit} | {target.verdict} |\n"
-        )
-        rows.append(dataclasses.asdict(target))
-    RESULTS.parent.mkdir(exist_ok=True)
-    RESULTS.write_text(json.dumps(rows, indent=2) + "\n", encoding="utf-8")
+    steps = {"50 Mbit/s": speeds(50)}
+    if not run.quick:
+        steps |= {
+            "20 Mbit/s": speeds(20),
+            "other models": other_models(),
+            "a fast line": fast_line(),
+            "a slow cluster": slow_cluster(),
+            "processor time": processor_time(),
+        }
+    for title, targets in steps.items():
+        with run.step(title):
+            run.targets.extend(targets)
 
 
-if __name__ == "__main__":
-    main()
+PART = parts.Part("slow-lines", "Slow lines", 60, _measure)
