@@ -42,7 +42,13 @@ def client_pods(clusters: Clusters, edge: str, name: str) -> list[trainings.Mani
     return clusters.get(edge, "pods", "hanse", "-l", f"hanse.dev/training={name}")
 
 
-@pytest.mark.promise("Deleting a training leaves nothing on any edge")
+def leftovers(clusters: Clusters, edge: str, kind: str, name: str) -> list[trainings.Manifest]:
+    """Return a training's objects, except for the log that the owner can read for a week."""
+    selector = f"hanse.dev/training={name},app.kubernetes.io/component!=client-log"
+    return clusters.get(edge, kind, "hanse", "-l", selector)
+
+
+@pytest.mark.promise("Deleting a training leaves nothing on any edge but its owner's logs")
 def test_deleting_a_training_in_mid_round_leaves_nothing_on_any_edge(clusters: Clusters) -> None:
     """No pod, Secret, ConfigMap or NetworkPolicy of it is left, on edges and on the hub."""
     name = "deleted"
@@ -54,9 +60,7 @@ def test_deleting_a_training_in_mid_round_leaves_nothing_on_any_edge(clusters: C
     for edge in clusters.edges:
         for kind in ("pods", "jobs", "secrets", "configmaps", "networkpolicies"):
             eventually(
-                lambda edge=edge, kind=kind: (
-                    not clusters.get(edge, kind, "hanse", "-l", f"hanse.dev/training={name}")
-                ),
+                lambda edge=edge, kind=kind: not leftovers(clusters, edge, kind, name),
                 f"no {kind} of the training on {edge}",
             )
     for kind in ("pods", "jobs", "secrets", "networkpolicies"):
@@ -367,7 +371,7 @@ def test_deleting_does_not_wait_for_an_edge_that_is_cut_off(clusters: Clusters) 
         clusters.lab.restore(edge)
     for kind in ("pods", "jobs", "secrets", "configmaps", "networkpolicies"):
         eventually(
-            lambda kind=kind: not clusters.get(edge, kind, "hanse", "-l", f"hanse.dev/training={name}"),
+            lambda kind=kind: not leftovers(clusters, edge, kind, name),
             f"no {kind} of the training on {edge}",
         )
 
