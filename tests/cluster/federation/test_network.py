@@ -144,7 +144,6 @@ def test_a_server_app_reaches_the_coordinator_and_nothing_else(
                 "name server by UDP": f"udp {address} 53",
                 "enrollment": f"tcp {leader} 8441",
                 "health": f"tcp {leader} 8081",
-                "metadata of a cloud": "tcp 169.254.169.254 80",
                 COORDINATOR: f"tcp {service} 8442",
             }
             opened = set(probes.opened_to_anybody(clusters, HUB, places, must_open_to_anybody.keys()))
