@@ -80,7 +80,7 @@ class App:
             Server(client_manager=clients, strategy=strategy).fit(1, None)
 
 
-@pytest.fixture(params=events.Sender)
+@pytest.fixture(params=[events.Sender.STRATEGY, events.Sender.OWN_LOOP, events.Sender.OLDER_API])
 def app(request: pytest.FixtureRequest, federation: fakes.Federation) -> Iterator[App]:
     server_app = App(federation, request.param)
     watching = watch.install(server_app.watcher)

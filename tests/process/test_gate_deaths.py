@@ -55,7 +55,8 @@ def audited_parts(root: Path) -> list[events.Event]:
             if (line.kind, line.message_type) == ("Sent", "train"):
                 offset = int(line.details["offset"])
                 assert offset <= covered_bytes.get(line.round, 0)
-                covered_bytes[line.round] = offset + (line.size_bytes or 0)
+                decoded_bytes = int(line.details.get("decoded_bytes", line.size_bytes or 0))
+                covered_bytes[line.round] = offset + decoded_bytes
                 parts.append(line)
         assert list(covered_bytes) == [1, 2]
         assert min(covered_bytes.values()) > SHAPE.model_bytes
