@@ -41,7 +41,7 @@ class Source:
 def opened(place: str, cluster: str, namespace: str) -> Iterator[list[Source]]:
     """place: empty for the edge of the kubeconfig. cluster: one edge of a simulation. Raises: Refused."""
     if place:
-        yield _local(Path(place) if Path(place).exists() else runs.simulation(place), cluster)
+        yield _at(Path(place)) or _of_simulation(runs.simulation(place), cluster)
         return
     if cluster:
         raise output.Refused("--cluster chooses an edge of a simulation; name the run, or use --context")
@@ -51,12 +51,17 @@ def opened(place: str, cluster: str, namespace: str) -> Iterator[list[Source]]:
         yield [kube_api.run(lambda api: _download(api, namespace, directory / "lines"))]
 
 
-def _local(place: Path, cluster: str) -> list[Source]:
-    if not place.is_dir():
+def _at(place: Path) -> list[Source]:
+    """Return the log in this file or directory, if there is one."""
+    if place.exists() and not place.is_dir():
         return [Source(str(place), [place])]
     for directory in (place, place / files.DIRECTORY, place / "state" / files.DIRECTORY):
         if directory.is_dir() and ((directory / files.HEAD).exists() or files.segments(directory)):
             return [_in_directory(str(directory), directory)]
+    return []
+
+
+def _of_simulation(place: Path, cluster: str) -> list[Source]:
     edges = {path.name: path for path in sorted((place / results.AUDIT_LOGS).glob("[!.]*"))}
     if not edges:
         raise output.Refused(

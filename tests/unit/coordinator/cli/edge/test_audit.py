@@ -92,3 +92,11 @@ def test_a_head_that_rotation_has_removed_proves_nothing():
 )
 def test_a_mistake_is_named(command, expected):
     assert expected in audit(command, 2).stderr
+
+
+def test_a_projects_folder_does_not_hide_its_simulation(tmp_path):
+    run = tmp_path / "hanse-runs" / "study-20260101-120000-1"
+    results.take_audit_logs(tmp_path, run)
+    (run / results.REPORT_FILE).write_text(json.dumps({"training": "lab/study", "state": "Completed"}))
+    (tmp_path / "study").mkdir()
+    assert "zurich: lines 1 to 3 are intact" in audit("verify study").stdout
