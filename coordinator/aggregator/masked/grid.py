@@ -1,7 +1,7 @@
 """A Grid whose Train batches are masked. The ServerApp gets the average in the name of each cluster.
 
 The steps are batches in the journal, and each follows from the replies to those before it. So a restarted
-aggregator takes the same steps, and needs no state of its own.
+aggregator takes the same steps, and needs no separate state.
 """
 
 from __future__ import annotations

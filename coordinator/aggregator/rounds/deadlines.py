@@ -29,7 +29,7 @@ def note(node: records.NodeRecord, progress: events.TransferAdvanced) -> None:
 
 
 def end_of(batch: records.BatchRecord) -> float:
-    """Return the latest deadline of the open messages. A download that stands still counts as ended."""
+    """Return the latest deadline of the open messages. A stalled download counts as ended."""
     start = max((_start(message) for message in batch.messages if message.is_open), default=batch.opened_at)
     longest = training.LONGEST_ROUND_SECONDS if batch.timeout_seconds is None else batch.timeout_seconds
     return min(start + (batch.deadline_seconds or 0), batch.opened_at + longest)

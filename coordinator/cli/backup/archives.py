@@ -1,7 +1,7 @@
 """The file of `hanse export`: a header line, a salt, a nonce, and gzipped JSON under AES-256-GCM.
 
-The key is from scrypt (RFC 7914). All of it is encrypted, not only the CA: whoever could add a token's hash
-to the file could join the next hub.
+The key is from scrypt (RFC 7914). All of it is encrypted, not only the CA: a token's hash that was added
+to the file would let a stranger join the next hub.
 """
 
 from __future__ import annotations
