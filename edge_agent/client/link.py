@@ -28,31 +28,19 @@ from federation.wire import (
     denials,
     differences,
     encoders,
+    exchange_call,
     frames,
-    keepalive,
     outbox,
     protocol,
     texts,
     transfers,
 )
 from federation.wire import hanse_pb2 as pb
-from federation.wire import limits as wire_limits
 
 import grpc  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
 import grpc.aio  # isort: skip
 
 log = logs.get_logger(__name__)
-
-CHANNEL_OPTIONS = (
-    ("grpc.max_receive_message_length", wire_limits.MAX_FRAME_BYTES),
-    ("grpc.max_send_message_length", wire_limits.MAX_FRAME_BYTES),
-    *keepalive.options(20, 10),
-    ("grpc.keepalive_permit_without_calls", 1),
-    ("grpc.http2.max_pings_without_data", 0),
-)
-"""A half-open connection is detected within half a minute, because NATs drop idle connections silently."""
-
-METHOD = "/hanse.v1.Exchange/Session"
 
 FIRST_RETRY_SECONDS = 0.1
 LONGEST_RETRY_SECONDS = 10.0
@@ -222,7 +210,7 @@ class ExchangeLink:
             try:
                 stamp = self._credentials.stamp()
                 async with self._credentials.channel(
-                    self._address, self._server_name, CHANNEL_OPTIONS
+                    self._address, self._server_name, exchange_call.CHANNEL_OPTIONS
                 ) as channel:
                     end = await self._session(channel, stamp)
                 if end is not None:
@@ -250,7 +238,9 @@ class ExchangeLink:
     async def _session(self, channel: grpc.aio.Channel, stamp: tuple[object, ...]) -> End | None:
         """Run one session. Return why it ended permanently, or None to connect again."""
         session = channel.stream_stream(
-            METHOD, request_serializer=frames.serialise, response_deserializer=frames.aggregator_frames
+            exchange_call.METHOD,
+            request_serializer=frames.serialise,
+            response_deserializer=frames.aggregator_frames,
         )
         call = session(wait_for_ready=True)
         try:

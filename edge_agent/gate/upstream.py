@@ -20,21 +20,15 @@ from edge_agent.gate import holds, routes
 from federation.api import reasons
 from federation.telemetry import logs
 from federation.trust import calls, credentials, directory
-from federation.wire import addresses, cloud_metadata, keepalive, limits, proxies
+from federation.wire import addresses, cloud_metadata, exchange_call, proxies
 
 _log = logs.get_logger(__name__)
-
-METHOD = "/hanse.v1.Exchange/Session"
 
 WINDOW_BYTES = 8 * 1024 * 1024
 """What an aggregator may send ahead of the client's reading. It fills a link of 1 Gbit/s and 60 ms."""
 
 CHANNEL_OPTIONS = (
-    ("grpc.max_receive_message_length", limits.MAX_FRAME_BYTES),
-    ("grpc.max_send_message_length", limits.MAX_FRAME_BYTES),
-    *keepalive.options(20, 10),
-    ("grpc.keepalive_permit_without_calls", 1),
-    ("grpc.http2.max_pings_without_data", 0),
+    *exchange_call.CHANNEL_OPTIONS,
     ("grpc.http2.bdp_probe", 0),
     ("grpc.http2.lookahead_bytes", WINDOW_BYTES),
     ("grpc.enable_retries", 0),
@@ -90,7 +84,7 @@ class Upstream:
             else:
                 self._holds.clear(reasons.ClusterReason.NETWORK_NOT_READY)
                 async with channel:
-                    call = channel.stream_stream(METHOD)(wait_for_ready=True)
+                    call = channel.stream_stream(exchange_call.METHOD)(wait_for_ready=True)
                     try:
                         if await self._is_admitted(call, target, stamp):
                             yield call

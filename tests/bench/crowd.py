@@ -14,12 +14,11 @@ import sys
 from pathlib import Path
 
 from federation.trust import calls, credentials
-from federation.wire import codec, frames, outbox, protocol, transfers
+from federation.wire import codec, exchange_call, frames, outbox, protocol, transfers
 from federation.wire import hanse_pb2 as pb
 
 import grpc.aio  # isort: skip  # after federation.trust
 
-from edge_agent.client import link
 
 BEGIN_TOGETHER = 50
 """How many clients connect at the same time."""
@@ -91,12 +90,14 @@ async def _run(address: str, server_name: str, directories: list[Path]) -> None:
     connecting = asyncio.Semaphore(BEGIN_TOGETHER)
 
     async def one(own: Path) -> None:
-        channel = credentials.CredentialDirectory(own).channel(address, server_name, link.CHANNEL_OPTIONS)
+        channel = credentials.CredentialDirectory(own).channel(
+            address, server_name, exchange_call.CHANNEL_OPTIONS
+        )
         async with channel:
             async with connecting:
                 await channel.channel_ready()
             call = channel.stream_stream(
-                link.METHOD,
+                exchange_call.METHOD,
                 request_serializer=frames.serialise,
                 response_deserializer=frames.aggregator_frames,
             )()

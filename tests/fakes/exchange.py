@@ -30,6 +30,7 @@ from typing import Any, Self, TypeVar
 
 from coordinator.aggregator import hub_messages
 from coordinator.aggregator.rounds import round_rules
+from federation.wire import exchange_call
 
 from federation.trust import authorisation, credentials, interceptors  # isort: skip  # before gRPC
 from federation.api import training
@@ -442,7 +443,7 @@ class Federation:
         """A session by hand, on the aggregator's event loop."""
         async with own.channel(self.address, SERVER_NAME) as channel:
             call = channel.stream_stream(
-                link.METHOD,
+                exchange_call.METHOD,
                 request_serializer=frames.serialise,
                 response_deserializer=frames.aggregator_frames,
             )()

@@ -12,11 +12,11 @@ from typing import Any
 import numpy as np
 from flwr.app import Array, ArrayRecord, ConfigRecord, MetricRecord, RecordDict
 
-from edge_agent.gate import app, config, passes, routes, server, sessions, upstream
+from edge_agent.gate import app, config, passes, routes, server, sessions
 from federation.api.release import Release
 from federation.flower import messages
 from federation.trust import calls, credentials, directory
-from federation.wire import codec, frames, outbox, transfers
+from federation.wire import codec, exchange_call, frames, outbox, transfers
 from federation.wire import hanse_pb2 as pb
 
 NAME = "client-a"
@@ -190,7 +190,7 @@ class Edge:
         holder = credentials.CredentialDirectory(self.path / "pass")
         channel = holder.channel(f"127.0.0.1:{self._gate.port}", passes.SERVER_NAME, ())
         await self._stack.enter_async_context(channel)
-        self.client.use(channel.stream_stream(upstream.METHOD)())
+        self.client.use(channel.stream_stream(exchange_call.METHOD)())
         await calls.admitted(self.client.call)
 
     async def connect(self, **hello: Any) -> pb.ClientWelcome:

@@ -19,7 +19,7 @@ from edge_agent.gate import app, config, holds, passes, routes, streaming, upstr
 from federation.audit import events, files
 from federation.flower import messages as flower_messages
 from federation.trust import authorisation, calls, credentials, directory
-from federation.wire import denials, frames, outbox, protocol
+from federation.wire import denials, exchange_call, frames, outbox, protocol
 from federation.wire import hanse_pb2 as pb
 from tests.chaos import proxy as proxies
 from tests.fakes import exchange as fakes
@@ -129,7 +129,7 @@ class Edge:
 
         async def converse() -> grpc.aio.AioRpcError | None:
             async with self.pass_.channel(self.address, passes.SERVER_NAME) as channel:
-                call = channel.stream_stream(link.METHOD)()
+                call = channel.stream_stream(exchange_call.METHOD)()
                 try:
                     await calls.admitted(call)
                     for message in (HELLO, *messages):

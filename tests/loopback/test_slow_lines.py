@@ -16,7 +16,7 @@ from edge_agent.gate import passes
 from federation.api import training
 from federation.audit import events
 from federation.flower import messages
-from federation.wire import frames, keepalive
+from federation.wire import exchange_call, frames, keepalive
 from federation.wire import hanse_pb2 as pb
 from tests.fakes import exchange as fakes
 from tests.fakes import waiting
@@ -33,7 +33,7 @@ edge = test_gate_streaming.edge
 def federation(tmp_path, request, monkeypatch):
     # On a busy machine a link stays frozen for longer than keepalive allows.
     monkeypatch.setattr(keepalive, "options", lambda *_: ())
-    monkeypatch.setattr(link, "CHANNEL_OPTIONS", ())
+    monkeypatch.setattr(exchange_call, "CHANNEL_OPTIONS", ())
     options = {"encoding": training.Encoding.DIFFERENCES, **getattr(request, "param", {})}
     with fakes.Federation(tmp_path, **options) as running:
         yield running
