@@ -61,6 +61,7 @@ class GateAccess:
             credential_directory=self.routes_directory / name / workloads.CREDENTIALS.name,
             egress_bytes_per_day=allowed.egress_bytes_per_day,
             egress_rule=allowed.egress_rule,
+            higher_limits=allowed.higher_limits,
             release=allowed.release,
             masks=allowed.masks,
             run_config=None if allowed.masks is None else assignment.run_config,

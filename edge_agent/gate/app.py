@@ -54,7 +54,7 @@ class Gate:
         self._published = routes.RouteDirectory(config.routes_directory)
         self._audit = writer.AuditLog(config.state_directory, config.cluster)
         self._open: dict[str, _OpenRoute] = {}
-        self._counts: dict[pathlib.Path, egress.DailyCount] = {}
+        self._counts = egress.Counts(config.state_directory)
         self._refreshing = asyncio.Lock()
         self.listening = asyncio.Event()
         self.port = 0
@@ -78,8 +78,7 @@ class Gate:
             finally:
                 await listener.stop(None)
                 await asyncio.gather(*(open_route.close() for open_route in self._open.values()))
-                for count in self._counts.values():
-                    count.close()
+                self._counts.close()
 
     async def _serve(self, client: passes.Pass, call: sessions.ClientCall) -> None:
         await self._refresh()
@@ -106,15 +105,12 @@ class Gate:
 
     def _outlet(self, route: routes.Route) -> sessions.Outlet:
         config = self._config
-        count_path = egress.path_of(config.state_directory, route)
-        if count_path not in self._counts:
-            self._counts[count_path] = egress.DailyCount(count_path, self._now().date())
         hold_file = holds.HoldFile(config.routes_directory, route)
         return sessions.Outlet(
             cluster=config.cluster,
             route=route,
             upstream=upstream.Upstream(route, config, hold_file),
-            egress=egress.Egress(config.cluster, route, self._counts[count_path], hold_file, self._now),
+            egress=egress.Egress(config.cluster, route, self._counts, hold_file, self._now),
             audit=self._audit,
             holds=hold_file,
             state_directory=config.state_directory,

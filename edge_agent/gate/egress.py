@@ -1,6 +1,7 @@
 """Enforces `limits.egressBytesPerDay`: counts bytes before they leave, for each rule and day (UTC).
 
 All trainings of a rule share one count. Otherwise the hub could raise the limit by starting more trainings.
+A message counts against every rule that allows its training.
 The disk has an upper bound of the count, which is raised in steps. So few messages wait for the disk, and a
 crash costs at most one step and the transfers that were under way.
 """
@@ -8,10 +9,12 @@ crash costs at most one step and the transfers that were under way.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import datetime as dt
 import hashlib
 import pathlib
 from collections.abc import Callable
+from typing import NamedTuple
 
 import pydantic
 
@@ -29,11 +32,6 @@ RETRY_SECONDS = 1.0
 
 _STORED = pydantic.TypeAdapter(tuple[dt.date, pydantic.NonNegativeInt])
 _EVERYTHING = 2**63
-
-
-def path_of(state_directory: pathlib.Path, route: routes.Route) -> pathlib.Path:
-    rule_digest = hashlib.sha256("/".join(route.limiting_rule).encode()).hexdigest()[:32]
-    return state_directory / "egress" / f"{rule_digest}.json"
 
 
 class DailyCount:
@@ -81,20 +79,48 @@ class DailyCount:
         self._bound_bytes = bound_bytes
 
 
+class Counts:
+    """The counts of all rules of one gate."""
+
+    def __init__(self, state_directory: pathlib.Path) -> None:
+        self._directory = state_directory / "egress"
+        self._by_digest: dict[str, DailyCount] = {}
+
+    def of(self, policy: str, rule: str, today: dt.date) -> DailyCount:
+        """Raises: OSError."""
+        digest = hashlib.sha256(f"{policy}/{rule}".encode()).hexdigest()[:32]
+        if digest not in self._by_digest:
+            self._by_digest[digest] = DailyCount(self._directory / f"{digest}.json", today)
+        return self._by_digest[digest]
+
+    def close(self) -> None:
+        for count in self._by_digest.values():
+            count.close()
+
+
+class _Limit(NamedTuple):
+    rule: str
+    limit_bytes: int
+    daily_count: DailyCount
+
+
 class Egress:
-    """The daily limit as it applies to one route."""
+    """The daily limits as they apply to one route."""
 
     def __init__(
         self,
         cluster: str,
         route: routes.Route,
-        count: DailyCount,
+        counts: Counts,
         hold_file: holds.HoldFile,
         now: Callable[[], dt.datetime],
     ) -> None:
+        """Raises: OSError."""
         self._cluster = cluster
-        self._route = route
-        self._count = count
+        self._limits = [
+            _Limit(rule, limit_bytes, counts.of(policy, rule, now().date()))
+            for policy, rule, limit_bytes in route.daily_limits
+        ]
         self._holds = hold_file
         self._now = now
 
@@ -105,29 +131,37 @@ class Egress:
 
         Raises: OSError; then nothing may leave.
         """
-        limit_bytes = self._route.egress_bytes_per_day
-        if limit_bytes is not None and not self._count.add(size_bytes, limit_bytes, self._now().date()):
-            hold = self._hold(size_bytes, limit_bytes)
+        if exceeded := self._add_to_all(size_bytes):
+            hold = self._hold(size_bytes, *exceeded)
             on_hold(hold)
             self._holds.show(hold)
-            while not self._count.add(size_bytes, limit_bytes, self._now().date()):  # noqa: ASYNC110  (no event reports a new day)
+            while self._add_to_all(size_bytes):  # noqa: ASYNC110  (no event reports a new day)
                 await asyncio.sleep(RETRY_SECONDS)
             self._holds.clear(hold.reason)
-        return self._count.day
+        return min((limit.daily_count.day for limit in self._limits), default=dt.date.min)
 
     def refund(self, size_bytes: int, day: dt.date) -> None:
         """Take back bytes that `spend` has counted for this day, and that have not left."""
-        if self._route.egress_bytes_per_day is not None:
-            self._count.subtract(size_bytes, day)
+        for limit in self._limits:
+            limit.daily_count.subtract(size_bytes, day)
 
-    def _hold(self, size_bytes: int, limit_bytes: int) -> holds.Hold:
-        _, rule = self._route.limiting_rule
+    def _add_to_all(self, size_bytes: int) -> _Limit | None:
+        """Count the bytes against all limits or against none. Return the limit that has no room for them."""
+        with contextlib.ExitStack() as undo:
+            for limit in self._limits:
+                if not limit.daily_count.add(size_bytes, limit.limit_bytes, self._now().date()):
+                    return limit
+                undo.callback(limit.daily_count.subtract, size_bytes, limit.daily_count.day)
+            undo.pop_all()
+        return None
+
+    def _hold(self, size_bytes: int, rule: str, limit_bytes: int, count: DailyCount) -> holds.Hold:
         limit = f"policy {rule} of {self._cluster} lets {limit_bytes:,} bytes leave in a day"
         request = "ask its owner to raise limits.egressBytesPerDay"
         until = None
         if size_bytes > limit_bytes:
             message = f"{limit}, and one message has more; use a smaller model, or {request}"
         else:
-            until = dt.datetime.combine(self._count.day + dt.timedelta(days=1), dt.time(), dt.UTC)
+            until = dt.datetime.combine(count.day + dt.timedelta(days=1), dt.time(), dt.UTC)
             message = f"{limit}, and too few are left; wait until {until:%Y-%m-%d %H:%M} UTC, or {request}"
         return holds.Hold(reasons.ClusterReason.LIMIT_EXCEEDED, message, stops_client=True, until=until)

@@ -52,8 +52,10 @@ class Route(pydantic.BaseModel):
     aggregator_server_name: str
     credential_directory: pathlib.Path
     egress_bytes_per_day: Annotated[int, pydantic.Field(ge=0)] | None = None
-    """Of all routes with the same `limiting_rule` together."""
+    """The lowest daily limit."""
     egress_rule: tuple[str, str] | None = None
+    """The policy and the rule that set it, if that is another rule."""
+    higher_limits: tuple[tuple[str, str, int], ...] = ()
     release: Release | None = None
     """None: all that the client sends leaves."""
     privacy: budget.Terms | None = None
@@ -71,9 +73,12 @@ class Route(pydantic.BaseModel):
         return self
 
     @property
-    def limiting_rule(self) -> tuple[str, str]:
-        """The policy and the rule that set `egress_bytes_per_day`."""
-        return self.egress_rule or (self.policy, self.rule)
+    def daily_limits(self) -> tuple[tuple[str, str, int], ...]:
+        """Policy, rule and bytes of each limit, the lowest first. All routes of a rule share its bytes."""
+        if self.egress_bytes_per_day is None:
+            return ()
+        policy, rule = self.egress_rule or (self.policy, self.rule)
+        return ((policy, rule, self.egress_bytes_per_day), *self.higher_limits)
 
     @property
     def terms(self) -> str:

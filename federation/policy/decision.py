@@ -85,6 +85,7 @@ class Allowed:
 
     policy: the EdgePolicy that has the rule.
     egress_rule: the policy and the rule that set the daily limit, if that is another rule.
+    higher_limits: policy, rule and bytes of the other daily limits, which other trainings can use up.
     privacy: set by `private_data` for a private data set.
     other_rules: those that allow the training too.
     """
@@ -94,6 +95,7 @@ class Allowed:
     policy: str = ""
     egress_bytes_per_day: int | None = None
     egress_rule: tuple[str, str] | None = None
+    higher_limits: tuple[tuple[str, str, int], ...] = ()
     release: release_api.Release | None = None
     masks: members.Masks | None = None
     privacy: budget.Terms | None = None
@@ -258,6 +260,11 @@ def _by_strictest(request: Request, allowing: Sequence[rules.Rule]) -> Decision:
         signed_by=_signatures(request, rule),
         egress_bytes_per_day=limiting.egress_bytes_per_day,
         egress_rule=None if limiting is rule else (limiting.policy, limiting.name),
+        higher_limits=tuple(
+            (other.policy, other.name, other.egress_bytes_per_day)
+            for other in by_egress[1:]
+            if other.egress_bytes_per_day is not None
+        ),
         release=rule.release,
         other_rules=tuple(other.name for other in allowing if other is not rule),
     )

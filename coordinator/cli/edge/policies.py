@@ -241,7 +241,7 @@ def _lines(document: dict[str, Any]) -> Iterator[str]:
     yield from document.get("signatures", ())
     yield f"{document['decision']}: {tables.plain(cause)}"
     if other_rules := document.get("otherRules"):
-        yield f"Also allowed by {', '.join(other_rules)}. A release and the lowest daily limit win."
+        yield f"Also allowed by {', '.join(other_rules)}. Any release and all daily limits apply."
     if "leaves" in document:
         yield "What can leave:"
         yield from (f"  {tables.plain(sentence)}" for sentence in document["leaves"])

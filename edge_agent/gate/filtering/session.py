@@ -46,6 +46,7 @@ _UNRELATED_TO_CONTENT = {
     "rounds",
     "egress_bytes_per_day",
     "egress_rule",
+    "higher_limits",
 }
 """Fields of a route that may change while a stored reply stays valid."""
 

@@ -6,9 +6,11 @@ import datetime as dt
 import pathlib
 import random
 
+import pytest
+
 from edge_agent.agent import gate_access
 from edge_agent.datasets import offers
-from edge_agent.gate import egress
+from edge_agent.gate import egress, holds
 from federation.api import policy
 from federation.policy import decision
 from federation.wire import assignments
@@ -47,17 +49,39 @@ def test_a_damaged_count_closes_the_gate_for_one_day(tmp_path: pathlib.Path) -> 
     assert egress.DailyCount(tmp_path / "count", NEXT_DAY).add(1, LIMIT, NEXT_DAY)
 
 
-def test_trainings_with_different_releases_share_the_count_of_a_common_limit(tmp_path: pathlib.Path) -> None:
+class Held(Exception):
+    pass
+
+
+def give_up(hold: holds.Hold) -> None:
+    raise Held(hold.message)
+
+
+def outlets(tmp_path: pathlib.Path, **fields: object) -> list[egress.Egress]:
+    """Of three trainings under a common limit of 1,000 bytes. The first two also have rules with `fields`."""
     rules = [
-        {"name": "all", "limits": {"egressBytesPerDay": "1Ki"}},
-        *({"name": name, "trainings": [{"name": name}], "release": {}} for name in ("heart", "lungs")),
+        {"name": "all", "limits": {"egressBytesPerDay": "1000"}},
+        *({"name": name, "trainings": [{"name": name}], **fields} for name in ("heart", "lungs")),
     ]
     owners = policy.EdgePolicy.model_validate({"metadata": {"name": "owner"}, "spec": {"rules": rules}})
-    gate, count_paths = gate_access.GateAccess(tmp_path, tmp_path, tmp_path), set()
-    for name in ("heart", "lungs", "unfiltered"):
+    gate, counts = gate_access.GateAccess(tmp_path, tmp_path, tmp_path), egress.Counts(tmp_path)
+    now, limited = dt.datetime.combine(DAY, dt.time(), dt.UTC), []
+    for name in ("heart", "lungs", "liver"):
         assignment = assignments.Assignment(name, "lab", name, "rows", "", "tiny:app", "", "hub", "{}")
         request = decision.Request("hub", "north", "lab", name, "rows", "", "", declared_examples=20)
-        allowed = decision.decide(request, [owners], dt.datetime.combine(DAY, dt.time(), dt.UTC))
+        allowed = decision.decide(request, [owners], now)
         route = gate.route_of("hub", assignment, allowed, offers.Offer("rows", 20))
-        count_paths.add(egress.path_of(tmp_path, route))
-    assert len(count_paths) == 1
+        limited.append(egress.Egress("north", route, counts, holds.HoldFile(tmp_path, route), lambda: now))
+    return limited
+
+
+@pytest.mark.parametrize("fields", [{"release": {}}, {"limits": {"egressBytesPerDay": "600"}}])
+async def test_trainings_with_rules_of_their_own_share_a_common_limit(
+    tmp_path: pathlib.Path, fields: dict[str, object]
+) -> None:
+    heart, lungs, liver = outlets(tmp_path, **fields)
+    await heart.spend(500, give_up)
+    await liver.spend(100, give_up)
+    with pytest.raises(Held, match="policy all of north lets 1,000 bytes"):
+        await lungs.spend(401, give_up)
+    await lungs.spend(400, give_up)  # the refused bytes count nowhere

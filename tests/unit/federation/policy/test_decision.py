@@ -95,14 +95,18 @@ def test_a_whole_rule_that_fits_allows() -> None:
     )
 
 
-def test_the_lowest_daily_limit_of_the_allowing_rules_applies() -> None:
+def test_the_daily_limits_of_all_allowing_rules_apply() -> None:
     decision = decide(
         {"name": "any"},
         {"name": "large", "limits": {"egressBytesPerDay": "1Gi"}},
         {"name": "small", "limits": {"egressBytesPerDay": "2Ki"}},
     )
     assert decision == policy.Allowed(
-        "small", policy="owner", egress_bytes_per_day=2048, other_rules=("any", "large")
+        "small",
+        policy="owner",
+        egress_bytes_per_day=2048,
+        higher_limits=(("owner", "large", 2**30),),
+        other_rules=("any", "large"),
     )
 
 
