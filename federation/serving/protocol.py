@@ -6,6 +6,7 @@ clients of Triton and KServe use by default). The header JSON_LENGTH then has th
 Three additions: `null` in a floating-point tensor is NaN, because JSON has no NaN, in requests and answers.
 Whole numbers are accepted for floating-point inputs. A model that describes its inputs also takes plain
 values by name: {"age": 78}, or {"age": [78, 41]} for two rows. A list of such rows gets a list of rows back.
+Their names may have any case, as the headers of tables do.
 
 Source: https://github.com/kserve/open-inference-protocol (specification/protocol/inference_rest.md), and
 https://github.com/triton-inference-server/server (docs/protocol/extension_binary_data.md).
@@ -13,6 +14,7 @@ https://github.com/triton-inference-server/server (docs/protocol/extension_binar
 
 from __future__ import annotations
 
+import collections
 import dataclasses
 import json
 import math
@@ -147,7 +149,7 @@ def read(
         return Request(_from_plain(_columns(rows, inputs, optional), inputs, optional), rows=len(rows))
     content = head_of(body, json_length)
     if inputs and content and "inputs" not in content:
-        return Request(_from_plain(content, inputs, optional))
+        return Request(_from_plain(_respelled(content, _spellings(inputs)), inputs, optional))
     tensors: Tensors = {}
     input_entries = _objects(content, "inputs")
     if not input_entries:
@@ -166,12 +168,35 @@ def read(
     return Request(tensors, identifier, _wanted(content, is_binary), is_binary)
 
 
+def _spellings(inputs: Sequence[Tensor]) -> dict[str, str]:
+    """Return the inputs' names by their folded form, except those that differ only in case."""
+    counts = collections.Counter(_folded(tensor.name) for tensor in inputs)
+    return {_folded(tensor.name): tensor.name for tensor in inputs if counts[_folded(tensor.name)] == 1}
+
+
+def _folded(name: str) -> str:
+    return name.strip().casefold()
+
+
+def _respelled(row: Mapping[str, Any], spellings: Mapping[str, str]) -> dict[str, Any]:
+    """Return plain values under the names of the model's inputs. Raises: InvalidRequest."""
+    values = {}
+    for key, value in row.items():
+        name = spellings.get(_folded(key), key)
+        if name in values:
+            raise InvalidRequest(f"input {name} is given twice")
+        values[name] = value
+    return values
+
+
 def _columns(rows: Sequence[Any], inputs: Sequence[Tensor], optional: frozenset[str]) -> dict[str, list[Any]]:
     """Return rows as lists by name, with null for an optional value that a row lacks."""
     if not rows or not all(isinstance(row, dict) and row for row in rows):
         raise WrongForm("the body must be a JSON object, or a list with one for each row")
     if len(rows) > (limit := MAXIMUM_ROW_CELLS // len(inputs)):
         raise InvalidRequest(f"this model takes at most {limit} rows in a list; send fewer at once")
+    spellings = _spellings(inputs)
+    rows = [_respelled(row, spellings) for row in rows]
     names: set[str] = set()
     for number, row in enumerate(rows, start=1):
         try:

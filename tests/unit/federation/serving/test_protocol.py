@@ -165,3 +165,16 @@ def test_plain_values_are_one_row_or_several() -> None:
     assert protocol.read(b'{"point": [[1, 2], [3, 4]]}', None, inputs).inputs["point"].shape == (2, 2)
     with pytest.raises(protocol.InvalidRequest, match="differ in length"):
         protocol.read(b'{"point": [[1, 2], [3], [4, 5, 6]]}', None, inputs)
+
+
+def test_plain_values_are_named_in_any_case_unless_that_is_ambiguous() -> None:
+    inputs, optional = (
+        [protocol.Tensor(name, "FP64") for name in ("age", "pH", "PH")],
+        frozenset({"pH", "PH"}),
+    )
+    assert set(protocol.read(b'{"Age ": 63, "PH": 7}', None, inputs, optional).inputs) == {"age", "PH"}
+    rows = protocol.read(b'[{"AGE": 63}, {"age": 41}]', None, inputs, optional)
+    assert rows.inputs["age"].tolist() == [63, 41]
+    for body, cause in ((b'{"age": 1, "Age": 2}', "age is given twice"), (b'{"ph": 7}', "no input ph")):
+        with pytest.raises(protocol.InvalidRequest, match=cause):
+            protocol.read(body, None, inputs, optional)
