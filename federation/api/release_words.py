@@ -55,7 +55,8 @@ def _arrays(release: api.Release) -> list[str]:
     if not release.arrays:
         return ["No arrays leave."]
     subject = "All arrays" if "*" in release.arrays else f"Arrays named {', '.join(release.arrays)}"
-    lines = [f"{subject} leave, in the shapes that the hub sent, up to {release.array_bytes:,} bytes."]
+    limit = f"up to {release.array_bytes:,} bytes (release.maximumArrayBytes)"
+    lines = [f"{subject} leave, in the shapes that the hub sent, {limit}."]
     if release.clip_norm:
         lines.append(f"Their change is clipped to a norm of {release.clip_norm}.")
     if release.round_to:

@@ -68,6 +68,7 @@ def _next_steps(sweep: sweeps.Sweep, picture: Path | None) -> Iterator[tuple[str
         direction = "highest" if selection.is_maximised(ranking, metric) else "lowest"
         yield "best", f"{best.notes.name} has the {direction} {metric}"
         yield "its results", str(best.directory)
+        yield "its report", output.command("report", shlex.quote(best.run))
     if picture:
         yield "picture", str(picture)
     yield "next", output.command("runs", "list", "--tag", sweep.tag)

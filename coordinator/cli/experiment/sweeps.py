@@ -25,7 +25,7 @@ from coordinator.display import sweep_picture, view
 from federation import scratch, training_status
 from federation.apps.errors import AppError
 from federation.telemetry import app_metrics
-from simulations.local import checkpoints, earlier_runs, preflight, processes, run_notes, scenario
+from simulations.local import checkpoints, earlier_runs, engine, preflight, processes, run_notes, scenario
 from simulations.local.errors import SimulationError
 
 MAX_PARALLEL = 64
@@ -111,7 +111,7 @@ class Sweep:
 
         async def work() -> None:
             while not self.is_interrupted and (trial := next(queue, None)):
-                await _run_trial(trial, _Progress(trial.label, display))
+                await _run_trial(trial, _Progress(trial.label, display, is_first=trial is self.trials[0]))
                 with contextlib.suppress(*view.OUTPUT_LOST):
                     self._report(trial, display)
 
@@ -171,7 +171,8 @@ class Sweep:
 class _Progress(view.View):
     """Shows the notes of one run, and now and then the round of a long one."""
 
-    def __init__(self, label: str, display: view.View) -> None:
+    def __init__(self, label: str, display: view.View, *, is_first: bool) -> None:
+        self._is_first = is_first
         self._label = label
         self._display = display
         self._shown_at = time.monotonic()
@@ -184,7 +185,10 @@ class _Progress(view.View):
 
     def note(self, text: str) -> None:
         with contextlib.suppress(*view.OUTPUT_LOST):
-            self._display.note(f"{self._label}: {text}")
+            if text != engine.NO_ISOLATION:
+                self._display.note(f"{self._label}: {text}")
+            elif self._is_first:
+                self._display.note(text)
 
 
 async def _run_trial(trial: Trial, display: view.View) -> None:

@@ -46,4 +46,4 @@ def _record(confusion, loss, classes):
 
 
 def _names(classes):
-    return [name.replace("/", "|") for name in classes]
+    return [name.replace("/", "\N{DIVISION SLASH}") for name in classes]  # "/" separates the parts of a name
