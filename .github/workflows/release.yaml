@@ -15,6 +15,23 @@ env:
   REGISTRY: ghcr.io/${{ github.repository }}
 
 jobs:
+  tests:
+    runs-on: ubuntu-24.04
+    # Tests fetch Debian's packages.
+    container: {image: "python:3.11-bookworm", options: --init}
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        # The tests of upgrades install earlier commits.
+        with: {persist-credentials: false, fetch-depth: 0}
+      - uses: azure/setup-helm@v4
+        with: {version: v4.2.0}
+      - uses: azure/setup-kubectl@v4
+        with: {version: v1.34.3}
+      - run: apt-get update && git config --global --add safe.directory "$PWD"
+      # This container can run API servers but no lab. With CI=true, leaving out the labs would be an error.
+      - run: CI=false make lint test CLUSTERS=1
+
   files:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
@@ -24,7 +41,6 @@ jobs:
       - uses: azure/setup-helm@v4
         with: {version: v4.2.0}
       - run: make dist-notes ARGS="--git-tag $GITHUB_REF_NAME"
-      - run: make lint
       - run: make dist-wheel dist-manifests dist-charts
       - uses: actions/upload-artifact@v4
         with: {name: files, path: dist, if-no-files-found: error}
@@ -51,7 +67,7 @@ jobs:
           if-no-files-found: error
 
   publish:
-    needs: images
+    needs: [tests, images]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:

@@ -8,6 +8,7 @@ import json
 import re
 import socket
 import subprocess
+import sys
 import zipfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -15,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from federation.release import VERSION
-from simulations.lab import images
+from simulations.lab import images, programs
 from simulations.lab.images import archive
 from tests.cluster import labs
 from tests.fakes import controlplane, fast_yaml, helm
@@ -27,9 +28,30 @@ pytestmark = pytest.mark.process
 WORKFLOW = ROOT / ".github/workflows/release.yaml"
 
 
+def make(target: str, directory: Path, options: str = "", registry: str = "own.example/hanse") -> None:
+    """Run a target in the environment of the tests, which stays as it is."""
+    environment = ("ENVIRONMENT=true", f"BIN={Path(sys.executable).parent}")
+    run(
+        "make",
+        "-C",
+        ROOT,
+        target,
+        *environment,
+        f"REGISTRY={registry}",
+        f"ARGS=--directory={directory} {options}",
+    )
+
+
 def test_the_workflow_runs_every_step_through_make() -> None:
     targets = " ".join(re.findall(r"run: make ([a-z -]+)", WORKFLOW.read_text())).split()
     assert set(re.findall(r"releasing (\S+)", run("make", "-nC", ROOT, *targets))) == set(releasing.STEPS)
+
+
+def test_nothing_is_published_before_the_tests_have_passed() -> None:
+    jobs = fast_yaml.load(WORKFLOW.read_text())["jobs"]
+    assert [name for name, job in jobs.items() if "permissions" in job] == ["publish"]
+    commands = [step.get("run", "") for name in jobs["publish"]["needs"] for step in jobs[name]["steps"]]
+    assert any("make lint test" in command for command in commands)
 
 
 @pytest.mark.full
@@ -38,7 +60,7 @@ def test_actionlint_accepts_the_workflow() -> None:
 
 
 def test_the_notes_are_this_versions_section_of_the_changelog(tmp_path: Path) -> None:
-    releasing.main(["dist-notes", f"--directory={tmp_path}", f"--git-tag=v{VERSION}"])
+    make("dist-notes", tmp_path, f"--git-tag=v{VERSION}")
     notes = (tmp_path / "notes.md").read_text()
     assert f"## {VERSION}\n\n{notes}\n## " in (ROOT / "CHANGELOG.md").read_text()
     assert "\n## " not in notes
@@ -60,7 +82,7 @@ def test_a_mistake_is_named(tmp_path: Path, arguments: str, message: str) -> Non
 
 
 def test_install_files_are_complete_and_name_the_releases_images(tmp_path: Path) -> None:
-    releasing.main(["dist-manifests", f"--directory={tmp_path}", "--registry=own.example/Team/"])
+    make("dist-manifests", tmp_path, registry="own.example/Team/")
     for side, targets in (("hub", ["coordinator"]), ("edge", ["edge-agent", "client"])):
         text = (tmp_path / f"{side}-install.yaml").read_text()
         kinds = [manifest["kind"] for manifest in fast_yaml.load_all(text)]
@@ -78,8 +100,17 @@ def test_images_have_the_pages_that_hanse_serves() -> None:
 
 
 @pytest.mark.full
-def test_the_wheel_installs_edges_of_its_own_version(tmp_path: Path) -> None:
-    releasing.main(["dist-wheel", f"--directory={tmp_path}"])
+def test_make_dist_writes_a_whole_release_of_one_version(tmp_path: Path) -> None:
+    make("dist", tmp_path, "--targets=client")
+    image = f"client_{VERSION}_{programs.architecture()}"
+    (readme_file,) = re.findall(r"kubectl apply --server-side -f (\S+)", (ROOT / "README.md").read_text())
+    assert {path.name for path in tmp_path.glob("[!.]*")} == {
+        *(readme_file, "edge-install.yaml", "notes.md", f"{image}.tar", f"{image}.spdx.json"),
+        *(f"hanse-hub-{VERSION}.tgz", f"hanse-edge-{VERSION}.tgz"),
+        *(f"hanse-{VERSION}.tar.gz", f"hanse-{VERSION}-py3-none-any.whl"),
+    }
+    hub = helm.run("template", "hanse", str(tmp_path / f"hanse-hub-{VERSION}.tgz"))
+    assert f"own.example/hanse/coordinator:{VERSION}" in hub
     with zipfile.ZipFile(tmp_path / f"hanse-{VERSION}-py3-none-any.whl") as wheel:
         assert f"newTag: {VERSION}" in wheel.read("manifests/release/kustomization.yaml").decode()
 
