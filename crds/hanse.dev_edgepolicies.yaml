@@ -271,6 +271,32 @@ spec:
                             type: integer
                             format: int64
                         type: object
+                      queue:
+                        description: queue lets Kueue decide when clients run; without Kueue it has no effect. If
+                          several rules with a queue allow a training, the first by the names of policy and rule
+                          applies. A change moves clients when they wait. For a private data set, one Job holds
+                          the quota of all copies with pods that are never scheduled. That does not work with Kueue's
+                          waitForPodsReady, or beside a LocalQueue named default. No default. May change at any
+                          time.
+                        properties:
+                          name:
+                            description: 'name is a LocalQueue in the agent''s namespace. Its ClusterQueue must
+                              cover all that clients request: cpu, memory and their GPUs. Required. At most 63 characters.
+                              May change at any time.'
+                            maxLength: 63
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                          priorityClass:
+                            description: priorityClass is a WorkloadPriorityClass; without it, the priority of the
+                              pod applies. No default. At most 63 characters. May change at any time.
+                            maxLength: 63
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                          - name
+                        type: object
                       release:
                         description: release specifies what may leave the edge; without it, all that the app sends.
                           No default. May change at any time.

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import dataclasses
 import secrets
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -21,6 +22,7 @@ from edge_agent.serving import model_servers
 from federation.api import dataset_privacy
 from federation.kube import client, errors
 from federation.policy import decision
+from federation.runtime import jobs as runtime_jobs
 from federation.runtime import pods as runtime_pods
 from federation.runtime import port
 from federation.telemetry import logs
@@ -135,13 +137,32 @@ class KubernetesBackend(backends.Backend):
             else await self.servers.kept_model(assignment, is_filtered=allowed.release is not None)
         )
         prepared = workloads.Prepared(pass_files, archive, gate, state_key, state, models, exit_addresses)
+        if allowed.queue is not None and not await runtime_jobs.has_kueue(self._api, name):
+            allowed = dataclasses.replace(allowed, queue=None)  # copies then need no reservation
         return workloads.pod(hub, assignment, allowed, offer, prepared, self._settings)
+
+    async def _on_reserved_nodes(self, client: port.Workload) -> port.Workload:
+        """Return the client for the nodes whose quota Kueue has reserved. Raises: RuntimeFailure."""
+        if not client.pod.queue_labels:
+            return client
+        name = copy_workloads.reservation_name(client.name)
+        try:
+            spec = (await self._api.get("Job", name, client.pod.namespace))["spec"]["template"]["spec"]
+        except errors.KubernetesError as error:
+            raise runtime_jobs.not_started(name, error) from error
+        pod = dataclasses.replace(
+            client.pod,
+            node_selector=spec.get("nodeSelector", {}),
+            tolerations=tuple(spec.get("tolerations", ())),
+        )
+        return dataclasses.replace(client, pod=pod)
 
     async def division_workload(
         self, client: port.Workload, offer: offers.Offer, order: division.Order
     ) -> port.Workload:
         if not self._settings.agent_image:
             raise port.RuntimeFailure("the agent does not know its own image; set kubernetes.agentImage")
+        client = await self._on_reserved_nodes(client)
         return copy_workloads.division_pod(client, offer, order, self._settings.agent_image)
 
     async def copy_workload(
@@ -157,7 +178,7 @@ class KubernetesBackend(backends.Backend):
         name = copy_workloads.name_of(client.name, copy)
         state, state_key = await self._state(name, assignment, needs_claim=takes_turns)
         return copy_workloads.copy_pod(
-            client,
+            await self._on_reserved_nodes(client),
             offer,
             order,
             copy,

@@ -18,7 +18,8 @@ A client of an earlier agent is still running:
     ClientFound Running -> as above; the app and the certificate are fetched if the client must be restarted
 
 Under a rule with `release`, a client is *concealed* once it has run: the app chooses its exit codes, last
-words and the moments of its ends. Reports then depend only on the hub, the policy and the gate.
+words and the moments of its ends. Reports then depend only on the hub, the policy, the gate and the queue.
+A wait for quota stays concealed if the client's own end has caused it.
 """
 
 from __future__ import annotations
@@ -75,6 +76,7 @@ class Trigger(enum.Enum):
     REFUSED = "policy refuses it"
     DEFERRED = "policy lets it wait"
     CHANGED = "the hub changed it"
+    REQUEUED = "policy names another queue while it waits"
     WITHDRAWN = "no longer wanted"
     PREPARED = "app and credentials are here"
     NOT_PREPARED = "cannot be prepared"
@@ -124,6 +126,7 @@ TRANSITIONS: Mapping[State, Mapping[Trigger, State]] = {
         Trigger.REFUSED: State.STOPPING,
         Trigger.DEFERRED: State.STOPPING,
         Trigger.CHANGED: State.STOPPING,
+        Trigger.REQUEUED: State.STOPPING,
         Trigger.READDRESSED: State.STOPPING,
         Trigger.ON_HOLD: State.STOPPING,
         Trigger.WITHDRAWN: State.STOPPING,
@@ -170,10 +173,17 @@ class _Entry:
     is_filtered: bool = False
     has_run: bool = False
     runs_copies: bool = False
+    started_under: policy.Allowed | None = None
+    waits_for_quota: bool = False
+    ended_by_itself: bool = False
 
     @property
     def is_concealed(self) -> bool:
         return self.is_filtered and self.has_run
+
+    @property
+    def shows_quota_wait(self) -> bool:
+        return self.waits_for_quota and not (self.is_concealed and self.ended_by_itself)
 
     @property
     def prepared(self) -> bool:
@@ -218,6 +228,8 @@ class Table:
     def appears_running(self, uid: str) -> bool:
         """Whether the client's route is open. That of a concealed client does not close when it ends."""
         entry = self._entries[uid]
+        if entry.shows_quota_wait:  # otherwise the gate would answer with an error after its deadline
+            return False
         if entry.is_concealed:
             is_filtered = isinstance(entry.decision, policy.Allowed) and entry.decision.release is not None
             return is_filtered and not entry.assignment.on_hold
@@ -311,6 +323,8 @@ class Table:
         for uid, assignment in assigned.items():
             entry = self._entries.setdefault(uid, _Entry(assignment))
             before, entry.assignment = entry.assignment, assignment
+            if before.on_hold:  # every client enters its queue again, however it has ended
+                entry.ended_by_itself = False
             if entry.state is State.RUNNING:
                 entry.running_generation = assignment.generation
             if before.rounds != assignment.rounds and entry.state is State.RUNNING:
@@ -347,6 +361,10 @@ class Table:
             if was_concealed and not entry.is_filtered and state in (State.FAILED, State.ENDED):
                 self._move(entry, Trigger.CHANGED)  # the hub believes that it runs
                 return
+            entry.started_under = entry.started_under or entry.decision  # of a client that was taken over
+            if entry.waits_for_quota and entry.started_under.queue != entry.decision.queue:
+                self._move(entry, Trigger.REQUEUED)
+                return
         trigger = _trigger_of(entry.decision)
         if trigger is not None and trigger in TRANSITIONS[state]:
             self._move(entry, trigger)
@@ -380,6 +398,7 @@ class Table:
         if target is None or target is entry.state:
             return
         uid, came_from, entry.state, entry.due_at = entry.assignment.uid, entry.state, target, None
+        entry.waits_for_quota = False
         if target is State.STOPPING:
             self._instructions.append(facts.StopClient(uid))
             self._report_decision(entry)
@@ -432,7 +451,7 @@ class Table:
 
     def _start(self, now: float, entry: _Entry) -> None:
         assert isinstance(entry.decision, policy.Allowed)  # READY is only reached with an Allowed decision
-        entry.started_at = now
+        entry.started_at, entry.started_under = now, entry.decision
         entry.running_address = entry.assignment.aggregator_address
         entry.running_generation = entry.assignment.generation
         entry.runs_copies = entry.decision.privacy is not None
@@ -443,9 +462,11 @@ class Table:
         self, now: float, entry: _Entry, fact: facts.ClientStarted | facts.ClientWaiting
     ) -> None:
         if isinstance(fact, facts.ClientWaiting):
+            entry.waits_for_quota = fact.reason == reasons.ClusterReason.WAITING_FOR_QUOTA
             self._report(entry, facts.Reported.WAITING, fact.reason, fact.message)
             return
         entry.started_at, entry.has_run = now, True
+        entry.waits_for_quota = entry.ended_by_itself = False
         self._report(entry, facts.Reported.RUNNING, "", "the client is running")
 
     def _gate_holds(self, entry: _Entry, fact: facts.GateHolds) -> None:
@@ -467,6 +488,7 @@ class Table:
             return
         if entry.state is not State.RUNNING:
             return
+        entry.ended_by_itself = True
         if fact.exit_code == 0:
             self._move(entry, Trigger.CLIENT_ENDED)
             self._report(
@@ -519,6 +541,11 @@ def _concealing_report(entry: _Entry) -> facts.Report | None:
         return _decision_report(entry)
     if entry.assignment.on_hold:
         return facts.Report(uid, facts.Reported.PREPARING, "", "prepared; waits until the training resumes")
+    if entry.shows_quota_wait:
+        message = "it waits for quota, and starts again when the edge's Kueue admits it"
+        return facts.Report(
+            uid, facts.Reported.WAITING, str(reasons.ClusterReason.WAITING_FOR_QUOTA), message
+        )
     if entry.hold is not None and entry.hold.reason:
         return facts.Report(uid, facts.Reported.WAITING, str(entry.hold.reason), entry.hold.message)
     return facts.Report(uid, facts.Reported.RUNNING, "", "the gate answers for the client")

@@ -318,6 +318,7 @@ def pod(
             node_selector=dict(settings.node_selector),
             tolerations=settings.tolerations,
             restarts_in_place=assignment.maximum_restarts,
+            queue_labels={} if allowed.queue is None else allowed.queue.labels,
             check=None
             if allowed.release is None
             else _network_check(client_config, settings, resources(assignment, allowed)),

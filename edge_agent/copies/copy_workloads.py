@@ -24,7 +24,7 @@ SUMMARY_NAME = "summary.json"
 SOURCE = pathlib.Path("/hanse/data-set")
 _ORDER_NAME = "order.json"
 _PROGRAM = ("-P", "-m", "edge_agent.parts", "--order")
-_NAME = re.compile(r"(client-.*-[0-9a-f]{10})-([0-9]{1,3}|data)")
+_NAME = re.compile(r"(client-.*-[0-9a-f]{10})-([0-9]{1,3}|data|room)")
 
 
 def name_of(client: str, copy: int | None) -> str:
@@ -32,8 +32,12 @@ def name_of(client: str, copy: int | None) -> str:
     return f"{client}-{'data' if copy is None else copy}"
 
 
+def reservation_name(client: str) -> str:
+    return f"{client}-room"
+
+
 def client_of(name: str) -> str:
-    """Return the client to which a copy or a division belongs. Any other name is returned as it is."""
+    """Return the client to which a copy, a division or a reservation belongs; any other name as it is."""
     return match[1] if (match := _NAME.fullmatch(name)) else name
 
 
@@ -72,6 +76,30 @@ def copy_process(
         argv=(*client.argv[:-1], str(directory / workloads.CONFIG_NAME)),
         directory=directory,
         files={workloads.CONFIG_NAME: settings.model_dump_json().encode(), **pass_files},
+    )
+
+
+def reservation(client: port.Workload, copies: int) -> port.Workload:
+    """Return the workload that holds the quota of this many copies. The copies are in no queue themselves.
+
+    A copy that waited for quota would count as no change, and spend budget. And the hub could tell from the
+    free quota whether a copy has ended, which may depend on a person.
+    """
+    return port.Workload(
+        name=reservation_name(client.name),
+        argv=("python3", "-c", ""),
+        directory=workloads.CONFIG_DIRECTORY,
+        resources=client.resources,
+        image=client.image,
+        pod=port.Pod(
+            namespace=client.pod.namespace,
+            labels=client.pod.labels,
+            egress=(),
+            node_selector=client.pod.node_selector,
+            tolerations=client.pod.tolerations,
+            queue_labels=client.pod.queue_labels,
+            reserved_pods=copies,
+        ),
     )
 
 
@@ -138,6 +166,7 @@ def copy_pod(
             mounts=(part, saved, scratch),
             secret_directories={workloads.CREDENTIALS: dict(pass_files)},
             preparation=preparation,
+            queue_labels={},
         ),
     )
 

@@ -1,7 +1,8 @@
 """Runs the copies of private trainings. To the rest of the agent, the copies of one training are one client.
 
 That client has started once the data are divided, and ends only when it is stopped. Whether a copy starts,
-fails or ends may depend on a person, so only the owner's log shows it.
+fails or ends may depend on a person, so only the owner's log shows it. In a queue, the client waits
+whenever its reservation has no quota.
 """
 
 from __future__ import annotations
@@ -44,6 +45,7 @@ class _Group:
     directory: pathlib.Path
     stopping: asyncio.Event = dataclasses.field(default_factory=asyncio.Event)
     ended: asyncio.Event = dataclasses.field(default_factory=asyncio.Event)
+    has_quota: asyncio.Event = dataclasses.field(default_factory=asyncio.Event)
     summary: division.Summary | None = None
     """Set once the copies may run."""
 
@@ -73,6 +75,9 @@ class Supervisor:
             elif isinstance(event, port.Exited):
                 if (ending := self._exits.pop(event.name, None)) is not None:
                     ending.set_result(event)
+            elif event.name == copy_workloads.reservation_name(client):
+                if event.name in self._exits and client in self._groups:  # not that of an earlier agent
+                    self._quota_changed(self._groups[client], event)
             elif isinstance(event, port.Waiting):
                 _log.warning("copy waits", name=event.name, reason=event.reason, message=event.message)
                 if event.name == copy_workloads.name_of(client, None):
@@ -106,7 +111,7 @@ class Supervisor:
         if group is None or group.summary is None or route.privacy is None:
             return False
         group.protection = route.privacy
-        return True
+        return group.has_quota.is_set()
 
     def sentence(self, dataset: str) -> str:
         """Return what the owner should know about the copies on a data set."""
@@ -130,9 +135,53 @@ class Supervisor:
         self._is_clean.set()
 
     async def _supervise(self, group: _Group) -> None:
+        await self._is_clean.wait()
+        is_over = asyncio.Event()
+        async with asyncio.TaskGroup() as reserving:
+            if group.client.pod.queue_labels:
+                reserving.create_task(self._keep_reserved(group, is_over))
+                await tasks.together(group.has_quota.wait(), group.stopping.wait())
+            else:
+                group.has_quota.set()
+            outcome = await self._run_copies(group)
+            is_over.set()
+        del self._groups[group.client.name]
+        self._events.put_nowait(outcome)
+        group.ended.set()
+
+    async def _keep_reserved(self, group: _Group, is_over: asyncio.Event) -> None:
+        failures = 0
+        while not is_over.is_set():
+            reservation = copy_workloads.reservation(group.client, max(map(len, group.protection.turns)))
+            reason, message = port.WAITING_FOR_QUOTA, "Its Job was removed, and enters the queue again."
+            try:
+                await self._run(reservation, is_over, lambda: 0)
+            except port.RuntimeFailure as error:
+                reason, message = reasons.ClusterReason.NOT_ADMITTED, f"It cannot enter its queue: {error}"
+            if not is_over.is_set():
+                self._quota_changed(group, port.Waiting(reservation.name, reason, message))
+            await tasks.at_most(backoff.seconds(failures, 1.0, LONGEST_DELAY_SECONDS), is_over.wait())
+            failures += 1
+
+    def _quota_changed(self, group: _Group, event: port.Started | port.Waiting) -> None:
+        if isinstance(event, port.Waiting):
+            group.has_quota.clear()
+            self._events.put_nowait(dataclasses.replace(event, name=group.client.name))
+        else:
+            group.has_quota.set()
+            self._report_start(group)
+
+    def _report_start(self, group: _Group) -> None:
+        if group.summary is not None and group.has_quota.is_set():
+            self._events.put_nowait(
+                port.Started(group.client.name, f"{group.protection.privacy.parts} copies")
+            )
+
+    async def _run_copies(self, group: _Group) -> port.Exited:
         name = group.client.name
         outcome = port.Exited(name, 0, None)
-        await self._is_clean.wait()
+        if group.stopping.is_set():
+            return outcome
         try:
             order = await self._divide(group)
         except (offers.DatasetUnavailable, port.RuntimeFailure, OSError) as error:
@@ -146,11 +195,9 @@ class Supervisor:
         else:
             if order is not None:
                 self._problems.pop(group.offer.name, None)
-                self._events.put_nowait(port.Started(name, f"{order.privacy.parts} copies"))
+                self._report_start(group)
                 await self._take_turns(group, order)
-        del self._groups[name]
-        self._events.put_nowait(outcome)
-        group.ended.set()
+        return outcome
 
     async def _divide(self, group: _Group) -> division.Order | None:
         """Return how the data are divided; None if the group was stopped first."""
@@ -226,6 +273,8 @@ class Supervisor:
 
 
 def _current_turn(group: _Group) -> range:
+    if not group.has_quota.is_set():
+        return range(0)
     turns = group.protection.turns
     return turns[(notes.read(group.directory, notes.TURN) or 0) % len(turns)]
 

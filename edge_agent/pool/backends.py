@@ -63,7 +63,9 @@ class DirectBackend(PooledBackend):
         self, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
     ) -> workloads.WayOut:
         # This names the fields that need no gate, so that a new restriction is refused too.
-        restrictions = dataclasses.replace(allowed, limits={}, policy="", other_rules=(), signed_by=())
+        restrictions = dataclasses.replace(
+            allowed, limits={}, policy="", other_rules=(), signed_by=(), queue=None
+        )
         if restrictions != decision.Allowed(allowed.rule) or offer.protection is not None:
             raise port.WorkloadImpossible(
                 assignment.name, f"rule {allowed.rule} needs a gate, and this edge has none; use --no-pool"

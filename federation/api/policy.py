@@ -13,6 +13,7 @@ from pydantic import Field
 
 from federation.api import meta, training
 from federation.api.meta import Change, Doc, Model, Rule
+from federation.api.queues import Queue
 from federation.api.release import Release
 
 _DAY = "(Mon|Tue|Wed|Thu|Fri|Sat|Sun)"
@@ -230,6 +231,17 @@ class PolicyRule(Model):
     ] = None
     limits: Annotated[
         Limits | None, Doc("are the most that a training may use; without it, there is no limit.", _ANY)
+    ] = None
+    queue: Annotated[
+        Queue | None,
+        Doc(
+            "lets Kueue decide when clients run; without Kueue it has no effect. If several rules with a "
+            "queue allow a training, the first by the names of policy and rule applies. A change moves "
+            "clients when they wait. For a private data set, one Job holds the quota of all copies with pods "
+            "that are never scheduled. That does not work with Kueue's waitForPodsReady, or beside a "
+            "LocalQueue named default.",
+            _ANY,
+        ),
     ] = None
     release: Annotated[
         Release | None,

@@ -141,6 +141,11 @@ class TrainingReason(Documented):
     )
     # Running
     STARTING = "Starting", "The aggregator or the first clients are starting."
+    WAITING_FOR_QUOTA = (
+        "WaitingForQuota",
+        "Kueue has not admitted the aggregator or needed clients yet, or has preempted them. The training "
+        "continues by itself. If two trainings each hold quota that the other needs, suspend one.",
+    )
     STOPPING = "Stopping", "spec.stop is true; the aggregator stores its model and ends."
     APP_WAITS_FOR_CLUSTERS = (
         "AppWaitsForClusters",
@@ -337,6 +342,11 @@ class ClusterReason(Documented):
     )
     CLIENT_EXITED = "ClientExited", "The client's process ended by itself."
     CLIENT_START_FAILED = "ClientStartFailed", "The client's process or Job could not be created."
+    WAITING_FOR_QUOTA = (
+        "WaitingForQuota",
+        "The edge's Kueue has not admitted the client yet, or has preempted it. That counts as no restart. "
+        "A round that needs the client waits beyond its deadline. The edge's owner sets queue and priority.",
+    )
     UNSCHEDULABLE = (
         "Unschedulable",
         "No node of the edge has room for the client, or none matches its requirements. Lower "
@@ -401,6 +411,7 @@ class ClusterReason(Documented):
 
 CLIENT_HELD: frozenset[str] = frozenset(
     {
+        ClusterReason.WAITING_FOR_QUOTA,
         ClusterReason.UNSCHEDULABLE,
         ClusterReason.IMAGE_NOT_PULLED,
         ClusterReason.VOLUME_NOT_MOUNTED,

@@ -15,7 +15,7 @@ import enum
 import json
 from collections.abc import Callable, Mapping, Sequence
 
-from federation.api import globs, images, meta, reasons
+from federation.api import globs, images, meta, queues, reasons
 from federation.api import policy as api
 from federation.api import release as release_api
 from federation.api import training as training_api
@@ -100,6 +100,7 @@ class Allowed:
     masks: members.Masks | None = None
     privacy: budget.Terms | None = None
     other_rules: tuple[str, ...] = ()
+    queue: queues.Queue | None = None
     signed_by: tuple[signatures.Verified, ...] = ()
 
 
@@ -266,6 +267,7 @@ def _by_strictest(request: Request, allowing: Sequence[rules.Rule]) -> Decision:
             if other.egress_bytes_per_day is not None
         ),
         release=rule.release,
+        queue=next((other.queue for other in allowing if other.queue is not None), None),
         other_rules=tuple(other.name for other in allowing if other is not rule),
     )
 

@@ -12,7 +12,7 @@ import re
 import zoneinfo
 from collections.abc import Iterable, Iterator, Mapping
 
-from federation.api import meta
+from federation.api import meta, queues
 from federation.api import policy as api
 from federation.api import release as release_api
 
@@ -154,6 +154,7 @@ class Rule:
     maximum_epsilon: decimal.Decimal | None = None
     ceilings: Mapping[str, str] = dataclasses.field(default_factory=dict)
     release: release_api.Release | None = None
+    queue: queues.Queue | None = None
     known_members: int = 0
     egress_bytes_per_day: int | None = None
     maximum_rounds: int | None = None
@@ -203,6 +204,7 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
         digests=rule.apps.digests if rule.apps else None,
         signers=rule.apps.signed_by if rule.apps else None,
         release=rule.release,
+        queue=rule.queue,
         known_members=masks.known_members
         if (masks := rule.privacy and rule.privacy.secure_aggregation)
         else 0,

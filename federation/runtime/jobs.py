@@ -17,8 +17,8 @@ from typing import Any
 import structlog
 
 from federation import backoff
-from federation.kube import client, containers, errors
-from federation.runtime import mirror, pod_states, pods, port
+from federation.kube import client, containers, errors, kinds
+from federation.runtime import mirror, pod_states, pods, port, queued_jobs
 
 _log = structlog.get_logger(__name__)
 
@@ -38,6 +38,9 @@ CLEAN_UP_SECONDS = 15.0
 deleted by force.
 """
 
+FIRST_QUEUE_POLL_SECONDS, LONGEST_QUEUE_POLL_SECONDS = 2.0, 30.0
+"""How often Kueue is asked why a Job waits. Only a message depends on the answer."""
+
 
 @dataclasses.dataclass(slots=True, eq=False)
 class _Entry:
@@ -53,6 +56,8 @@ class _Entry:
     pod: str = ""
     reading_log: asyncio.Task[tuple[str, ...]] | None = None
     finishing: asyncio.Task[None] | None = None
+    asking_kueue: asyncio.Task[None] | None = None
+    cause_of_wait: str = ""
 
 
 class Jobs:
@@ -150,7 +155,9 @@ class Jobs:
         """Stop watching. The Jobs keep running."""
         self._closed = True
         entries = self._entries.values()
-        working = [task for entry in entries for task in (entry.finishing, entry.reading_log)]
+        working = [
+            task for entry in entries for task in (entry.finishing, entry.reading_log, entry.asking_kueue)
+        ]
         working += self._removing.values()
         for task in (self._watching, *working):
             if task is not None:
@@ -196,8 +203,8 @@ class Jobs:
         await _await_deletion(name, entry.finishing)
 
     async def _create(self, workload: port.Workload) -> None:
-        """Create the suspended Job, then its other objects, then resume the Job. After an error nothing is
-        left.
+        """Create the suspended Job, then its other objects, then resume the Job or leave that to Kueue.
+        After an error nothing is left.
         """
         namespace = workload.pod.namespace
         if self._namespaces is not None and namespace not in self._namespaces:
@@ -210,7 +217,9 @@ class Jobs:
         try:
             for manifest in pods.dependents(workload, job["metadata"]["uid"]):
                 await self._recreate(manifest)
-            await self._api.patch("Job", workload.name, namespace, pods.resume())
+            # Kueue itself names a queue if the namespace has a default one.
+            patch = queued_jobs.submit(workload.pod) if queued_jobs.queue_of(job) else pods.resume()
+            await self._api.patch("Job", workload.name, namespace, patch)
         except BaseException as error:
             # A suspended Job that is left behind would also be removed by the next process.
             del self._entries[workload.name]
@@ -225,8 +234,11 @@ class Jobs:
             assigns_users = await self._api.serves(pods.OPENSHIFT)
             self._platform = dataclasses.replace(self._platform, assigns_users=assigns_users)
             self._platform_detected = True
+        job = pods.job(workload, self._platform)
+        if workload.pod.queue_labels and await has_kueue(self._api, name):
+            job = queued_jobs.held(job, workload.pod)
         try:
-            return await self._api.create(pods.job(workload, self._platform))
+            return await self._api.create(job)
         except errors.Invalid as error:
             if not self._platform.restarts_in_place or not pods.rejects_restart_rules(str(error)):
                 raise
@@ -324,9 +336,16 @@ class Jobs:
             self._finishing_task(entry, 0)
 
     def _report_state(self, entry: _Entry, job: client.Object) -> None:
-        pod = self._mirror.pod_of(job)
+        pod = queued_jobs.own_pod(job, self._mirror.pod_of(job))
         warnings = self._mirror.warnings(job, pod)
-        state = pod_states.read(job, pod, warnings)
+        state = queued_jobs.state_of(job, pod_states.read(job, pod, warnings), entry.cause_of_wait)
+        if queued_jobs.is_waiting(job) and isinstance(state, pod_states.Waiting) and entry.finishing is None:
+            if entry.started:  # it was preempted
+                entry.started, entry.waiting = False, None
+            if entry.asking_kueue is None or entry.asking_kueue.done():
+                entry.asking_kueue = asyncio.create_task(self._ask_kueue(entry, job))
+        else:
+            _stop_asking_kueue(entry)
         if pod is not None:
             entry.pod = pod["metadata"]["name"]
         if isinstance(state, pod_states.Running):
@@ -347,6 +366,22 @@ class Jobs:
                 self._report_started(entry)
             self._finishing_task(entry, 0)
 
+    async def _ask_kueue(self, entry: _Entry, job: client.Object) -> None:
+        """Keep the cause of a Job's wait current, until cancelled."""
+        labels = f"{queued_jobs.JOB_UID_LABEL}={job['metadata']['uid']}"
+        for attempt in itertools.count():
+            await asyncio.sleep(
+                backoff.seconds(attempt, FIRST_QUEUE_POLL_SECONDS, LONGEST_QUEUE_POLL_SECONDS)
+            )
+            try:
+                kind = await _kueue_workloads(self._api)
+                records = (await self._api.list(kind, entry.namespace, labels=labels)).items if kind else ()
+            except errors.KubernetesError as error:
+                _log.info("queue not read", workload=entry.name, error=str(error))
+            else:
+                entry.cause_of_wait = queued_jobs.cause_of_wait(job, records)
+                self._on_change(entry.name)
+
     def _report_started(self, entry: _Entry) -> None:
         if not entry.started:
             entry.started = True
@@ -365,6 +400,7 @@ class Jobs:
     def _finishing_task(self, entry: _Entry, grace_seconds: float) -> asyncio.Task[None]:
         """Return the task that ends this workload. There is only one."""
         if entry.finishing is None:
+            _stop_asking_kueue(entry)
             entry.finishing = asyncio.create_task(self._finish(entry, grace_seconds))
         return entry.finishing
 
@@ -520,6 +556,30 @@ class Jobs:
 
 
 _NOT_REMOVED = "It has ended, and the cluster does not let its Job be removed, which is tried again: {}."
+
+
+async def has_kueue(api: client.Client, name: str) -> bool:
+    """Whether the cluster has Kueue now. name: of a workload that names a queue. Raises: RuntimeFailure."""
+    try:
+        kind = await _kueue_workloads(api)
+    except errors.KubernetesError as error:
+        raise not_started(name, error) from error
+    if kind is None:
+        _log.warning("queue ignored without Kueue", workload=name)
+    return kind is not None
+
+
+async def _kueue_workloads(api: client.Client) -> kinds.Kind | None:
+    for kind in queued_jobs.WORKLOAD_KINDS:
+        if await api.serves(kind.api_version):
+            return kind
+    return None
+
+
+def _stop_asking_kueue(entry: _Entry) -> None:
+    if entry.asking_kueue is not None:
+        entry.asking_kueue.cancel()
+        entry.asking_kueue, entry.cause_of_wait = None, ""
 
 
 async def _await_deletion(name: str, leaving: asyncio.Future[Any]) -> None:

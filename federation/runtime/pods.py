@@ -18,7 +18,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from federation.api import meta
-from federation.runtime import library_settings, pod_states, port
+from federation.runtime import library_settings, pod_states, port, queued_jobs
 from federation.wire import cloud_metadata
 
 Object = dict[str, Any]
@@ -238,6 +238,8 @@ def owner_test_patch(owner: str) -> list[Object]:
 
 def was_never_resumed(job: Mapping[str, Any]) -> bool:
     """Whether a Job was created but never resumed, because its creator ended before all objects existed."""
+    if queued_jobs.is_submitted(job):
+        return False
     return bool(job["spec"].get("suspend")) and not (job.get("status") or {}).get("startTime")
 
 

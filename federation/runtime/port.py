@@ -172,6 +172,9 @@ class Pod:
         workload's own `environment` takes precedence.
     restarts_in_place: how often a program that was killed (SIGKILL) restarts in the same pod, with the same
         volumes. A program that ran out of memory or ended by itself is not restarted.
+    queue_labels: Kueue's labels for its Job, see `federation.api.queues`. Without Kueue they have no effect.
+    reserved_pods: above 0, the workload runs nothing and only holds the quota of this many such pods. It is
+        started while it has that quota. This needs Kueue.
     """
 
     namespace: str = "default"
@@ -190,6 +193,8 @@ class Pod:
     tolerations: tuple[Mapping[str, Any], ...] = ()
     environment_from: tuple[Mapping[str, Any], ...] = ()
     restarts_in_place: int = 0
+    queue_labels: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    reserved_pods: int = 0
     preparation: Preparation | None = None
     check: Preparation | None = None
     """Runs before `preparation`. It has no files and mounts, and finds its node's address in HOST_IP."""
@@ -248,11 +253,14 @@ class Started:
     handle: str
 
 
+WAITING_FOR_QUOTA = "WaitingForQuota"
+
+
 @dataclasses.dataclass(frozen=True, slots=True)
 class Waiting:
     """The workload was accepted but cannot run yet, for example because no node has room.
 
-    reason: Unschedulable, ImageNotPulled, VolumeNotMounted or NotAdmitted.
+    reason: Unschedulable, ImageNotPulled, VolumeNotMounted, NotAdmitted or WAITING_FOR_QUOTA.
     message: one sentence for users that ends with the next step.
     """
 
@@ -300,6 +308,8 @@ class Runtime(Protocol):
     Laws:
     - Each `Started` is followed by exactly one `Exited` of that name before the next `Started` of it.
     - `Waiting` occurs only before `Started` or `Exited`.
+    - The exception is a workload that its queue preempts. It has not exited: it is `Waiting` for quota, and
+      then `Started` again.
     - After `stop` returns, and after `Exited`, nothing of the workload is left, including its child
       processes.
     - After `close`, `events` ends. If the runtime is not `durable`, all of its workloads have ended.

@@ -33,7 +33,10 @@ def command(go: Path, program: Program, output: Path) -> list[str]:
     """Return the command that builds `program` into `output`. It runs in the module's directory."""
     assert program.package is not None
     flags = f"-s -w {program.ldflags}".strip()
-    return [str(go), "build", "-v", "-trimpath", "-ldflags", flags, "-o", str(output), program.package]
+    options = ["-v", "-trimpath", "-ldflags", flags]
+    if not program.is_optimized:
+        options.append("-gcflags=all=-N -l -dwarf=false")
+    return [str(go), "build", *options, "-o", str(output), program.package]
 
 
 def environment(inherited: Mapping[str, str]) -> dict[str, str]:
@@ -127,6 +130,21 @@ def build(program: Program, go: Path, output: Path, on_progress: cache.Progress)
                 on_progress(f"building {program.name}: {step}, {reported_at - started:.0f} s")
     if process.returncode != 0:
         raise BuildFailed(f"go build {program.package} failed: " + "\n".join(last))
+
+
+def source_directory(program: Program, go: Path) -> Path:
+    """Return the directory of the program's own module, after fetching it. Raises: BuildFailed."""
+    assert program.module is not None
+    done = subprocess.run(
+        [str(go), "list", "-find", "-f", "{{.Module.Dir}}", str(program.package)],
+        cwd=BINARIES / program.module,
+        env=environment(os.environ),
+        capture_output=True,
+        text=True,
+    )
+    if done.returncode != 0:
+        raise BuildFailed(f"go list {program.package} failed: {done.stderr.strip()}")
+    return Path(done.stdout.strip())
 
 
 def sources(program: Program) -> str:

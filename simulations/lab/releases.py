@@ -60,6 +60,8 @@ class Program:
     """The directory in binaries/ whose go.mod pins it."""
     package: str | None = None
     ldflags: str = ""
+    is_optimized: bool = True
+    """False shortens the build of a large program that does little work."""
     download: Download | None = None
     versioned: bool = True
     """Whether the group's name contains the version. Otherwise the cache records the go.sum from which it was
@@ -152,6 +154,14 @@ METRICS_SERVER = Program(
     group="metrics-server",
     module="metrics-server",
     package="sigs.k8s.io/metrics-server/cmd/metrics-server",
+    versioned=False,
+)
+KUEUE = Program(
+    name="kueue",
+    group="kueue",
+    module="kueue",
+    package="sigs.k8s.io/kueue/cmd/kueue",
+    is_optimized=False,
     versioned=False,
 )
 FLUX = Program(

@@ -45,6 +45,8 @@ class _Launcher:
         name = workloads.workload_name(training.uid)
         return runtimes.Workload(name, ("aggregator",), pathlib.PurePath("/nowhere"))
 
+    async def renew(self, training: snapshot.Training) -> None: ...
+
     def cleanup(self, training: snapshot.Training) -> runtimes.Workload:
         return runtimes.Workload(
             workloads.cleanup_name(training.uid), ("tidy",), pathlib.PurePath("/nowhere")

@@ -62,6 +62,12 @@ rules:
   verbs:
   - update
 - apiGroups:
+  - kueue.x-k8s.io
+  resources:
+  - workloads
+  verbs:
+  - list
+- apiGroups:
   - apps
   resources:
   - deployments

@@ -237,7 +237,12 @@ class Batches(records.Ledger):
         return False
 
     def _extend_deadline(self, batch: records.BatchRecord) -> bool:
-        """Return whether a cluster has time left, because its deadline began after its download."""
+        """Return whether a cluster has time left, because its deadline began after its download.
+
+        If the batch has too few replies, the deadline also begins after the last wait for quota.
+        """
+        if batch.waits and len(batch.reported) < max(1, batch.rules.needed(batch.recipients)):
+            batch.opened_at = self._after_quota_waits(batch.opened_at, batch.pending)
         end = deadlines.end_of(batch)
         if batch.is_overdue or end <= self._now:
             batch.extended_until = None

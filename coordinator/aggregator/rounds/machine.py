@@ -16,7 +16,7 @@ The grace period does not end while the node's edge reports that its client is w
 client that is then running has as much time to connect as at the first start. If the time has passed anyway,
 the next deadline of a batch that waits for such a node ends its grace period, so that a client that never
 starts delays only one round. A node whose agent is lost as well gets no time for a start: its cluster
-is probably down.
+is probably down. A wait for quota never fails a training: deadlines that would do so begin again after it.
 
 Laws (property-tested):
 
@@ -40,6 +40,7 @@ from __future__ import annotations
 
 import dataclasses
 import heapq
+import math
 
 from coordinator.aggregator.rounds import (
     batches,
@@ -191,6 +192,8 @@ class RoundMachine(batches.Batches):
                 continue
             before = node.state
             self._step_node(node, NodeFact.EXPECTED)
+            is_queued = entry.reason == reasons.ClusterReason.WAITING_FOR_QUOTA
+            node.queued_until = math.inf if is_queued else min(node.queued_until, self._now)
             self._update_agent_state(node, is_lost=entry.agent_lost)
             self._update_client_state(node, sentences.because(entry.reason, entry.message))
             if before is transitions.Node.EARLY:
@@ -394,6 +397,7 @@ class RoundMachine(batches.Batches):
         if not self._asks or self._visible != before:
             self._unchanged_asks, self._unchanged_since = 0, self._now
         self._asks += 1
+        self._asking_since = self._after_quota_waits(self._asking_since, self._absent_ids)
         if not aside:
             self._unchanged_asks, self._asked_at = self._unchanged_asks + 1, self._now
         waited, deadline = self._now - self._asking_since, self._rules.deadline_seconds
@@ -440,6 +444,8 @@ class RoundMachine(batches.Batches):
             _, kind, key = heapq.heappop(self._timers)
             if kind == batches.EXPIRY:
                 message = self._messages[str(key)]
+                if message.batch.waits and self._node(message.node).queued_until >= message.batch.opened_at:
+                    continue  # the batch's deadline ends it
                 self._expire(message, "no reply before the message's time to live was over")
                 self._check_batch(message.batch)
             elif kind == batches.GRACE:
@@ -450,6 +456,9 @@ class RoundMachine(batches.Batches):
             elif not self._extend_deadline(self._open_batches[str(key)]):
                 self._deadline_reached(self._open_batches[str(key)])
         gate = self._start_check_time()
+        if gate is not None and gate <= self._now:
+            self._opened_at = self._after_quota_waits(self._opened_at, self._absent_ids)
+            gate = self._start_check_time()
         if gate is not None and gate <= self._now:
             self._check_start()
             deadline = self._start_deadline

@@ -9,6 +9,7 @@ import bisect
 import collections
 import dataclasses
 import heapq
+import math
 from collections.abc import Iterable
 
 from coordinator.aggregator.rounds import events, instructions, round_rules, transitions
@@ -31,6 +32,7 @@ class NodeRecord:
     pending_reason: str = ""  # why its client is not running yet, while its edge reports it
     removal: tuple[str, str] = ("", "")  # the reason and the message with which it was removed
     agent_lost: bool = False
+    queued_until: float = -math.inf  # when its client last waited for quota; infinite while it does
     start_until: float = 0.0  # until when a client that must be started may connect; 0 once it has
     away_until: float = 0.0
     away_seconds: float = 0.0  # the length of its grace period
@@ -107,7 +109,7 @@ class BatchRecord:
     deadline_seconds: float | None
     tolerant: bool = False
     is_for_gates: bool = False
-    opened_at: float = 0.0
+    opened_at: float = 0.0  # or when a needed cluster last waited for quota
     timeout_seconds: float | None = None  # the app's own limit
     extended_until: float | None = None  # set once downloads have moved the deadline
     is_overdue: bool = False
@@ -243,6 +245,10 @@ class Ledger:
 
     def _all_nodes(self) -> Iterable[NodeRecord]:
         return [self._nodes[node] for node in sorted(self._nodes)]
+
+    def _after_quota_waits(self, since: float, nodes: Iterable[int]) -> float:
+        """Return when a time limit begins: at `since`, or when one of the nodes last waited for quota."""
+        return max([since, *(min(self._node(node).queued_until, self._now) for node in nodes)])
 
     def _step_run(self, fact: RunFact) -> None:
         self._run = transitions.step(transitions.RUN, f"training {self.training}", self._run, fact)

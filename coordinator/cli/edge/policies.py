@@ -227,6 +227,7 @@ def _document(
     return document | {
         "policy": eventual.policy,
         "otherRules": eventual.other_rules,
+        "queue": eventual.queue and eventual.queue.manifest(),
         "signatures": [signature.description for signature in eventual.signed_by],
         "release": eventual.release and eventual.release.manifest(),
         "bytesPerRound": eventual.release and release_words.bytes_per_round(eventual.release),
@@ -242,6 +243,8 @@ def _lines(document: dict[str, Any]) -> Iterator[str]:
     yield f"{document['decision']}: {tables.plain(cause)}"
     if other_rules := document.get("otherRules"):
         yield f"Also allowed by {', '.join(other_rules)}. Any release and all daily limits apply."
+    if queue := document.get("queue"):
+        yield f"Queue: {queue['name']}, priority class: {queue.get('priorityClass', 'none')}"
     if "leaves" in document:
         yield "What can leave:"
         yield from (f"  {tables.plain(sentence)}" for sentence in document["leaves"])

@@ -153,6 +153,7 @@ class Controller:
             runtime=runtime,
             sessions=aggregators,
             launch=launcher.launch,
+            renew=launcher.renew,
             now=now,
             stop_grace_seconds=stop_grace_seconds,
             on_change=self.notify,

@@ -333,7 +333,8 @@ def _stop(snap: snapshot.Snapshot, stage: Stage) -> Stop | None:
 def _recheck_at(
     snap: snapshot.Snapshot, memberships: tuple[selection.Membership, ...], grace_ends: float | None
 ) -> float | None:
-    moments = [moment for moment in (grace_ends, snap.aggregator.restart_at) if moment is not None]
+    timers = (grace_ends, snap.aggregator.restart_at, snap.aggregator.renew_at)
+    moments = [moment for moment in timers if moment is not None]
     lost_since = {cluster.name: cluster.disconnected_at for cluster in snap.clusters}
     for membership in memberships:
         since = lost_since[membership.cluster]

@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from coordinator.hub.planning import snapshot
-from federation.api import meta, service
+from federation.api import meta, queues, service
 from federation.api import training as training_api
 
 _STRATEGY_PARAMETERS = ("arrayrecord-key", "configrecord-key", "weighted-by-key")
@@ -77,7 +77,11 @@ def training(
         "metadata": {
             "name": f"{metadata['name'][:24].rstrip('-')}-{model.version}-{digest}",
             "namespace": metadata["namespace"],
-            "labels": {"app.kubernetes.io/name": "hanse", "app.kubernetes.io/managed-by": "hanse"},
+            "labels": {
+                "app.kubernetes.io/name": "hanse",
+                "app.kubernetes.io/managed-by": "hanse",
+                **queues.labels_in(trained["metadata"].get("labels")),
+            },
             "annotations": {snapshot.EVALUATES_ANNOTATION: json.dumps(about, sort_keys=True)},
             "ownerReferences": [
                 {

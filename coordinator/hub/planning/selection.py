@@ -416,6 +416,14 @@ def quorum_reached(snap: snapshot.Snapshot, memberships: tuple[Membership, ...])
             f"{len(agreed)} of {len(placed)} selected clusters take part, {minimum} needed."
         )  # fmt: skip
     if snap.aggregator.started and not must_pause(snap, memberships):
+        queued = [
+            membership.cluster for membership in placed if membership.reason == Reason.WAITING_FOR_QUOTA
+        ]
+        if len(agreed) + len(queued) >= minimum:
+            return False, reasons.TrainingReason.WAITING_FOR_QUOTA, (
+                f"{len(agreed)} of {minimum} needed clusters take part; waiting for quota at "
+                f"{_names(queued)}. The training continues by itself. See their entries below."
+            )  # fmt: skip
         unavailable = [
             membership.cluster
             for membership in memberships

@@ -15,7 +15,7 @@ from typing import Any
 
 from coordinator.aggregator import final_report, hub_messages
 from federation import training_status
-from federation.api import meta, reasons
+from federation.api import meta, queues, reasons
 from federation.api import training as training_api
 from federation.wire import assignments
 
@@ -104,6 +104,8 @@ class Training:
     first_model: FirstModel | None = None
     evaluates: assignments.EvaluatedModel | None = None
     """The model that it only evaluates, for a ModelService; None if it trains."""
+    queue_labels: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    """Kueue's labels, for the aggregator only. Edges choose their queues themselves."""
 
     def cluster_status(self, cluster: str) -> Mapping[str, Any]:
         """Return a cluster's entry in the last status; empty if there is none."""
@@ -201,6 +203,7 @@ class Aggregator:
     waiting: why its process cannot run yet.
     recovering: that it has crashed, and what happens next.
     restart_at: when it is restarted.
+    renew_at: when it gets a new certificate, while it waits for quota.
     began_at: when it was last started, in Unix seconds.
     """
 
@@ -210,6 +213,7 @@ class Aggregator:
     waiting: Problem | None = None
     recovering: Problem | None = None
     restart_at: float | None = None
+    renew_at: float | None = None
     address: str = ""
     server_name: str = ""
     progress: hub_messages.Progress = NO_PROGRESS
@@ -272,6 +276,7 @@ def training_of(resource: Mapping[str, Any], app: App | Problem) -> Training:
         created_at=moment(created) if created else 0.0,
         object_uid=metadata.get("objectUid") or metadata["uid"],
         evaluates=evaluated_model(resource),
+        queue_labels=queues.labels_in(metadata.get("labels")),
     )
 
 

@@ -369,6 +369,8 @@ _STOPPED = (
 def _running(snap: snapshot.Snapshot, plan: desired.Plan) -> tuple[str, str]:
     """Return reason and message of the condition Running."""
     current = snap.aggregator.progress
+    if plan.stage in desired.ACTIVE and (message := _quota_wait(snap, plan)):
+        return Reason.WAITING_FOR_QUOTA, message
     match plan.stage:
         case desired.Stage.RUNNING | desired.Stage.STARTING if lost := snap.aggregator.recovering:
             # it does not read its journal before it runs
@@ -415,6 +417,15 @@ def _running(snap: snapshot.Snapshot, plan: desired.Plan) -> tuple[str, str]:
     begun = "It cannot resume" if snap.training.has_begun else "It has not started"
     message = f"{begun}; see the conditions Accepted and QuorumReached."
     return Reason.NOT_STARTED, message
+
+
+def _quota_wait(snap: snapshot.Snapshot, plan: desired.Plan) -> str:
+    """Return who keeps the training waiting for quota; empty if nobody does."""
+    waiting, (_, reason, message) = snap.aggregator.waiting, plan.quorum
+    if waiting is not None and waiting.reason == Reason.WAITING_FOR_QUOTA:
+        return f"The aggregator is not running. {waiting.message}"
+    is_aggregator_running = waiting is None and snap.aggregator.recovering is None
+    return message if reason == Reason.WAITING_FOR_QUOTA and is_aggregator_running else ""
 
 
 def _cannot_run(waiting: snapshot.Problem) -> str:

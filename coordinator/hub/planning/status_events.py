@@ -126,4 +126,5 @@ def _of_quorum(before: Mapping[str, Any], now: Mapping[str, Any]) -> Record | No
     was, current = conditions.find(before, type_), conditions.find(now, type_)
     if was is None or current is None or was["status"] == current["status"]:
         return None
-    return Record(current["reason"], current["message"], current["status"] == "False")
+    is_lost = current["status"] == "False" and current["reason"] != reasons.TrainingReason.WAITING_FOR_QUOTA
+    return Record(current["reason"], current["message"], warning=is_lost)

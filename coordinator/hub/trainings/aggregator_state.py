@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from coordinator.aggregator import final_report
@@ -31,6 +31,9 @@ RECONNECT_SECONDS = 60.0
 
 REPLACE_SECONDS = 600.0
 """After how long without a connection an aggregator that was taken over is replaced."""
+
+RENEWAL_SECONDS = 600.0
+"""How often an aggregator that waits for quota gets a new certificate. A running one renews its own."""
 
 FIRST_DELAY_SECONDS = 0.5
 LONGEST_DELAY_SECONDS = 60.0
@@ -182,6 +185,12 @@ class Process:
     """How many of these seconds are over."""
     launching: bool = False
     """Whether one is being started. An end that is reported meanwhile belongs to an earlier one."""
+    queue_labels: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    renew_at: float = 0.0
+
+    @property
+    def waits_for_quota(self) -> bool:
+        return self.waiting is not None and self.waiting.reason == reasons.TrainingReason.WAITING_FOR_QUOTA
 
     @contextlib.contextmanager
     def launch(self) -> Iterator[None]:
@@ -291,6 +300,8 @@ def _running(
     has_reported: bool,
     now: float,
 ) -> snapshot.Aggregator:
+    if process.waits_for_quota:
+        return dataclasses.replace(aggregator, renew_at=process.renew_at)
     if has_reported:
         return aggregator
     again = process.start_problem or (RESUMING if process.restarts.any else None)

@@ -220,9 +220,16 @@ class PodLauncher:
                     source.manifest(defaults=False) for source in training.spec.server.env_from
                 ),
                 ingress_port=PORT,
+                queue_labels=training.queue_labels,
                 service_account=cluster_objects.AGGREGATOR_ACCOUNT,
             ),
         )  # fmt: skip
+
+    async def renew(self, training: snapshot.Training) -> None:
+        identity = identities.AggregatorIdentity(self.issuer.trust_domain, training.namespace, training.name)
+        material = await asyncio.to_thread(self.issuer.material, identity)
+        name = pods.secret_name(workloads.workload_name(training.uid), CREDENTIALS)
+        await self.api.patch("Secret", name, training.namespace, {"data": pods.secret_data(material.files)})
 
     def cleanup(self, training: snapshot.Training) -> runtimes.Workload:
         """Return the workload that deletes the journal of a training that was deleted while it was running.

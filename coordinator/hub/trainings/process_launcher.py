@@ -69,6 +69,9 @@ class Launcher:
             resources=workloads.resources_of(training),
         )
 
+    async def renew(self, training: snapshot.Training) -> None:
+        """Processes are in no queue."""
+
     def cleanup(self, training: snapshot.Training) -> runtimes.Workload:
         """Return the workload that deletes the journal of a training that was deleted while it
         was running.

@@ -67,6 +67,10 @@ class Launcher(Protocol):
         """Write the aggregator's credentials, and return its workload."""
         ...
 
+    async def renew(self, training: snapshot.Training) -> None:
+        """Replace the credentials of an aggregator that waits for quota. Raises: KubernetesError."""
+        ...
+
     def cleanup(self, training: snapshot.Training) -> runtimes.Workload:
         """Return the workload that deletes the journal of a training that was deleted while it
         was running.
@@ -93,16 +97,19 @@ class Workloads:
         stop_grace_seconds: float,
         on_change: Callable[[str], None],
         trackers: exports.Exports | None = None,
+        renew: Callable[[snapshot.Training], Coroutine[Any, Any, None]] | None = None,
     ) -> None:
         """Nothing happens before `watch`.
 
         on_change: called with the uid of the changed training; empty if it is unknown.
         trackers: receives the events of their workloads.
+        renew: see `Launcher.renew`.
         """
         self._trackers = trackers
         self._runtime = runtime
         self._sessions = sessions
         self._launch = launch
+        self._renew = renew
         self._now = now
         self._stop_grace_seconds = stop_grace_seconds
         self._on_change = on_change
@@ -111,6 +118,8 @@ class Workloads:
         self._ending: set[asyncio.Task[None]] = set()
         self._sweeping: set[str] = set()
         self._exits: dict[str, snapshot.Exit] = {}
+        self._waits: dict[str, snapshot.Problem] = {}
+        """Why workloads do not run, by name. The runtime may report that before they are taken over."""
         self._listed = asyncio.Event()
         self._cleanups = journal_cleanup.JournalCleanups(runtime)
 
@@ -140,7 +149,12 @@ class Workloads:
         Only after it has connected can it receive the order to store its model and to end.
         """
         process = self.find(training.uid)
-        if process is None or process.adopted_at is None or process.exit is not None:
+        if (
+            process is None
+            or process.adopted_at is None
+            or process.exit is not None
+            or process.waits_for_quota
+        ):
             return 0.0
         reported = self._sessions.observed(training.uid)
         if reported.address and (reported.progress.round or reported.progress.finished):
@@ -159,7 +173,9 @@ class Workloads:
             if process is None:
                 await self.start(training, clusters)
                 return self.find(training.uid) is not None
-            if restart_at is not None and restart_at <= self._now():
+            if process.waits_for_quota:
+                await self._keep_queued(process, training, clusters)
+            elif restart_at is not None and restart_at <= self._now():
                 number = self._sessions.observed(training.uid).progress.round
                 await self.restart(process, training, clusters, number)
         elif process is not None and self.reconnect_deadline(training) <= self._now():
@@ -169,6 +185,26 @@ class Workloads:
             storing = plan.stage is desired.Stage.STOPPING and has_rounds
             self.terminate(process, max(self._stop_grace_seconds, STORING_SECONDS if storing else 0.0))
         return False
+
+    async def _keep_queued(
+        self, process: aggregator_state.Process, training: snapshot.Training, clusters: int
+    ) -> None:
+        """Keep a waiting aggregator in the queue that its training names, with a valid certificate."""
+        if process.terminating is not None:
+            return
+        is_startable = prerequisites.why_not_startable(training.app) is None
+        if process.queue_labels != training.queue_labels and is_startable:
+            await self.restart(
+                process, training, clusters, self._sessions.observed(training.uid).progress.round
+            )
+        elif self._renew is not None and process.renew_at <= self._now():
+            try:
+                await self._renew(training)
+                process.renew_at = self._now() + aggregator_state.RENEWAL_SECONDS
+            except errors.KubernetesError as error:
+                _log.warning("certificate not renewed", uid=training.uid, error=str(error))
+                process.renew_at = self._now() + aggregator_state.NOT_NOW_SECONDS
+            self._on_change(training.uid)
 
     async def take_over(self, training: snapshot.Training, *, over: bool) -> None:
         """Register the aggregator that an earlier coordinator has started.
@@ -191,6 +227,7 @@ class Workloads:
         possible.
         """
         process = self._processes[training.uid] = aggregator_state.Process(training.uid)
+        process.queue_labels = training.queue_labels
         title = f"{training.namespace}/{training.name}"
         name = workload_name(training.uid)
         try:
@@ -230,6 +267,7 @@ class Workloads:
     ) -> None:
         """Restart an aggregator that has crashed or is unreachable. The new one resumes from its journal."""
         died, process.exit = process.exit, None
+        process.queue_labels, process.waiting = training.queue_labels, None
         process.start_problem = None if died is None or died.refused else died.not_now
         if died is not None:
             process.restarts = process.restarts.another(round_number, died)
@@ -329,6 +367,7 @@ class Workloads:
                     self._trackers.waiting(event)
                 continue
             process = next((p for p in self._processes.values() if workload_name(p.uid) == event.name), None)
+            self._waits.pop(event.name, None)
             if isinstance(event, runtimes.Exited):
                 self._running.discard(event.name)
                 self._sweeping.discard(event.name)
@@ -344,8 +383,9 @@ class Workloads:
                 elif self._runtime.durable:
                     self._exits[event.name] = exit_of(event)
             elif isinstance(event, runtimes.Waiting):
+                self._waits[event.name] = snapshot.Problem(event.reason, event.message)
                 if process is not None:
-                    process.waiting = snapshot.Problem(event.reason, event.message)
+                    process.waiting = self._waits[event.name]
             else:
                 self._running.add(event.name)
                 if process is not None:
@@ -380,6 +420,8 @@ class Workloads:
     def _adopt(self, process: aggregator_state.Process, training: snapshot.Training) -> None:
         process.adopted_at, process.ran = self._now(), True
         process.began_at = process.adopted_at
+        process.queue_labels = training.queue_labels
+        process.waiting = self._waits.get(workload_name(training.uid))
         # Its certificate was issued after the training was created. An older one belongs to an earlier
         # training with this name.
         self._sessions.expect(training.uid, training.namespace, training.name, training.created_at)

@@ -46,6 +46,10 @@ rules:
   - apiGroups: [batch]
     resources: [jobs/finalizers]
     verbs: [update]
+  # Reports why Kueue does not admit a client, on a cluster that has Kueue.
+  - apiGroups: [kueue.x-k8s.io]
+    resources: [workloads]
+    verbs: [list]
   # Restricts each client's connections to the gate, before it starts, and who can ask a model server.
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]

@@ -45,6 +45,10 @@ rules:
   - apiGroups: [batch]
     resources: [jobs/finalizers]
     verbs: [update]
+  # Reports why Kueue does not admit an aggregator, on a cluster that has Kueue.
+  - apiGroups: [kueue.x-k8s.io]
+    resources: [workloads]
+    verbs: [list]
   # Runs the pods of a ModelService, and follows how many are ready.
   - apiGroups: [apps]
     resources: [deployments]

@@ -108,13 +108,15 @@ class Clusters:
         server_app: str = federations.SERVER_APP,
         pyproject: str = federations.PYPROJECT,
         run_config: Mapping[str, Any] | None = None,
+        namespace: str = NAMESPACE,
+        labels: Mapping[str, str] | None = None,
         **spec: Any,
     ) -> None:
         """Apply a training of this name over the data set of this name; `spec` is laid over the defaults."""
         app = {
             "apiVersion": "v1",
             "kind": "ConfigMap",
-            "metadata": {"name": f"{name}-app", "namespace": NAMESPACE},
+            "metadata": {"name": f"{name}-app", "namespace": namespace},
             "binaryData": {"app.fab": base64.b64encode(packed(client_app, server_app, pyproject)).decode()},
         }
         defaults = {
@@ -126,11 +128,13 @@ class Clusters:
             "clusters": {"minimum": len(self.edges)},
             "round": {"deadlineSeconds": 120},
         }
-        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}}
-        self.apply(HUB, namespace)
-        self.kubectl(HUB, "delete", "ft", name, "-n", NAMESPACE, "--ignore-not-found")
+        self.apply(HUB, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
+        self.kubectl(HUB, "delete", "ft", name, "-n", namespace, "--ignore-not-found")
         self.apply(HUB, app)
-        self.apply(HUB, _own("FederatedTraining", name, NAMESPACE, defaults | spec))
+        training = _own("FederatedTraining", name, namespace, defaults | spec)
+        if labels:
+            training["metadata"]["labels"] = dict(labels)
+        self.apply(HUB, training)
 
     def change(self, name: str, patch: Mapping[str, Any]) -> None:
         """Change a training, as `kubectl edit` would."""

@@ -17,6 +17,7 @@ from federation.api import dataset_privacy
 from federation.policy import decision
 from federation.privacy import budget
 from federation.runtime import pods, port
+from tests.fakes import waiting
 from tests.fakes.runtime import FakeRuntime
 from tests.unit.edge_agent.clients.test_pods import ASSIGNMENT, OFFER, make
 
@@ -47,7 +48,7 @@ def test_only_the_agents_image_mounts_the_data_set_and_the_secret() -> None:
 
 
 @pytest.fixture
-async def started(tmp_path):
+async def started(tmp_path, request):
     """Yield a supervisor that has been asked to start a client, its backend, and the client's name."""
     backend = process_backend.ProcessBackend(
         cluster="north",
@@ -62,6 +63,7 @@ async def started(tmp_path):
         OFFER, directory=tmp_path, protection=budget.Protection(privacy=PRIVACY, marks=())
     )
     client = await backend.workload("hub", ASSIGNMENT, decision.Allowed("rule"), offer)
+    client = dataclasses.replace(client, pod=port.Pod(queue_labels=getattr(request, "param", {})))
     backend.runtime.running[copy_workloads.name_of(client.name, 2)] = client  # of an earlier agent
     running = []
     copies = supervisor.Supervisor(backend, lambda work: running.append(asyncio.create_task(work)))
@@ -105,3 +107,21 @@ async def test_only_the_owner_reads_why_the_data_cannot_be_divided(started) -> N
     assert "anna" not in repr(ended)
     assert "anna-muster.pdf" in copies.sentence(OFFER.name)
     assert not backend.runtime.running
+
+
+@pytest.mark.parametrize("started", [{"kueue.x-k8s.io/queue-name": "night"}], indirect=True)
+async def test_copies_run_only_while_their_reservation_has_quota(started) -> None:
+    copies, backend, name = started
+    runtime, events = backend.runtime, copies.events()
+    reservation = await runtime.started.get()
+    assert reservation.pod.reserved_pods == 2
+    await end_division(runtime)
+    for _ in range(2):
+        assert await anext(events) == port.Started(name, "3 copies")
+        assert {(await runtime.started.get()).name for _ in range(2)} == {f"{name}-0", f"{name}-1"}
+        runtime.happened.put_nowait(port.Waiting(reservation.name, "WaitingForQuota", "It waits."))
+        assert await anext(events) == port.Waiting(name, "WaitingForQuota", "It waits.")
+        await waiting.until_async(lambda: list(runtime.running) == [reservation.name])
+        runtime.happened.put_nowait(port.Started(reservation.name, ""))
+    await copies.stop(name, 5)
+    assert not runtime.running

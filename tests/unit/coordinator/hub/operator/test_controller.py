@@ -218,6 +218,8 @@ class Scene:
             workloads.workload_name(training.uid), ("aggregator",), pathlib.PurePath("/nowhere")
         )
 
+    async def renew(self, training: snapshot.Training) -> None: ...
+
     def cleanup(self, training: snapshot.Training) -> runtimes.Workload:
         ended_before = training.status["phase"] in ("Suspended", "Waiting", "Pending", "Stopped")
         assert "aggregator-uid-3" in self.runtime.running or ended_before

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from coordinator.aggregator import final_report
-from coordinator.hub.planning import snapshot
+from coordinator.hub.planning import desired, snapshot
 from coordinator.hub.sessions import links
 from coordinator.hub.trainings import workloads
 from federation.runtime import port as runtimes
@@ -55,14 +55,19 @@ class Scene:
 
     def __init__(self, sessions: Sessions | None = None) -> None:
         self.runtime, self.sessions, self.launched = Durable(), sessions or Sessions(), 0
+        self.renewed: list[str] = []
         self.workloads = workloads.Workloads(
             runtime=self.runtime,
             sessions=self.sessions,
             launch=self.launch,
+            renew=self.renew,
             now=lambda: 5000.0,
             stop_grace_seconds=0.0,
             on_change=lambda uid: None,
         )
+
+    async def renew(self, training: snapshot.Training) -> None:
+        self.renewed.append(training.uid)
 
     async def launch(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
         self.launched += 1
@@ -242,3 +247,23 @@ async def test_the_end_of_one_before_is_not_taken_for_the_end_of_the_one_that_st
     await scene.workloads.restart(process, TRAINING, 1, 0)
     await asyncio.sleep(5)
     assert process.exit is None, "it would be started again and again"
+
+
+async def test_a_queued_aggregator_is_taken_over_gets_a_certificate_and_follows_its_label() -> None:
+    scene = Scene(links.AggregatorLinks(lambda uid: None))
+    scene.runtime.running[NAME] = await scene.launch(TRAINING, 1)
+    scene.runtime.happened.put_nowait(runtimes.Waiting(NAME, "WaitingForQuota", "It waits."))
+    watching = asyncio.create_task(scene.workloads.watch())
+    await asyncio.sleep(1)
+    await scene.workloads.take_over(TRAINING, over=False)
+    aggregator = scene.workloads.observed(TRAINING)
+    assert (aggregator.waiting.reason, aggregator.restart_at) == ("WaitingForQuota", None)
+    plan = desired.plan(snapshot.Snapshot(TRAINING, (), {}, aggregator, 5000.0))
+    for _ in range(2):
+        await scene.workloads.apply(TRAINING, plan, None)
+    assert (scene.renewed, scene.launched) == (["u1"], 1)
+    assert scene.workloads.observed(TRAINING).renew_at == 5600.0
+    moved = dataclasses.replace(TRAINING, queue_labels={"kueue.x-k8s.io/queue-name": "night"})
+    await scene.workloads.apply(moved, plan, None)
+    assert scene.launched == 2
+    watching.cancel()

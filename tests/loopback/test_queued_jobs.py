@@ -1,0 +1,56 @@
+"""Jobs in a queue, with the real Job controller. The test plays Kueue; tests/cluster has the real one."""
+
+# ruff: noqa: F811  (the imported fixture is also an argument)
+
+from __future__ import annotations
+
+import pytest
+
+from federation.api import queues
+from federation.runtime import jobs, port
+from tests.fakes import waiting
+from tests.loopback.test_jobs import Place, nexts, place  # noqa: F401
+
+pytestmark = pytest.mark.controlplane
+
+QUEUE = {queues.NAME_LABEL: "default"}
+
+
+async def until(runtime: port.Runtime, kind: type) -> port.WorkloadEvent:
+    async for event in runtime.events():
+        if isinstance(event, kind):
+            return event
+        assert isinstance(event, port.Waiting)
+    raise AssertionError("the runtime was closed")
+
+
+async def suspend(place: Place, *, is_suspended: bool) -> None:
+    await place.api.patch("Job", "client", place.namespace, {"spec": {"suspend": is_suspended}})
+
+
+async def test_without_kueue_a_queue_has_no_effect(place: Place) -> None:
+    await place.runtime.start(place.workload("client", queue_labels=QUEUE))
+    pod = await place.node.run("client")
+    assert await nexts(place.runtime, 1) == [port.Started("client", pod)]
+
+
+async def test_a_job_keeps_waiting_after_a_restart_and_a_preemption_is_no_end(place: Place) -> None:
+    """The Job has the label that Kueue adds in a namespace with a default queue."""
+
+    async def has_no_pod() -> bool:
+        return not (await place.api.list("Pod", place.namespace)).items
+
+    await place.runtime.start(place.workload("client", labels=QUEUE))
+    await place.runtime.close(0)
+    runtime = jobs.Jobs(place.api, [place.namespace], owner="test")
+    for is_preempted in (True, False):
+        assert (await until(runtime, port.Waiting)).reason == "WaitingForQuota"
+        await waiting.until_answer(has_no_pod)
+        await suspend(place, is_suspended=False)
+        pod = await place.node.run("client")
+        assert await until(runtime, port.Started) == port.Started("client", pod)
+        await suspend(place, is_suspended=is_preempted)
+    await place.node.end("client", 3)
+    assert await nexts(runtime, 1) == [port.Exited("client", 3, None)]
+    await runtime.close(0)
+    assert await place.left() == []

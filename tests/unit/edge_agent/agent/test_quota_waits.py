@@ -1,0 +1,63 @@
+"""The queue that a policy chooses, and what the hub learns about a client in it."""
+
+import dataclasses
+
+import pytest
+
+from edge_agent.agent import facts
+from federation.api import queues, reasons
+from federation.api.release import Release
+from tests.unit.edge_agent.agent.test_lifecycle import (
+    ADDRESSED,
+    UID,
+    YES,
+    decided,
+    died,
+    kinds,
+    running,
+    wanted,
+)
+from tests.unit.federation.policy.test_decision import decide
+
+QUEUED = facts.ClientWaiting(UID, reasons.ClusterReason.WAITING_FOR_QUOTA, "It waits.")
+STARTED = facts.ClientStarted(UID)
+FILTERED = dataclasses.replace(YES, release=Release())
+
+
+def test_the_first_allowing_rule_with_a_queue_chooses_it() -> None:
+    allowed = decide(
+        {"name": "d", "queue": {"name": "everyone"}},
+        {"name": "c", "queue": {"name": "cardiology"}},
+        {"name": "b", "queue": {"name": "oncology"}, "trainings": [{"namespace": "oncology"}]},
+        {"name": "a"},
+    )
+    assert allowed.queue == queues.Queue(name="cardiology")
+
+
+@pytest.mark.parametrize("allowed", [YES, FILTERED])
+def test_a_preempted_client_waits_with_a_closed_route_any_number_of_times(allowed) -> None:
+    table = running()
+    table.handle(0, decided(allowed), STARTED)
+    for now in range(20):
+        assert kinds(table.handle(now, QUEUED)) == ["WAITING WaitingForQuota"]
+        assert not table.appears_running(UID)
+        assert kinds(table.handle(now, STARTED)) == ["RUNNING"]
+        assert table.appears_running(UID)
+
+
+@pytest.mark.parametrize("exit_code", [0, 1])
+def test_the_queue_does_not_reveal_that_a_concealed_client_ended(exit_code: int) -> None:
+    table = running()
+    table.handle(0, decided(FILTERED), STARTED)
+    table.handle(1, died(exit_code))
+    assert kinds(table.handle(9, wanted(dataclasses.replace(ADDRESSED, generation=2)))) == ["StartClient"]
+    assert table.handle(10, QUEUED) == []
+    assert table.appears_running(UID)
+
+
+def test_a_client_moves_to_another_queue_only_when_it_waits() -> None:
+    table, moved = running(), dataclasses.replace(YES, queue=queues.Queue(name="night"))
+    assert kinds(table.handle(1, STARTED, decided(moved))) == ["RUNNING"]
+    assert "StopClient" in kinds(table.handle(2, QUEUED))
+    assert facts.StartClient(UID, ADDRESSED, moved) in table.handle(3, died(None))
+    assert "StopClient" not in kinds(table.handle(4, QUEUED))
