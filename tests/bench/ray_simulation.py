@@ -1,7 +1,7 @@
 """Runs an example on Flower's simulation engine: `python ray_simulation.py CONFIG.json`.
 
 The app runs unmodified. When started from Python, the engine knows neither the app's run config nor its data,
-so a client mod and a ServerApp wrapper add both to the context. This file does not import Hanse.
+so two wrapping apps add both to the context. This file does not import Hanse.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from typing import Any
 
 import flwr.simulation
 from flwr.app import Context, Message
+from flwr.clientapp import ClientApp
 from flwr.serverapp import Grid, ServerApp, strategy
 
 config = json.loads(Path(sys.argv[1]).read_text(encoding="utf-8"))
@@ -26,12 +27,16 @@ RUN_CONFIG = APP["config"] | {"num-server-rounds": config["rounds"]}
 FILES = sorted(Path(config["edges"]).glob("*/data/*.csv"))
 
 
-def with_data(message: Message, context: Context, call_next: Any) -> Message:
+def component(name: str) -> Any:
+    return importlib.import_module(APP["components"][name].partition(":")[0]).app
+
+
+def with_data(message: Message, context: Context) -> Message:
     """Tell the client where its data are."""
     context.run_config.update(RUN_CONFIG)
     if FILES:
         context.node_config["data"] = str(FILES[int(context.node_config["partition-id"])])
-    reply: Message = call_next(message, context)
+    reply: Message = component("clientapp")(message, context)
     return reply
 
 
@@ -59,23 +64,20 @@ def timed(cls: Any) -> None:
 
 def main() -> None:
     """Run the app in the engine."""
-    client_app, server_app = (
-        importlib.import_module(APP["components"][name].partition(":")[0])
-        for name in ("clientapp", "serverapp")
-    )
     timed(strategy.FedAvg)
-    client_app.app._mods.append(with_data)
-    app = ServerApp()
+    app, client_app = ServerApp(), ClientApp()
+    for register in (client_app.train, client_app.evaluate, client_app.query):
+        register()(with_data)
 
     @app.main()
     def run(grid: Grid, context: Context) -> None:
         context.run_config.update(RUN_CONFIG)
         while len(list(grid.get_node_ids())) < config["nodes"]:
             time.sleep(0.01)
-        server_app.app(grid, context)
+        component("serverapp")(grid, context)
 
     backend = {"client_resources": {"num_cpus": config["cores_each"], "num_gpus": 0}}
-    flwr.simulation.run_simulation(app, client_app.app, config["nodes"], backend_config=backend)
+    flwr.simulation.run_simulation(app, client_app, config["nodes"], backend_config=backend)
 
 
 if __name__ == "__main__":
