@@ -43,6 +43,11 @@ _DICTIONARY_OPTIONS: Mapping[int, int] = {
     zstd.CompressionParameter.window_log: _WINDOW_LOG,
     zstd.CompressionParameter.enable_long_distance_matching: 1,
 }
+_PLANE_OPTIONS: Mapping[int, int] = {
+    zstd.CompressionParameter.compression_level: 1,
+    zstd.CompressionParameter.hash_log: 6,
+}
+"""Repeats in a plane are runs or chance. The smallest table finds the runs, and saves time and bytes."""
 
 Source: TypeAlias = codec.Buffer | codec.ByteSource
 
@@ -122,7 +127,7 @@ def encode(pair: Pair, position: int, length: int) -> bytes | None:
 def _compress_planes(change: npt.NDArray[Any]) -> bytes:
     folded = _signs(change)
     folded ^= np.left_shift(change, 1, out=change)
-    compressor, blocks = zstd.ZstdCompressor(1), []
+    compressor, blocks = zstd.ZstdCompressor(options=_PLANE_OPTIONS), []
     for _ in range(folded.itemsize):
         # A zstd block has one table of frequencies, and those of the planes differ.
         blocks.append(compressor.compress(folded.astype(np.uint8).data, compressor.FLUSH_BLOCK))
