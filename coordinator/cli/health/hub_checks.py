@@ -14,6 +14,7 @@ from coordinator.hub.planning import snapshot
 from federation.api import cluster, conditions
 from federation.kube import stores
 from federation.trust import bundle, pinning
+from simulations.lab.bare import layout
 
 
 async def _services(hub: Installation) -> Findings:
@@ -60,6 +61,8 @@ async def _address(hub: Installation) -> Findings:
             "give it a load balancer, or name the address of your gateway with --hub HOST:PORT",
         )
         return
+    if not hub.hub_address and address in (layout.IPV4.hub, layout.IPV6.hub):
+        raise findings.NotChecked(f"only a lab's edges reach {address}; run this command on one of them")
     authority = await common_checks.certificate_in(hub, await hub.setting("ca_secret", join_tokens.CA_SECRET))
     if authority is None:
         raise findings.NotChecked("the hub has no CA")
@@ -71,7 +74,7 @@ async def _address(hub: Installation) -> Findings:
     except (pinning.HubNotTrusted, bundle.PinNotFound):
         yield findings.failed(
             f"{address} answers without this hub's CA",
-            "let load balancers pass TLS through; if you replaced the CA, restart the coordinator",
+            "let proxies and load balancers pass TLS through; with a new CA, restart the coordinator",
         )
     yield findings.ok(f"this machine reaches the hub at {address}")
 

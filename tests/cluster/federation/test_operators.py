@@ -15,6 +15,7 @@ from typing import Any
 import pytest
 
 from coordinator.hub.enrollment import authority
+from federation.wire import addresses
 from tests.cluster.federation import conftest, counting
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, eventually, hanse
 
@@ -48,11 +49,12 @@ def repair(own_clusters: Clusters) -> Iterator[None]:
         own_clusters.apply(cluster, *objects)
 
 
-def faults(clusters: Clusters) -> dict[tuple[str, str], str]:
+def faults(clusters: Clusters, *hub_options: str) -> dict[tuple[str, str], str]:
     """Return the text of each warning, failure and skipped check, by side and check."""
 
     def examine(cluster: str) -> list[dict[str, Any]]:
         command = [sys.executable, "-m", "coordinator.cli.main", "doctor", "-o", "json", "--timeout", "10m"]
+        command += hub_options if cluster == HUB else ()
         kubeconfig = f"--kubeconfig={clusters.lab.kubeconfig(cluster)}"
         done = subprocess.run([*command, kubeconfig], capture_output=True, text=True, check=False)
         print(done.stdout, done.stderr)
@@ -91,7 +93,10 @@ def test_ten_planted_faults_are_found(own_clusters: Clusters) -> None:
     clusters.kubectl(EDGE, "-n", "hanse", "wait", "pods", "--all", "--for=condition=Ready", "--timeout=10m")
     rollout = ("rollout", "status", "deployment/hanse-coordinator")
     clusters.kubectl(HUB, "-n", "hanse-system", *rollout)
-    before = faults(clusters)
+    host, port = addresses.split(clusters.door)
+    through_edge = f"--hub=127.0.0.1:{clusters.lab.node(EDGE).forward(port, host)}"
+    before = faults(clusters, through_edge)
+    by_default = faults(clusters)
 
     patch(HUB, "service/hanse-door", [{"op": "replace", "path": "/spec/ports/0/targetPort", "value": 8440}])
     patch(HUB, "networkpolicy/hanse-default-deny", {"spec": {"ingress": [{}], "egress": [{}]}})
@@ -105,9 +110,11 @@ def test_ten_planted_faults_are_found(own_clusters: Clusters) -> None:
     patch(EDGE, "role/hanse-agent", [{"op": "remove", "path": "/rules/1"}])
     patch(EDGE, "service/hanse-gate", {"spec": {"selector": {"app.kubernetes.io/component": "gate"}}})
     configure(EDGE, "hanse", "hanse-agent", client_image="localhost/hanse/Client:1")
-    after = faults(clusters)
+    after = faults(clusters, through_edge)
 
     assert before == {}
+    assert "only a lab's edges reach" in by_default.pop(("hub", "address"))
+    assert by_default == {}
     for check, words in {
         ("hub", "address"): "no hub answers",
         ("edge", "address"): "no hub answers",
