@@ -59,6 +59,7 @@ def no_op(
     rounds: int,
     timeout_seconds: float,
     without: str = "",
+    has_gates: bool = True,
 ) -> Run:
     """Run the app that trains nothing, with a model of `model_bytes` in ARRAYS arrays.
 
@@ -69,7 +70,11 @@ def no_op(
     write_scenario(directory / "scenario", timings, clients=clients, model_bytes=model_bytes, rounds=rounds)
     began = time.time()
     report = simulate(
-        directory / "scenario", directory / "run", timeout_seconds, "--no-pool", without=without
+        directory / "scenario",
+        directory / "run",
+        timeout_seconds,
+        "--no-pool" if has_gates else "--pool",
+        without=without,
     )
     lines = [json.loads(line) for line in timings.read_text(encoding="utf-8").splitlines()]
     if len(lines) != rounds or any(line["replies"] != clients for line in lines):
@@ -79,7 +84,7 @@ def no_op(
         lines[0]["began_unix"] - began,
         lines[-1]["began_unix"] + lines[-1]["seconds"] - lines[0]["began_unix"],
         report["peakMemoryBytes"],
-        _gate_seconds(directory / "run" / "logs", clients),
+        _gate_seconds(directory / "run" / "logs", clients if has_gates else 0),
         report["bytes"]["down"] + report["bytes"]["up"],
     )
 

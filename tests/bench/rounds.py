@@ -17,6 +17,7 @@ FLOWER_LIMITS = {MB: 363.0, 100 * MB: 11.9}
 """The ratios of the version without gates."""
 
 HANSE, FLOOR, CHANNEL, FLOWER = "Hanse", "floor", "bare channel", "stock Flower"
+NO_GATES = "without gates (`--pool`)"
 NO_JOURNAL, NO_HISTORY = "without journal and kept replies", "without the history of rounds"
 
 _ROUNDS_BY_SIZE = {MB: 60, 100 * MB: 8}
@@ -26,7 +27,13 @@ Timings = dict[tuple[str, int], figures.Spread]
 
 
 def _hanse(
-    directory: Path, *, model_bytes: int, rounds: int, timeout_seconds: float, without: str = ""
+    directory: Path,
+    *,
+    model_bytes: int,
+    rounds: int,
+    timeout_seconds: float,
+    without: str = "",
+    has_gates: bool = True,
 ) -> list[dict[str, float]]:
     return hanse.no_op(
         directory,
@@ -35,11 +42,13 @@ def _hanse(
         rounds=rounds,
         timeout_seconds=timeout_seconds,
         without=without,
+        has_gates=has_gates,
     ).rounds
 
 
 _SYSTEMS: dict[str, Callable[..., list[dict[str, float]]]] = {
     HANSE: _hanse,
+    NO_GATES: functools.partial(_hanse, has_gates=False),
     FLOOR: functools.partial(bare.no_op, program="tests.bench.floor"),
     CHANNEL: functools.partial(bare.no_op, program="tests.bench.channel"),
     FLOWER: stock.no_op,
@@ -94,7 +103,7 @@ def judge(run: parts.Run, timings: Timings) -> None:
 
 
 def _beside_others(run: parts.Run) -> None:
-    timings = _time(run, (HANSE, FLOOR), _ROUNDS_BY_SIZE, repetitions=2)
+    timings = _time(run, (HANSE, NO_GATES, FLOOR), _ROUNDS_BY_SIZE, repetitions=2)
     try:
         timings |= _time(run, (CHANNEL,), _ROUNDS_BY_SIZE)
         timings |= _time(run, (FLOWER,), dict.fromkeys(_ROUNDS_BY_SIZE, 2))  # they vary by 1 %
@@ -111,6 +120,6 @@ def _gigabyte(run: parts.Run) -> None:
     _tabulate(run, _time(run, (HANSE, FLOOR), {1000 * MB: 3}))
 
 
-PART = parts.Part("rounds", "A round with two clients", 180, _beside_others)
+PART = parts.Part("rounds", "A round with two clients", 230, _beside_others)
 RECORDING_PART = parts.Part("recording", "The cost of journal and history", 200, _recording)
 GIGABYTE_PART = parts.Part("gigabyte", "A model of 1 GB", 110, _gigabyte)
