@@ -68,12 +68,19 @@ def has_server() -> bool:
 
 @contextlib.contextmanager
 def running(
-    directory: Path, modules: Sequence[str], environment: Mapping[str, str] = os.environ
+    directory: Path,
+    modules: Sequence[str],
+    environment: Mapping[str, str] = os.environ,
+    *,
+    is_batch: bool = False,
 ) -> Iterator[str]:
     """Start a server that imports these modules in this order. Yields the argument `server` for `start`.
 
     If VARIABLE already names a server, that one is used. Yields an empty string if there can be no server.
     The caller must end the processes that it started.
+
+    is_batch: a thread of a fork that wakes does not displace a running one. With many clients on few cores,
+        each process then handles several messages in a row.
     """
     configured = os.environ.get(VARIABLE, "")
     if configured or sys.platform != "linux":
@@ -94,6 +101,9 @@ def running(
             start_new_session=True,
         )
     try:
+        if is_batch:
+            with contextlib.suppress(OSError):  # forks inherit the policy; some sandboxes lack it
+                os.sched_setscheduler(process.pid, os.SCHED_BATCH, os.sched_param(0))
         yield str(path)
     finally:
         process.kill()

@@ -217,14 +217,14 @@ class Simulation:
         self._view.start("starting the coordinator")
         async with contextlib.AsyncExitStack() as stack:
             server = self._options.fork_server or stack.enter_context(
-                processes.fork_server(state, extra=self._threads)
+                processes.fork_server(state, extra=self._threads, is_batch=bool(self._layout.pools))
             )
             clients_server = server
             if len(self._layout.pools) > 1 and (libraries := pools.shared_libraries(packed)):
                 # Not in the first server, because the aggregator loads them with all cores.
                 (state / "pools").mkdir(mode=0o700)
                 clients_server = stack.enter_context(
-                    processes.fork_server(state / "pools", *libraries, extra=self._threads)
+                    processes.fork_server(state / "pools", *libraries, extra=self._threads, is_batch=True)
                 )
             coordinator = await self._start_coordinator(state, logs, server)
             stack.push_async_callback(self._stop, coordinator)

@@ -56,7 +56,7 @@ def threads_of_each(clients: int) -> dict[str, str]:
 
 
 def fork_server(
-    directory: Path, *further: str, extra: Mapping[str, str] | None = None
+    directory: Path, *further: str, extra: Mapping[str, str] | None = None, is_batch: bool = False
 ) -> contextlib.AbstractContextManager[str]:
     """Return a fork server with which `start` starts processes faster. Its socket is in this directory.
 
@@ -68,7 +68,7 @@ def fork_server(
     # Hashes of strings must be the same with and without the server, because the aggregator may be restarted
     # without it.
     variables = {**environment(), **_import_path(), "PYTHONHASHSEED": "0", **(extra or {})}
-    return forkserver.running(directory, (*PRELOADED, *further), variables)
+    return forkserver.running(directory, (*PRELOADED, *further), variables, is_batch=is_batch)
 
 
 async def start(
