@@ -92,13 +92,7 @@ class Lines(View):
                     self.start(": ".join(part for part in parts if part))
         if len(clusters) > _MOST_NAMED:
             self._print_counts([self._clusters.get(cluster["name"], (_STARTING, "")) for cluster in clusters])
-        for entry in status.get("metrics", []):
-            key = (entry["round"], entry["phase"])
-            if entry["phase"] != "Train" and key > self._round:
-                self._round = key
-                total = status.get("round", {}).get("total", 0)
-                of_total = f" of {total}" if total else ""
-                self.start(f"round {entry['round']}{of_total}: {app_metrics.line(entry['values'])}")
+        self._print_rounds(status)
         if (divergence := training_status.diverged(status)) != self._diverged:
             self._diverged = divergence
             self.start(divergence)
@@ -108,6 +102,18 @@ class Lines(View):
         elif before and not obstacle and status.get("phase") == "Running":
             self.start("the training continues")
         self._status = status
+
+    def _print_rounds(self, status: Mapping[str, Any]) -> None:
+        progress = status.get("round", {})
+        of_total = f" of {progress['total']}" if progress.get("total") else ""
+        evaluations = [entry for entry in status.get("metrics", []) if entry["phase"] != "Train"]
+        for entry in evaluations:
+            if (key := (entry["round"], entry["phase"])) > self._round:
+                self._round = key
+                self.start(f"round {entry['round']}{of_total}: {app_metrics.line(entry['values'])}")
+        finished = progress.get("current", 0) - 1
+        if not evaluations and 0 < self._status.get("round", {}).get("current", 0) <= finished:
+            self.start(f"round {finished}{of_total} is done")
 
     def _print_counts(self, states: Sequence[tuple[str, str]]) -> None:
         """Print the states if another quarter of the edges trains, or twice as many have a reason."""

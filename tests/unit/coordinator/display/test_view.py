@@ -329,3 +329,8 @@ def test_many_edges_are_counted_and_the_first_with_a_reason_are_named() -> None:
     assert printed[0] == "edge-0: Refused NoPolicy: edge-0 has no EdgePolicy"
     assert printed[-1] == "edges: 150 Training, 50 Refused NoPolicy"
     assert len(printed) < 15
+
+
+def test_plain_lines_count_rounds_whose_metrics_stay_at_the_edges() -> None:
+    statuses = [{"phase": "Running", "round": {"current": current, "total": 3}} for current in (1, 2, 2, 3)]
+    assert lines(*statuses) == ["round 1 of 3 is done", "round 2 of 3 is done"]
