@@ -87,6 +87,8 @@ class Federation:
         self._places = places
         self._plan = plan
         self._hosts = hosts
+        self.checkouts: dict[str, Path] = {}
+        """Another version for the coordinator or an edge. It needs a federation without a fork server."""
         # What spoils an interpreter does so as it starts, and a fork is one that has started.
         self._fork_server = "" if self._needs_sitecustomize else fork_server
         self._scenario = scenario.write(places, plan.shape)
@@ -193,6 +195,8 @@ class Federation:
             extra[snapshots.RULE_VARIABLE] = "rounds=1"
         if self._needs_sitecustomize:
             extra["PYTHONPATH"] = os.pathsep.join(map(str, (ROOT, SITECUSTOMIZE)))
+        if name in self.checkouts:
+            extra["PYTHONPATH"] = str(self.checkouts[name])
         is_hub = name == "coordinator"
         directory = self._places.coordinator if is_hub else self._places.edge(name)
         module = self.module("coordinator" if is_hub else "agent")

@@ -1,0 +1,44 @@
+"""Edges of an earlier release join today's hub and train with it, and the reverse."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+
+import pytest
+
+from tests.chaos import faults, federation, injection, judging, scenario
+from tests.fakes import earlier_releases
+
+pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
+
+PLAN = faults.Plan(1, faults.Shape(edges=2, rounds=3, model_bytes=3_000_000), ())
+
+
+async def train(root: Path, checkouts: dict[str, Path]) -> tuple[str, int]:
+    """Return the model's digest and the number of gates."""
+    await asyncio.to_thread(root.mkdir)
+    places = scenario.Places(root)
+    run = federation.Federation(places, PLAN, federation.Hosts.of(0), "")
+    run.checkouts = checkouts
+    injection.Injector(places, PLAN, run).prepare()
+    try:
+        await run.start()
+        await run.ended()
+    finally:
+        await run.stop()
+    gates = sum(places.gate_log(edge).exists() for edge in ("edge-1", "edge-2"))
+    return judging.reference(places, run.status).sha256, gates
+
+
+@pytest.mark.promise("Hubs and edges of 0.1.0 train with those of this version")
+@pytest.mark.timeout(900)
+async def test_a_mixed_federation_gives_the_released_model(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old = earlier_releases.checkout(earlier_releases.WITH_CHARTS, tmp_path)
+    monkeypatch.chdir(tmp_path)  # `python -m` prefers the packages in its working directory
+    model, gates = await train(tmp_path / "old", dict.fromkeys(("coordinator", "edge-1", "edge-2"), old))
+    assert gates == 0
+    assert await train(tmp_path / "old-hub", {"coordinator": old}) == (model, 2)
+    assert await train(tmp_path / "old-edge", {"edge-1": old}) == (model, 1)
