@@ -889,6 +889,16 @@ spec:
                       type: string
                   type: object
                   default: {}
+                confidential:
+                  description: confidential runs the aggregator in Confidential Containers on AMD SEV-SNP, and makes
+                    each gate verify it. It needs an S3 store, and an image that is named by digest, pulled without
+                    a login, and sets no variables beyond those of Hanse's images. Image and journal take the guest's
+                    memory, so set server.resources.limits. After a crash, pause, suspension or preemption it begins
+                    at round 1. The pod can connect to any address. Traces and drift are not recorded. No default.
+                    One of Required. Cannot change after creation.
+                  enum:
+                    - Required
+                  type: string
                 communication:
                   description: communication specifies how models and updates travel. May change at any time; applies
                     to processes that start afterwards.
@@ -975,6 +985,13 @@ spec:
                   message: rounding does not make masked updates smaller; leave it out
                   rule: '!has(self.privacy.secureAggregation) || !has(self.communication.updatePrecision) || self.communication.updatePrecision
                     == ''Exact'''
+                - fieldPath: .model.store
+                  message: a confidential aggregator cannot write to a claim; set it to s3://BUCKET
+                  rule: '!has(self.confidential) || (has(self.model.store) && self.model.store.startsWith(''s3://''))'
+                - fieldPath: .server
+                  message: gates cannot verify a confidential aggregator's data and envFrom; put them into the app
+                  rule: '!has(self.confidential) || (!has(self.server.data) && (!has(self.server.envFrom) || size(self.server.envFrom)
+                    == 0))'
             status:
               description: status is written by the hub. Set by the hub.
               properties:
@@ -1414,6 +1431,11 @@ spec:
                 oldSelf.spec.retrainPolicy == 'OnChange') || (self.spec.privacy == oldSelf.spec.privacy)
               message: privacy cannot change after creation; create another FederatedTraining instead
               fieldPath: .spec.privacy
+            - rule: (has(oldSelf.status) && has(oldSelf.status.completedAt) && has(oldSelf.spec.retrainPolicy) &&
+                oldSelf.spec.retrainPolicy == 'OnChange') || (has(self.spec.confidential) == has(oldSelf.spec.confidential)
+                && (!has(self.spec.confidential) || self.spec.confidential == oldSelf.spec.confidential))
+              message: confidential cannot change after creation; create another FederatedTraining instead
+              fieldPath: .spec.confidential
             - fieldPath: .spec.strategy.rounds
               message: rounds can be raised, not lowered; to end sooner, set spec.stop
               rule: (has(oldSelf.status) && has(oldSelf.status.completedAt) && has(oldSelf.spec.retrainPolicy) &&

@@ -4,6 +4,7 @@
 - `apps`: Flower apps as files: packing, unpacking, configuration.
 - `wire`: the gRPC protocol between hub, edge agents and clients, and the transfer of large messages.
 - `trust`: certificates, identities and authorisation.
+- `attestation`: verifies the hardware, image and settings of a confidential aggregator.
 - `policy`: decides whether an edge's owner allows a training.
 - `audit`: an edge's audit log.
 - `flower`: everything that depends on Flower's internals.

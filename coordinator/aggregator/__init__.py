@@ -10,7 +10,7 @@ An update passes through its packages in this order:
    resumes.
 6. `recording`: the history of all rounds, for `hanse ui`, metrics and trackers.
 
-With secure aggregation, `masked` is between `serverapp` and `rounds`.
+With secure aggregation, `masked` is between `serverapp` and `rounds`. `confidential` attests the process.
 
 Start reading in `app`, which connects these parts, and `driver`, which carries out what `rounds` decides.
 """

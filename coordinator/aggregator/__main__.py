@@ -16,6 +16,9 @@ def main() -> None:
     """Read the configuration and run the training."""
     parser = argparse.ArgumentParser(prog="python -m coordinator.aggregator", description=__doc__)
     parser.add_argument("--config", type=Path, required=True, help="the aggregator's configuration (JSON)")
+    parser.add_argument(
+        "--attested", metavar="DIGEST", help="run in a confidential guest with these settings"
+    )
     arguments = parser.parse_args()
     lifeline.hold()
     lifeline.exit_on_sigterm()  # everything important is in the journal
@@ -25,12 +28,23 @@ def main() -> None:
 
     from coordinator.aggregator import app, config
 
-    settings = config.AggregatorConfig.read(arguments.config.read_bytes())
+    guest = None
+    if arguments.attested is None:
+        settings = config.AggregatorConfig.read(arguments.config.read_bytes())
+    else:
+        from coordinator.aggregator.confidential import chip, confinement
+        from coordinator.aggregator.confidential import guest as guests
+
+        try:
+            settings, attested = confinement.confine(arguments.config.read_bytes(), arguments.attested)
+        except ValueError as error:
+            parser.exit(2, f"{error}\n")
+        guest = guests.Guest(settings, attested, chip.Chip())
     # A proxy from spec.server.envFrom is for the services that the app uses. The hub is in the same cluster.
     proxies.except_host(settings.hub_address, os.environ)
     logs.configure("aggregator", level=settings.log_level)
     logs.bind(training=f"{settings.namespace}/{settings.name}")
-    code = app.Aggregator(settings).run()
+    code = app.Aggregator(settings, guest).run()
     lifeline.leave(code)
 
 

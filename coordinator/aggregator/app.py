@@ -18,8 +18,9 @@ import shutil
 import sys
 import time
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from flwr.app import Message
 from flwr.serverapp import ServerApp
 
 from coordinator.aggregator import config as aggregator_config
@@ -28,6 +29,7 @@ from coordinator.aggregator import final_report, progress_collector, service
 from coordinator.aggregator.journal import database, errors, lock
 from coordinator.aggregator.masked import grid as masked_grid
 from coordinator.aggregator.recording import tracing
+from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import (
     call_history,
     first_model,
@@ -49,6 +51,9 @@ from federation.runtime import allocator, failpoints, port
 from federation.telemetry import logs, round_history, trace_ids
 from federation.trust import directory as trust
 
+if TYPE_CHECKING:
+    from coordinator.aggregator.confidential import guest as guests
+
 log = logs.get_logger(__name__)
 
 MAXIMUM_CAUSES = 8
@@ -64,8 +69,8 @@ WHY_CHARACTERS = 500
 class Aggregator:
     """One training, from the first client to the model."""
 
-    def __init__(self, config: aggregator_config.AggregatorConfig) -> None:
-        self._config = config
+    def __init__(self, config: aggregator_config.AggregatorConfig, guest: guests.Guest | None = None) -> None:
+        self._config, self._guest = config, guest
         # unknown fields are ignored, as in `AggregatorConfig.read`
         self._spec = training.FederatedTrainingSpec.model_validate(config.spec, extra="ignore")
         self._name = f"{config.namespace}/{config.name}"
@@ -130,6 +135,7 @@ class Aggregator:
             resumes_in=self._history.round if self._history.resumes else None,
             on_rounds=self._raised,
             on_refusal=functools.partial(self._end_at_once, final_report.REFUSED),
+            guest=self._guest,
         )
         self._service.start()
         self._watcher = observer.Watcher(
@@ -423,13 +429,25 @@ class Aggregator:
             watcher=self._watcher,
             is_legacy=host.is_legacy(app),
             on_round=self._bind_round,
-            on_replies=self._noise.replied,
+            on_replies=self._replied,
             spool_directory=self._spool,
             release_memory=allocator.return_free_pages,
         )
         if isinstance(app_grid, masked_grid.MaskedGrid):
             app_grid.fix_members()
         return app_grid
+
+    def _replied(self, replies: list[Message]) -> None:
+        """The ServerApp is about to get these replies. Raises: TrainingOver."""
+        if self._guest is not None:
+            updated = [
+                reply.metadata.src_node_id
+                for reply in replies
+                if reply.has_content() and events.kind_of(reply.metadata.message_type) is events.Kind.TRAIN
+            ]
+            if why := self._guest.why_exposed(updated):
+                self._service.driver.end(reasons.TrainingReason.TOO_FEW_MEMBERS, why)
+        self._noise.replied(replies)
 
     def _bind_round(self, number: int) -> None:
         """Add the round to further lines of the log, and its trace if one will be written."""

@@ -12,6 +12,8 @@ import contextlib
 import random
 from collections.abc import Callable
 
+from cryptography.hazmat.primitives.asymmetric import ec
+
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.recording import rounds_file
 from federation.telemetry import logs
@@ -222,13 +224,16 @@ def hello(exchange_address: str, server_name: str) -> pb.AggregatorHello:
 
 
 async def renew(
-    credential_directory: credentials.CredentialDirectory, address: str, server_name: str
+    credential_directory: credentials.CredentialDirectory,
+    address: str,
+    server_name: str,
+    key: ec.EllipticCurvePrivateKey | None = None,
 ) -> None:
-    """Get a new certificate for the current identity, with a new key. Open streams keep the old one.
+    """Get a new certificate for the same identity, by default with a new key. Open streams keep the old one.
 
     Raises: grpc.aio.AioRpcError.
     """
-    key = keys.generate()
+    key = key or keys.generate()
     request = keys.request(key, credential_directory.identity())
     async with credential_directory.channel(address, server_name) as channel:
         reply = await pb_grpc.EnrollmentStub(channel).Renew(pb.RenewRequest(csr_pem=request), timeout=30)

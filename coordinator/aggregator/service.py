@@ -16,6 +16,7 @@ import socket
 import threading
 import time
 from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING
 
 from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator import driver as driver_module
@@ -37,9 +38,13 @@ from federation.wire import limits as wire_limits
 
 import grpc.aio  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
 
+if TYPE_CHECKING:
+    from coordinator.aggregator.confidential import guest as guests
+
 log = logs.get_logger(__name__)
 
 SHUTDOWN_GRACE_SECONDS = 2.0
+FIRST_RENEWAL_DELAY_SECONDS = 2.0
 WINDOWS_BYTES = 8 * 1024 * 1024
 """How many bytes a few clients together may send ahead. By default, gRPC increases each client's window to
 many megabytes. A window takes memory only while the aggregator reads more slowly than its client sends.
@@ -127,6 +132,7 @@ class Service:
         resumes_in: int | None = None,
         on_rounds: Callable[[int], None] = lambda _: None,
         on_refusal: Callable[[str], None] = lambda _: None,
+        guest: guests.Guest | None = None,
     ) -> None:
         """Store the dependencies. Nothing is opened yet.
 
@@ -142,6 +148,7 @@ class Service:
         self._resumes_in = resumes_in
         self._on_rounds = on_rounds
         self._on_refusal = on_refusal
+        self._guest = guest
         self._run_id = node_ids.run_id(config.namespace, config.name)
         self._credentials = credentials.CredentialDirectory(config.credential_directory)
         self._loop = asyncio.new_event_loop()
@@ -183,6 +190,9 @@ class Service:
 
     async def _serve(self) -> None:
         tls.require()
+        # The hub knows the first key, so gates would refuse it.
+        while self._guest is not None and not await self._try_renewal():  # noqa: ASYNC110
+            await asyncio.sleep(FIRST_RENEWAL_DELAY_SECONDS)
         config, spec = self._config, self._spec
         machine = rounds.RoundMachine(
             f"{config.namespace}/{config.name}",
@@ -209,6 +219,7 @@ class Service:
             chunk_bytes=chunk_bytes(config.expected_clusters),
             certified_since=config.certified_since,
             settings=traffic_settings(spec.communication, config.listen_address, config.advertised_host),
+            guest=self._guest,
         )
         scope = authorisation.exchange_scope(config.trust_domain, config.namespace, config.name)
         self._guard = interceptors.Guard(scope)
@@ -280,14 +291,16 @@ class Service:
                 due = rotation.renew_at(summary.not_before, summary.not_after, jitter=jitter)
             await asyncio.sleep(1.0)
             await tasks.sleep_until(due, lambda: dt.datetime.now(dt.UTC))
-            try:
-                await hub_link.renew(
-                    self._credentials, self._config.hub_address, self._config.hub_server_name
-                )
-                failures = 0
-            except (grpc.aio.AioRpcError, OSError, directory.CredentialsUnusable) as error:
-                failures += 1
-                log.warning("certificate not renewed", error=str(error), attempt=failures)
+            failures = 0 if await self._try_renewal() else failures + 1
+
+    async def _try_renewal(self) -> bool:
+        config, key = self._config, self._guest.key if self._guest else None
+        try:
+            await hub_link.renew(self._credentials, config.hub_address, config.hub_server_name, key)
+        except (grpc.aio.AioRpcError, OSError, directory.CredentialsUnusable) as error:
+            log.warning("certificate not renewed", error=str(error))
+            return False
+        return True
 
     def _handle_directive(self, directive: pb.AggregatorDirective) -> None:
         now = self.driver.now()

@@ -94,6 +94,10 @@ class KubernetesConfig(_Model):
     """The image of clients whose training names none; empty: the client image of each edge's own release."""
     runtime_class: str = ""
     """The RuntimeClass of aggregators; empty: the cluster's default."""
+    confidential_runtime_class: Annotated[str, pydantic.Field(min_length=1)] = "kata-qemu-snp"
+    """Their RuntimeClass with spec.confidential. It must select nodes with AMD SEV-SNP, pull images in the
+    guest, allow the annotation cc_init_data, and set the kernel parameter
+    agent.guest_components_rest_api=attestation. The guest's policy is for Kata 4.1 with containerd."""
     priority_class: str = ""
     """Their PriorityClass; empty: the cluster's default."""
     image_pull_secrets: tuple[str, ...] = ()

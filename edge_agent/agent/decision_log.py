@@ -83,6 +83,8 @@ def _event(
             message = (
                 f"may send {summaries.of_privacy(terms, accountant.spent_text(terms.allowance, terms.delta))}"
             )
+        if decided.attestation is not None:
+            message += "; only to an attested aggregator"
         if "service" in details:
             message = "its model may answer requests"
         details |= {

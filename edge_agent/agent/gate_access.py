@@ -64,7 +64,9 @@ class GateAccess:
             higher_limits=allowed.higher_limits,
             release=allowed.release,
             masks=allowed.masks,
-            run_config=None if allowed.masks is None else assignment.run_config,
+            attestation=allowed.attestation,
+            run_config=assignment.run_config if allowed.masks or allowed.attestation else None,
+            strategy=assignment.strategy if allowed.attestation else None,
             privacy=allowed.privacy,
             examples=None if allowed.release is None else offer.examples,
         )

@@ -241,6 +241,7 @@ class Link:
                     agent_version=self._agent_version,
                     serves_models=self._on_served is not None,
                     masks_updates=True,
+                    verifies_aggregators=True,
                     returns_when_told=True,
                 )
                 async with asyncio.timeout(WELCOME_TIMEOUT_SECONDS):

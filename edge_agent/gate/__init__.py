@@ -7,5 +7,5 @@ route. The agent writes one route for each running client (`routes`). A session 
 2. `app` gives the call to the handler of its route (`sessions`).
 3. `streaming` is the handler of a route without filters. `stream_audit` writes its audit lines.
 4. `egress` counts the bytes before they leave. `holds` tells the agent why a route has to wait.
-5. `upstream` connects to the aggregator.
+5. `upstream` connects to the aggregator. `attestation` verifies a confidential one first.
 """

@@ -10,9 +10,22 @@ import functools
 import pathlib
 from collections.abc import AsyncIterator, Callable
 
+from edge_agent.gate import (
+    attestation,
+    egress,
+    holds,
+    passes,
+    routes,
+    server,
+    sessions,
+    stream_audit,
+    streaming,
+    upstream,
+)
 from edge_agent.gate import config as configs
-from edge_agent.gate import egress, holds, passes, routes, server, sessions, stream_audit, streaming, upstream
 from federation import durable
+from federation.api import reasons
+from federation.attestation import snp
 from federation.audit import writer
 from federation.telemetry import logs
 from federation.trust import credentials
@@ -48,7 +61,14 @@ def _handler_of(outlet: sessions.Outlet) -> sessions.RouteHandler:
 class Gate:
     """The gate of one edge. `run` runs it until it is cancelled."""
 
-    def __init__(self, config: configs.GateConfig, now: Callable[[], dt.datetime] = _UTC_NOW) -> None:
+    def __init__(
+        self,
+        config: configs.GateConfig,
+        now: Callable[[], dt.datetime] = _UTC_NOW,
+        roots: snp.Roots | None = None,
+    ) -> None:
+        """roots: instead of AMD's, for tests. No setting or message may lead here."""
+        self._roots = roots
         self._config = config
         self._now = now
         self._published = routes.RouteDirectory(config.routes_directory)
@@ -94,6 +114,9 @@ class Gate:
                 if open_route.is_over or published.get(name) != open_route.route:
                     await open_route.close()
                     del self._open[name]
+                    # The hub starts no aggregator for a cluster that still seems to refuse the last one.
+                    hold_file = holds.HoldFile(self._config.routes_directory, open_route.route)
+                    hold_file.clear(reasons.ClusterReason.AGGREGATOR_NOT_ATTESTED)
                     _log.info("route closed", name=name)
             for name in published.keys() - self._open.keys():
                 try:
@@ -106,10 +129,13 @@ class Gate:
     def _outlet(self, route: routes.Route) -> sessions.Outlet:
         config = self._config
         hold_file = holds.HoldFile(config.routes_directory, route)
+        verifier = (
+            attestation.Verifier(route, config, self._audit, self._roots) if route.attestation else None
+        )
         return sessions.Outlet(
             cluster=config.cluster,
             route=route,
-            upstream=upstream.Upstream(route, config, hold_file),
+            upstream=upstream.Upstream(route, config, hold_file, verifier),
             egress=egress.Egress(config.cluster, route, self._counts, hold_file, self._now),
             audit=self._audit,
             holds=hold_file,

@@ -16,6 +16,7 @@ import pydantic
 
 from federation import durable
 from federation.api.release import Release
+from federation.policy.aggregators import Demand
 from federation.policy.members import Masks
 from federation.privacy import budget
 from federation.telemetry import logs
@@ -64,7 +65,10 @@ class Route(pydantic.BaseModel):
     """The data set's declared count, for a route that filters."""
     masks: Masks | None = None
     run_config: str | None = None
-    """Of a route with masks, whose members must all have the same."""
+    """Of a route with masks, whose members must all have the same, or with attestation."""
+    attestation: Demand | None = None
+    strategy: str | None = None
+    """Of a route with attestation; empty for an app with its own ServerApp."""
 
     @pydantic.model_validator(mode="after")
     def _protections_need_filtering(self) -> Route:

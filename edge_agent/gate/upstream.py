@@ -10,14 +10,16 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Sequence
+from typing import TypeVar
 
 import grpc.aio
 
 from edge_agent.clients import name_resolution
+from edge_agent.gate import attestation, holds, routes
 from edge_agent.gate import config as configs
-from edge_agent.gate import holds, routes
 from federation.api import reasons
+from federation.attestation import snp
 from federation.telemetry import logs
 from federation.trust import calls, credentials, directory
 from federation.wire import addresses, cloud_metadata, exchange_call, proxies
@@ -36,6 +38,12 @@ CHANNEL_OPTIONS = (
 
 POLL_SECONDS = 2.0
 """How often a route that waits for its aggregator checks for other addresses and a new certificate."""
+
+_Result = TypeVar("_Result")
+
+
+class _Changed(Exception):
+    """There are other addresses or another certificate to try."""
 
 
 class _NoDestination(Exception):
@@ -57,7 +65,14 @@ def why_closed(ips: Sequence[str], port: int, closed_addresses: Sequence[str]) -
 class Upstream:
     """Opens the sessions of one route."""
 
-    def __init__(self, route: routes.Route, config: configs.GateConfig, hold_file: holds.HoldFile) -> None:
+    def __init__(
+        self,
+        route: routes.Route,
+        config: configs.GateConfig,
+        hold_file: holds.HoldFile,
+        verifier: attestation.Verifier | None,
+    ) -> None:
+        self._verifier = verifier
         self._route = route
         self._config = config
         self._holds = hold_file
@@ -68,45 +83,57 @@ class Upstream:
     async def session(self) -> AsyncIterator[grpc.aio.StreamStreamCall]:
         """Wait, without a time limit, until the aggregator admits a call. Its messages are bytes.
 
-        Raises: grpc.aio.AioRpcError if the aggregator denies the call, or the connection breaks.
+        Raises: grpc.aio.AioRpcError if the aggregator denies the call, or the connection breaks; OSError and
+            AuditError if an attestation cannot be recorded.
         """
         while True:
-            stamp = self._credentials.stamp()
-            try:
-                target = await self._find_target()
-                channel = self._credentials.channel(
-                    target, self._route.aggregator_server_name, CHANNEL_OPTIONS
-                )
-            except (_NoDestination, proxies.ProxyUnusable) as error:
-                self._holds.show(holds.Hold(reasons.ClusterReason.NETWORK_NOT_READY, str(error)))
-            except directory.CredentialsUnusable as error:  # a new agent has not received it yet
-                _log.info("waiting for the certificate", name=self._route.name, error=str(error))
-            else:
-                self._holds.clear(reasons.ClusterReason.NETWORK_NOT_READY)
-                async with channel:
-                    call = channel.stream_stream(exchange_call.METHOD)(wait_for_ready=True)
-                    try:
-                        if await self._is_admitted(call, target, stamp):
-                            yield call
-                            return
-                    finally:
-                        call.cancel()
-                continue
+            async with contextlib.AsyncExitStack() as opened:
+                try:
+                    call = await self._call(opened)
+                except _Changed:
+                    continue
+                except (_NoDestination, proxies.ProxyUnusable) as error:
+                    self._holds.show(holds.Hold(reasons.ClusterReason.NETWORK_NOT_READY, str(error)))
+                except directory.CredentialsUnusable as error:  # a new agent has not received it yet
+                    _log.info("waiting for the certificate", name=self._route.name, error=str(error))
+                except snp.NotAttested as error:
+                    assert self._verifier is not None
+                    await self._verifier.refuse(error)
+                else:
+                    yield call
+                    return
             await asyncio.sleep(POLL_SECONDS)
 
-    async def _is_admitted(
-        self, call: grpc.aio.StreamStreamCall, target: str, stamp: tuple[object, ...]
-    ) -> bool:
-        """Wait for the aggregator. False: there are other addresses or another certificate to try."""
-        admission = asyncio.create_task(calls.admitted(call))
+    async def _call(self, opened: contextlib.AsyncExitStack) -> grpc.aio.StreamStreamCall:
+        stamp, target = self._credentials.stamp(), await self._find_target()
+        destination = (target, self._route.aggregator_server_name, CHANNEL_OPTIONS)
+        channel = await opened.enter_async_context(self._credentials.channel(*destination))
+        self._holds.clear(reasons.ClusterReason.NETWORK_NOT_READY)
+        if self._verifier is not None:
+            attested = await self._unless_changed(self._verifier.challenge(channel), target, stamp)
+            await channel.close()
+            pinned = self._credentials.channel(*destination, pinned_pem=attested.certificate_pem)
+            channel = await opened.enter_async_context(pinned)
+            await self._verifier.introduce(channel, attested)
+        # An attested call does not wait for the next aggregator, which needs a new challenge.
+        call = channel.stream_stream(exchange_call.METHOD)(wait_for_ready=self._verifier is None)
+        opened.callback(call.cancel)
+        await self._unless_changed(calls.admitted(call), target, stamp)
+        return call
+
+    async def _unless_changed(
+        self, answer: Awaitable[_Result], target: str, stamp: tuple[object, ...]
+    ) -> _Result:
+        """Wait for the aggregator. Raises: _Changed."""
+        waiting = asyncio.ensure_future(answer)
         change = asyncio.create_task(self._until_changed(target, stamp))
         try:
-            await asyncio.wait({admission, change}, return_when=asyncio.FIRST_COMPLETED)
-            if admission.done():
-                admission.result()
-            return admission.done()
+            await asyncio.wait({waiting, change}, return_when=asyncio.FIRST_COMPLETED)
+            if not waiting.done():
+                raise _Changed
+            return waiting.result()
         finally:
-            admission.cancel()
+            waiting.cancel()
             change.cancel()
 
     async def _until_changed(self, target: str, stamp: tuple[object, ...]) -> None:

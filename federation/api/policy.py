@@ -62,7 +62,10 @@ SIGNING_KEYS = "hanse-signing-keys"
 KNOWN_MEMBERS = "hanse-known-members"
 """The ConfigMap in the agent's namespace with the keys of other owners' gates."""
 
-CONFIG_MAPS = (SIGNING_KEYS, KNOWN_MEMBERS)
+AGGREGATORS = "hanse-aggregators"
+"""The ConfigMap in the agent's namespace with the confidential aggregators that the gate accepts."""
+
+CONFIG_MAPS = (SIGNING_KEYS, KNOWN_MEMBERS, AGGREGATORS)
 """The owner's ConfigMaps on which decisions depend."""
 
 
@@ -111,6 +114,21 @@ class PolicySecureAggregation(Model):
     ] = training.MINIMUM_MEMBERS
 
 
+class PolicyAttestation(Model):
+    """What a confidential aggregator must enforce for this edge."""
+
+    known_members: Annotated[
+        int,
+        Field(ge=1, le=training.MAXIMUM_MEMBERS),
+        Doc(
+            f"is how many gates of the ConfigMap {KNOWN_MEMBERS}, this one included, must have an update "
+            "among those that the ServerApp gets together. With fewer the training fails, as FedBuff and "
+            "ServerApps of the older API do. Above 1, the gate also refuses a restarted aggregator.",
+            _ANY,
+        ),
+    ] = training.MINIMUM_MEMBERS
+
+
 class PolicyPrivacy(Model):
     """The privacy that a training must promise."""
 
@@ -123,6 +141,15 @@ class PolicyPrivacy(Model):
         Doc(
             "refuses matching trainings without masks, even if another rule allows them. Without it, the "
             "gate of a masked training believes the hub's list of members.",
+            _ANY,
+        ),
+    ] = None
+    attestation: Annotated[
+        PolicyAttestation | None,
+        Doc(
+            "refuses matching trainings without spec.confidential, even if another rule allows them. The "
+            f"gate verifies their aggregators against the ConfigMap {AGGREGATORS}: see `hanse gate "
+            "evidence`. The ServerApp reads the updates, so name the apps too.",
             _ANY,
         ),
     ] = None

@@ -146,6 +146,10 @@ class TrainingReason(Documented):
         "Kueue has not admitted the aggregator or needed clients yet, or has preempted them. The training "
         "continues by itself. If two trainings each hold quota that the other needs, suspend one.",
     )
+    NO_CONFIDENTIAL_NODE = (
+        "NoConfidentialNode",
+        "spec.confidential needs a node with AMD SEV-SNP and its RuntimeClass, and none takes the pod.",
+    )
     STOPPING = "Stopping", "spec.stop is true; the aggregator stores its model and ends."
     APP_WAITS_FOR_CLUSTERS = (
         "AppWaitsForClusters",
@@ -190,7 +194,7 @@ class TrainingReason(Documented):
     )
     TOO_FEW_MEMBERS = (
         "TooFewMembers",
-        "Too few gates took part to unmask the sum of a round; the message names the others.",
+        "Too few gates took part in a round to unmask its sum, or for an owner's knownMembers.",
     )
     AGGREGATE_NOT_FINITE = (
         "AggregateNotFinite",
@@ -297,7 +301,7 @@ class ClusterReason(Documented):
         "Its agent is not connected to the hub. Its operator finds the cause with `kubectl -n hanse logs "
         "deployment/hanse-agent`.",
     )
-    GATE_MISSING = "GateMissing", "Its agent is too old for secure aggregation. Ask its operator to upgrade."
+    GATE_MISSING = "GateMissing", "Its agent is too old for masks or attestation. Have it upgraded."
     NOT_A_MEMBER = "NotAMember", "It came after the members of secure aggregation were fixed."
     ABOVE_MAXIMUM = "AboveMaximum", "spec.clusters.maximum clusters take part already."
     TOO_MANY_TRAININGS = (
@@ -356,6 +360,10 @@ class ClusterReason(Documented):
     VOLUME_NOT_MOUNTED = "VolumeNotMounted", "A volume that the client needs cannot be mounted."
     NOT_ADMITTED = "NotAdmitted", "The edge's Kubernetes API server rejects the client's pod."
     CONTAINER_NOT_CREATED = "ContainerNotCreated", "The edge's node cannot create the client's container."
+    AGGREGATOR_NOT_ATTESTED = (
+        "AggregatorNotAttested",
+        "Its gate sends nothing, because the aggregator has not proved what the owner demands.",
+    )
     NETWORK_NOT_READY = (
         "NetworkNotReady",
         "The client's pod has no network yet, or the hub's name cannot be resolved at the edge.",
@@ -418,6 +426,7 @@ CLIENT_HELD: frozenset[str] = frozenset(
         ClusterReason.NOT_ADMITTED,
         ClusterReason.CONTAINER_NOT_CREATED,
         ClusterReason.NETWORK_NOT_READY,
+        ClusterReason.AGGREGATOR_NOT_ATTESTED,
     }
 )
 """Why a started client does not run yet. The edge has allowed it, and it starts when its cluster

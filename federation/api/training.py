@@ -710,6 +710,12 @@ class SecureAggregation(StrEnum):
     REQUIRED = "Required"
 
 
+class Confidential(StrEnum):
+    """There is no value that falls back to an ordinary pod."""
+
+    REQUIRED = "Required"
+
+
 class Privacy(Model):
     """What the training promises to the data's owners."""
 
@@ -823,6 +829,17 @@ class FederatedTrainingSpec(Model):
             "rounding does not make masked updates smaller; leave it out",
             ".communication.updatePrecision",
         ),
+        Rule(
+            "!has(self.confidential) || (has(self.model.store) && self.model.store.startsWith('s3://'))",
+            "a confidential aggregator cannot write to a claim; set it to s3://BUCKET",
+            ".model.store",
+        ),
+        Rule(
+            "!has(self.confidential) || (!has(self.server.data) && "
+            "(!has(self.server.envFrom) || size(self.server.envFrom) == 0))",
+            "gates cannot verify a confidential aggregator's data and envFrom; put them into the app",
+            ".server",
+        ),
     )
 
     @property
@@ -869,6 +886,17 @@ class FederatedTrainingSpec(Model):
     privacy: Annotated[Privacy, Doc("is what the training promises to the data's owners.", Change.NEVER)] = (
         Privacy()
     )
+    confidential: Annotated[
+        Confidential | None,
+        Doc(
+            "runs the aggregator in Confidential Containers on AMD SEV-SNP, and makes each gate verify it. "
+            "It needs an S3 store, and an image that is named by digest, pulled without a login, and sets "
+            "no variables beyond those of Hanse's images. Image and journal take the guest's memory, so set "
+            "server.resources.limits. After a crash, pause, suspension or preemption it begins at round 1. "
+            "The pod can connect to any address. Traces and drift are not recorded.",
+            Change.NEVER,
+        ),
+    ] = None
     communication: Annotated[
         Communication, Doc("specifies how models and updates travel.", Change.NEXT_START)
     ] = Communication()

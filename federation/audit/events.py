@@ -40,7 +40,7 @@ class Kind(enum.StrEnum):
 
     SENDING: at most this many bytes of a long message are about to leave. A line SENT follows.
     SENT, STOPPED: the gate let a message leave, or kept it back.
-    ALLOWED, REFUSED, WAITING: the agent decided about a training.
+    ALLOWED, REFUSED, WAITING: the agent decided about a training, or the gate about an aggregator's evidence.
     REPAIRED: a writer removed a line that a crash had left incomplete.
     """
 

@@ -20,7 +20,7 @@ from federation.api import policy as api
 from federation.api import release as release_api
 from federation.api import training as training_api
 from federation.apps import signatures
-from federation.policy import members, rules
+from federation.policy import aggregators, members, rules
 from federation.privacy import budget
 from federation.wire import assignments
 
@@ -76,6 +76,7 @@ class Request:
     signatures: tuple[str, ...] | None = ()
     config_maps: Mapping[str, Mapping[str, str]] = dataclasses.field(default_factory=dict)
     predictor: str = ""
+    confidential: bool = False
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -98,6 +99,7 @@ class Allowed:
     higher_limits: tuple[tuple[str, str, int], ...] = ()
     release: release_api.Release | None = None
     masks: members.Masks | None = None
+    attestation: aggregators.Demand | None = None
     privacy: budget.Terms | None = None
     other_rules: tuple[str, ...] = ()
     queue: queues.Queue | None = None
@@ -168,6 +170,7 @@ def request_of(
         use=Use.TRAINING if assignment.evaluates is None else Use.EVALUATION,
         signatures=assignment.signatures,
         config_maps=config_maps,
+        confidential=assignment.confidential,
     )
 
 
@@ -221,7 +224,8 @@ def decide_by_rules(
         if closest is None or rank < closest[0]:
             closest = (rank, rule, finding)
     if allowing:
-        return _with_masks(request, allowing, _by_strictest(request, allowing))
+        masked = _with_masks(request, allowing, _by_strictest(request, allowing))
+        return _with_attestation(request, allowing, masked)
     if closest is None:
         message = (
             f"no policy of {request.cluster} has a rule that allows anything; "
@@ -298,6 +302,26 @@ def _with_masks(request: Request, allowing: Sequence[rules.Rule], decided: Decis
         )
         return Refused(_Reason.TOO_FEW_EXAMPLES, rule.name, message)
     return dataclasses.replace(decided, masks=masks, release=decided.release or members.UNLIMITED)
+
+
+def _with_attestation(request: Request, allowing: Sequence[rules.Rule], decided: Decision) -> Decision:
+    """Have the gate verify the aggregator if the training asks for that. Any of the rules can demand it."""
+    rule = max(allowing, key=lambda rule: rule.attested_members)
+    is_needed = rule.attested_members or request.confidential
+    if not isinstance(decided, Allowed) or request.use is Use.SERVICE or not is_needed:
+        return decided
+    if not request.confidential:
+        message = (
+            f"policy {rule.name} of {request.cluster} demands an attested aggregator; "
+            "set spec.confidential: Required"
+        )
+        return Refused(_Reason.PRIVACY_INSUFFICIENT, rule.name, message)
+    try:
+        demand = aggregators.demand_of(request.config_maps, rule.attested_members)
+    except ValueError as error:
+        message = f"{request.cluster} cannot verify aggregators, because {error}; ask its owner to correct it"
+        return Refused(_Reason.POLICY_DENIED, rule.name, message)
+    return dataclasses.replace(decided, attestation=demand)
 
 
 def _denies(request: Request, rule: rules.Rule) -> bool:

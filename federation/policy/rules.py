@@ -136,6 +136,7 @@ class Rule:
 
     serves: whether it allows or denies model servers; None if it does neither.
     unusable: why this rule, or an allowing rule beside it, cannot be enforced; None if it can.
+    known_members, attested_members: `knownMembers` of masks and of attestation; 0 if that is not demanded.
     ceilings: Kubernetes quantities by resource name.
     approved: trainings (NAMESPACE/NAME) that the owner has approved, if `manual_approval` requires it.
     """
@@ -156,6 +157,7 @@ class Rule:
     release: release_api.Release | None = None
     queue: queues.Queue | None = None
     known_members: int = 0
+    attested_members: int = 0
     egress_bytes_per_day: int | None = None
     maximum_rounds: int | None = None
     minimum_examples: int | None = None
@@ -193,6 +195,7 @@ def promised_epsilon(privacy: Mapping[str, object]) -> decimal.Decimal | None:
 
 
 def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
+    attestation = rule.privacy and rule.privacy.attestation
     read_part = Rule(
         policy=policy.name,
         name=rule.name,
@@ -208,6 +211,7 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
         known_members=masks.known_members
         if (masks := rule.privacy and rule.privacy.secure_aggregation)
         else 0,
+        attested_members=attestation.known_members if attestation else 0,
         strategies=rule.strategies,
         manual_approval=rule.approval is api.Approval.MANUAL,
         approved=frozenset(

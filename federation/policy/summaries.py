@@ -69,6 +69,8 @@ def _of_rule(rule: rules.Rule, protection: budget.Protection | None) -> str:
         "a listed strategy": rule.strategies is not None,
         "differential privacy": rule.maximum_epsilon is not None,
         f"secure aggregation among {rule.known_members} known members": bool(rule.known_members),
+        "an attested aggregator": bool(rule.attested_members),
+        f"{rule.attested_members} known members": rule.attested_members > 1,
         "the owner's approval": rule.manual_approval,
     }
     subject = "Trainings" if rule.trainings is None else "Listed trainings"

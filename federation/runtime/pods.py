@@ -506,8 +506,8 @@ def _pod_spec(workload: port.Workload, platform: Platform) -> Object:
         spec["serviceAccountName"] = workload.pod.service_account
     if workload.pod.node_selector:
         spec["nodeSelector"] = dict(workload.pod.node_selector)
-    if platform.runtime_class:
-        spec["runtimeClassName"] = platform.runtime_class
+    if runtime_class := workload.pod.runtime_class or platform.runtime_class:
+        spec["runtimeClassName"] = runtime_class
     if platform.priority_class:
         spec["priorityClassName"] = platform.priority_class
     if platform.image_pull_secrets:

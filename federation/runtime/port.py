@@ -166,6 +166,7 @@ class Pod:
     ingress_port: the one port to which others in the cluster may connect; None for none.
     host_names: names that it must resolve without DNS, with their addresses.
     service_account: empty for one without permissions. No token is mounted in either case.
+    runtime_class: takes precedence over the platform's.
     node_selector: on which nodes it may run.
     tolerations: which taints it tolerates, in Kubernetes' format.
     environment_from: sources of further environment variables, in the format of a container's `envFrom`. The
@@ -189,6 +190,7 @@ class Pod:
     ingress_port: int | None = None
     host_names: Mapping[str, str] = dataclasses.field(default_factory=dict)
     service_account: str = ""
+    runtime_class: str = ""
     node_selector: Mapping[str, str] = dataclasses.field(default_factory=dict)
     tolerations: tuple[Mapping[str, Any], ...] = ()
     environment_from: tuple[Mapping[str, Any], ...] = ()

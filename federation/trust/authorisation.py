@@ -49,6 +49,8 @@ TABLE: Final[dict[str, Rule]] = {
         Listener.CONTROL, "aggregator", request_bytes=limits.MAX_REPORT_BYTES
     ),
     "/hanse.v1.Exchange/Session": _rule(Listener.EXCHANGE, "client"),
+    "/hanse.v1.Exchange/Attest": _rule(Listener.EXCHANGE, "client"),
+    "/hanse.v1.Exchange/Introduce": _rule(Listener.EXCHANGE, "client"),
 }
 
 

@@ -99,18 +99,22 @@ class CredentialDirectory:
             source.first(), source.if_changed, require_client_authentication=require_clients
         )
 
-    def channel(self, address: str, server_name: str, options: Options = ()) -> grpc.aio.Channel:
+    def channel(
+        self, address: str, server_name: str, options: Options = (), *, pinned_pem: bytes | None = None
+    ) -> grpc.aio.Channel:
         """Open a channel with the current credentials, to a server whose certificate contains `server_name`.
 
         `address` is host:port. The channel does not share connections with other channels.
+        pinned_pem: the server's own certificate, which is then trusted instead of the bundle.
 
         Raises: directory.CredentialsUnusable.
         """
         material = self.read()
+        roots = material.bundle_pem if pinned_pem is None else pinned_pem
         return _dial(
             address,
             server_name,
-            grpc.ssl_channel_credentials(material.bundle_pem, material.key_pem, material.chain_pem),
+            grpc.ssl_channel_credentials(roots, material.key_pem, material.chain_pem),
             options,
         )
 

@@ -70,6 +70,7 @@ class Assignment:
     generation: int = 0
     evaluates: EvaluatedModel | None = None
     signatures: tuple[str, ...] = ()
+    confidential: bool = False
 
     @property
     def from_bundle(self) -> bool:
@@ -150,6 +151,7 @@ def to_wire(assignment: Assignment, *, same_address: bool = False) -> hanse_pb2.
         resting=assignment.on_hold,
         generation=assignment.generation,
         signatures=assignment.signatures,
+        confidential=assignment.confidential,
         evaluates=None
         if assignment.evaluates is None
         else hanse_pb2.EvaluatedModel(**dataclasses.asdict(assignment.evaluates)),
@@ -206,6 +208,7 @@ def from_wire(message: hanse_pb2.Assignment, hub_address: str = "") -> Assignmen
         on_hold=message.resting,
         generation=message.generation,
         signatures=tuple(message.signatures),
+        confidential=message.confidential,
         evaluates=_evaluated(message, title),
     )
 

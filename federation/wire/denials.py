@@ -44,6 +44,7 @@ class Reason(StrEnum):
     UNKNOWN_TRAINING = "UnknownTraining"
     TRAINING_ENDED = "TrainingEnded"
     NOT_EXPECTED = "NotExpected"
+    NOT_ATTESTED = "NotAttested"
     BAD_MESSAGE = "BadMessage"
     SESSION_REPLACED = "SessionReplaced"
     BUSY = "Busy"
@@ -148,6 +149,7 @@ CATALOGUE: Final[dict[Reason, Entry]] = {
         "cluster {cluster} does not take part in training {training} at present: {detail}",
         may_retry=True,
     ),
+    Reason.NOT_ATTESTED: Entry("FAILED_PRECONDITION", "attestation failed: {detail}", may_retry=True),
     Reason.BAD_MESSAGE: Entry("INVALID_ARGUMENT", "a message cannot be understood: {detail}"),
     Reason.SESSION_REPLACED: Entry(
         "ABORTED", "{identity} opened a newer session; only one of them can be open at a time"

@@ -106,18 +106,20 @@ class AgentMessage(_message.Message):
     def __init__(self, hello: _Optional[_Union[AgentHello, _Mapping]] = ..., datasets: _Optional[_Union[OfferedDatasets, _Mapping]] = ..., assignment: _Optional[_Union[AssignmentStatus, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., leaving: _Optional[_Union[Leaving, _Mapping]] = ..., serving: _Optional[_Union[ServingStatus, _Mapping]] = ...) -> None: ...
 
 class AgentHello(_message.Message):
-    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates", "returns_when_told")
+    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates", "returns_when_told", "verifies_aggregators")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     AGENT_VERSION_FIELD_NUMBER: _ClassVar[int]
     SERVES_MODELS_FIELD_NUMBER: _ClassVar[int]
     MASKS_UPDATES_FIELD_NUMBER: _ClassVar[int]
     RETURNS_WHEN_TOLD_FIELD_NUMBER: _ClassVar[int]
+    VERIFIES_AGGREGATORS_FIELD_NUMBER: _ClassVar[int]
     protocol: ProtocolRange
     agent_version: str
     serves_models: bool
     masks_updates: bool
     returns_when_told: bool
-    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ..., returns_when_told: _Optional[bool] = ...) -> None: ...
+    verifies_aggregators: bool
+    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ..., returns_when_told: _Optional[bool] = ..., verifies_aggregators: _Optional[bool] = ...) -> None: ...
 
 class OfferedDatasets(_message.Message):
     __slots__ = ("datasets",)
@@ -227,7 +229,7 @@ class Assignments(_message.Message):
     def __init__(self, assignments: _Optional[_Iterable[_Union[Assignment, _Mapping]]] = ...) -> None: ...
 
 class Assignment(_message.Message):
-    __slots__ = ("uid", "namespace", "name", "dataset", "app_digest", "app", "aggregator_address", "aggregator_server_name", "run_config_json", "image", "strategy", "rounds", "resource_limits", "resource_requests", "privacy_json", "maximum_restarts", "same_address", "resting", "generation", "evaluates", "signatures")
+    __slots__ = ("uid", "namespace", "name", "dataset", "app_digest", "app", "aggregator_address", "aggregator_server_name", "run_config_json", "image", "strategy", "rounds", "resource_limits", "resource_requests", "privacy_json", "maximum_restarts", "same_address", "resting", "generation", "evaluates", "signatures", "confidential")
     class ResourceLimitsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -263,6 +265,7 @@ class Assignment(_message.Message):
     GENERATION_FIELD_NUMBER: _ClassVar[int]
     EVALUATES_FIELD_NUMBER: _ClassVar[int]
     SIGNATURES_FIELD_NUMBER: _ClassVar[int]
+    CONFIDENTIAL_FIELD_NUMBER: _ClassVar[int]
     uid: str
     namespace: str
     name: str
@@ -284,7 +287,8 @@ class Assignment(_message.Message):
     generation: int
     evaluates: EvaluatedModel
     signatures: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, uid: _Optional[str] = ..., namespace: _Optional[str] = ..., name: _Optional[str] = ..., dataset: _Optional[str] = ..., app_digest: _Optional[str] = ..., app: _Optional[_Union[AppSource, _Mapping]] = ..., aggregator_address: _Optional[str] = ..., aggregator_server_name: _Optional[str] = ..., run_config_json: _Optional[str] = ..., image: _Optional[str] = ..., strategy: _Optional[str] = ..., rounds: _Optional[int] = ..., resource_limits: _Optional[_Mapping[str, str]] = ..., resource_requests: _Optional[_Mapping[str, str]] = ..., privacy_json: _Optional[str] = ..., maximum_restarts: _Optional[int] = ..., same_address: _Optional[bool] = ..., resting: _Optional[bool] = ..., generation: _Optional[int] = ..., evaluates: _Optional[_Union[EvaluatedModel, _Mapping]] = ..., signatures: _Optional[_Iterable[str]] = ...) -> None: ...
+    confidential: bool
+    def __init__(self, uid: _Optional[str] = ..., namespace: _Optional[str] = ..., name: _Optional[str] = ..., dataset: _Optional[str] = ..., app_digest: _Optional[str] = ..., app: _Optional[_Union[AppSource, _Mapping]] = ..., aggregator_address: _Optional[str] = ..., aggregator_server_name: _Optional[str] = ..., run_config_json: _Optional[str] = ..., image: _Optional[str] = ..., strategy: _Optional[str] = ..., rounds: _Optional[int] = ..., resource_limits: _Optional[_Mapping[str, str]] = ..., resource_requests: _Optional[_Mapping[str, str]] = ..., privacy_json: _Optional[str] = ..., maximum_restarts: _Optional[int] = ..., same_address: _Optional[bool] = ..., resting: _Optional[bool] = ..., generation: _Optional[int] = ..., evaluates: _Optional[_Union[EvaluatedModel, _Mapping]] = ..., signatures: _Optional[_Iterable[str]] = ..., confidential: _Optional[bool] = ...) -> None: ...
 
 class EvaluatedModel(_message.Message):
     __slots__ = ("service", "training", "version")
@@ -619,6 +623,40 @@ class RoundRules(_message.Message):
     rounds: int
     json: str
     def __init__(self, quorum: _Optional[int] = ..., minimum_fraction: _Optional[str] = ..., deadline_seconds: _Optional[float] = ..., late_replies: _Optional[str] = ..., grace_seconds: _Optional[float] = ..., over_provision_fraction: _Optional[str] = ..., rounds: _Optional[int] = ..., json: _Optional[str] = ...) -> None: ...
+
+class Challenge(_message.Message):
+    __slots__ = ("nonce",)
+    NONCE_FIELD_NUMBER: _ClassVar[int]
+    nonce: bytes
+    def __init__(self, nonce: _Optional[bytes] = ...) -> None: ...
+
+class Evidence(_message.Message):
+    __slots__ = ("report", "chip_certificate", "certificate_pem", "settings_json")
+    REPORT_FIELD_NUMBER: _ClassVar[int]
+    CHIP_CERTIFICATE_FIELD_NUMBER: _ClassVar[int]
+    CERTIFICATE_PEM_FIELD_NUMBER: _ClassVar[int]
+    SETTINGS_JSON_FIELD_NUMBER: _ClassVar[int]
+    report: bytes
+    chip_certificate: bytes
+    certificate_pem: bytes
+    settings_json: str
+    def __init__(self, report: _Optional[bytes] = ..., chip_certificate: _Optional[bytes] = ..., certificate_pem: _Optional[bytes] = ..., settings_json: _Optional[str] = ...) -> None: ...
+
+class Introduction(_message.Message):
+    __slots__ = ("gate_key", "known_members", "known_keys", "signature")
+    GATE_KEY_FIELD_NUMBER: _ClassVar[int]
+    KNOWN_MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    KNOWN_KEYS_FIELD_NUMBER: _ClassVar[int]
+    SIGNATURE_FIELD_NUMBER: _ClassVar[int]
+    gate_key: bytes
+    known_members: int
+    known_keys: _containers.RepeatedScalarFieldContainer[str]
+    signature: bytes
+    def __init__(self, gate_key: _Optional[bytes] = ..., known_members: _Optional[int] = ..., known_keys: _Optional[_Iterable[str]] = ..., signature: _Optional[bytes] = ...) -> None: ...
+
+class Introduced(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
 
 class ClientFrames(_message.Message):
     __slots__ = ("frames",)

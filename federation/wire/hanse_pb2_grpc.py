@@ -463,6 +463,16 @@ class ExchangeStub:
                 request_serializer=federation_dot_wire_dot_hanse__pb2.ClientFrames.SerializeToString,
                 response_deserializer=federation_dot_wire_dot_hanse__pb2.AggregatorFrames.FromString,
                 _registered_method=True)
+        self.Attest = channel.unary_unary(
+                '/hanse.v1.Exchange/Attest',
+                request_serializer=federation_dot_wire_dot_hanse__pb2.Challenge.SerializeToString,
+                response_deserializer=federation_dot_wire_dot_hanse__pb2.Evidence.FromString,
+                _registered_method=True)
+        self.Introduce = channel.unary_unary(
+                '/hanse.v1.Exchange/Introduce',
+                request_serializer=federation_dot_wire_dot_hanse__pb2.Introduction.SerializeToString,
+                response_deserializer=federation_dot_wire_dot_hanse__pb2.Introduced.FromString,
+                _registered_method=True)
 
 
 class ExchangeServicer:
@@ -477,6 +487,19 @@ class ExchangeServicer:
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def Attest(self, request, context):
+        """Only a confidential aggregator has these two. A gate calls both before each session.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Introduce(self, request, context):
+        """Missing associated documentation comment in .proto file."""
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
 
 def add_ExchangeServicer_to_server(servicer, server):
     rpc_method_handlers = {
@@ -484,6 +507,16 @@ def add_ExchangeServicer_to_server(servicer, server):
                     servicer.Session,
                     request_deserializer=federation_dot_wire_dot_hanse__pb2.ClientFrames.FromString,
                     response_serializer=federation_dot_wire_dot_hanse__pb2.AggregatorFrames.SerializeToString,
+            ),
+            'Attest': grpc.unary_unary_rpc_method_handler(
+                    servicer.Attest,
+                    request_deserializer=federation_dot_wire_dot_hanse__pb2.Challenge.FromString,
+                    response_serializer=federation_dot_wire_dot_hanse__pb2.Evidence.SerializeToString,
+            ),
+            'Introduce': grpc.unary_unary_rpc_method_handler(
+                    servicer.Introduce,
+                    request_deserializer=federation_dot_wire_dot_hanse__pb2.Introduction.FromString,
+                    response_serializer=federation_dot_wire_dot_hanse__pb2.Introduced.SerializeToString,
             ),
     }
     generic_handler = grpc.method_handlers_generic_handler(
@@ -516,6 +549,60 @@ class Exchange:
             '/hanse.v1.Exchange/Session',
             federation_dot_wire_dot_hanse__pb2.ClientFrames.SerializeToString,
             federation_dot_wire_dot_hanse__pb2.AggregatorFrames.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Attest(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/hanse.v1.Exchange/Attest',
+            federation_dot_wire_dot_hanse__pb2.Challenge.SerializeToString,
+            federation_dot_wire_dot_hanse__pb2.Evidence.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Introduce(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/hanse.v1.Exchange/Introduce',
+            federation_dot_wire_dot_hanse__pb2.Introduction.SerializeToString,
+            federation_dot_wire_dot_hanse__pb2.Introduced.FromString,
             options,
             channel_credentials,
             insecure,

@@ -52,6 +52,11 @@ def check(
 
     Raises: SimulationError with the first fault.
     """
+    if scenario.training.spec.confidential:
+        raise SimulationError(
+            f"{scenario.title}: spec.confidential needs AMD SEV-SNP, which a simulation lacks; simulate a "
+            "copy without it, and without privacy.attestation in the edges' rules"
+        )
     _check_names(scenario)
     _check_dataset_and_quorum(scenario)
     _check_server_data(scenario, on_clusters)

@@ -15,6 +15,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from cryptography.hazmat.primitives.asymmetric import ec
+
 from coordinator.hub.enrollment import certificate_authority
 from federation.trust import bundle, credentials, keys
 from federation.trust import certificates as reading
@@ -88,8 +90,9 @@ class Authority:
         dns: Sequence[str] = (),
         issued_at: datetime | None = None,
         lifetime: timedelta = timedelta(hours=1),
+        key: ec.EllipticCurvePrivateKey | None = None,
     ) -> Issued:
-        key = keys.generate()
+        key = key or keys.generate()
         leaf = certificate_authority.issue(
             self.ca,
             keys.request(key, identity),

@@ -243,6 +243,8 @@ class Federation:
     ) -> None:
         self._encoding, self._is_rounded = encoding, is_rounded
         self.directory = directory
+        self.guest: Any = None
+        """Makes the next aggregator a confidential one."""
         self.unix_now: Callable[[], dt.datetime] = lambda: dt.datetime.now(dt.UTC)
         """What the aggregator takes for the time when it looks at certificates."""
         self._certified_since = certified_since
@@ -311,11 +313,13 @@ class Federation:
             chunk_bytes=self._chunk_bytes,
             certified_since=self._certified_since,
             settings=traffic.Settings(self._encoding, self._is_rounded),
+            guest=self.guest,
         )
         scope = authorisation.exchange_scope(DOMAIN, NAMESPACE, NAME)
         self.guard = interceptors.Guard(scope, now=lambda: self.unix_now())
         aggregator = identities.AggregatorIdentity(DOMAIN, NAMESPACE, NAME)
-        self.credentials = self.authority.server(aggregator).directory(self.directory / "aggregator")
+        issued = self.authority.issue(aggregator, key=self.guest and self.guest.key)
+        self.credentials = issued.directory(self.directory / "aggregator")
         self._server = grpc.aio.server(
             interceptors=[self.guard], options=service.server_options(self._clusters)
         )

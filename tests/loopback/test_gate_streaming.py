@@ -72,7 +72,7 @@ class Edge:
         self.route = self.route.model_copy(update=changes)
         self.routes.publish(self.route)
 
-    def open(self, **settings: Any) -> None:
+    def open(self, roots: Any = None, **settings: Any) -> None:
         gate_config = config.GateConfig(
             cluster="zurich",
             listen_address="127.0.0.1:0",
@@ -80,7 +80,7 @@ class Edge:
             state_directory=self.state,
             **settings,
         )
-        gate = app.Gate(gate_config, lambda: self.now)
+        gate = app.Gate(gate_config, lambda: self.now, roots)
         self._running = self.federation.on_loop(lambda: asyncio.create_task(gate.run()))
         self.federation.call(gate.listening.wait())
         self.address = f"127.0.0.1:{gate.port}"

@@ -219,6 +219,23 @@ spec:
                               type: integer
                               format: int32
                           type: object
+                        attestation:
+                          description: 'attestation refuses matching trainings without spec.confidential, even if
+                            another rule allows them. The gate verifies their aggregators against the ConfigMap
+                            hanse-aggregators: see `hanse gate evidence`. The ServerApp reads the updates, so name
+                            the apps too. No default. May change at any time.'
+                          properties:
+                            knownMembers:
+                              description: knownMembers is how many gates of the ConfigMap hanse-known-members,
+                                this one included, must have an update among those that the ServerApp gets together.
+                                With fewer the training fails, as FedBuff and ServerApps of the older API do. Above
+                                1, the gate also refuses a restarted aggregator. Default 3. Range 1 to 100. May
+                                change at any time.
+                              maximum: 100
+                              minimum: 1
+                              type: integer
+                              format: int32
+                          type: object
                       type: object
                     limits:
                       description: limits are the most that a training may use; without it, there is no limit. No

@@ -12,7 +12,7 @@ import contextlib
 import functools
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from flwr.app import Message
 
@@ -38,6 +38,9 @@ from federation.wire import limits as wire_limits
 
 import grpc  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
 import grpc.aio  # isort: skip
+
+if TYPE_CHECKING:
+    from coordinator.aggregator.confidential import guest as guests
 
 log = logs.get_logger(__name__)
 
@@ -69,6 +72,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         chunk_bytes: int = wire_limits.CHUNK_BYTES,
         certified_since: float = 0.0,
         settings: traffic.Settings | None = None,
+        guest: guests.Guest | None = None,
     ) -> None:
         """Store the dependencies, and the partly received replies of an earlier process.
 
@@ -78,6 +82,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         settings: how arrays travel; None: plain and exact.
         """
         self._driver = driver
+        self._guest = guest
         self._progress = progress
         self._verifier = verifier
         self._node_of = node_of
@@ -102,6 +107,8 @@ class Exchange(pb_grpc.ExchangeServicer):
                 self.Session, request_deserializer=frames.client_frames, response_serializer=frames.serialise
             )
         }
+        if self._guest is not None:
+            handlers |= self._guest.handlers()
         server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(SERVICE, handlers),))
 
     def expect(self, clusters: Iterable[str]) -> None:
@@ -132,6 +139,8 @@ class Exchange(pb_grpc.ExchangeServicer):
         caller = interceptors.peer(context)
         if caller is not None and certificates.issued_at(caller) < self._certified_since:
             raise denials.Denied(denials.Reason.REVOKED, identity=identity.uri)
+        if self._guest is not None:
+            self._guest.admit(context)
         if self._expected is not None and identity.cluster not in self._expected:
             raise denials.Denied(
                 denials.Reason.NOT_EXPECTED,
@@ -393,7 +402,9 @@ class Exchange(pb_grpc.ExchangeServicer):
                 verdict = events.Errored(header.error.code, header.error.reason)
             else:
                 verdict = await self._verifier.values(sent, header, reply)
-                if self._progress.recorder.compares and isinstance(verdict, events.Accepted):
+                # The drifts of invented clusters would tell the hub about the others' updates.
+                compares = self._progress.recorder.compares and self._guest is None
+                if compares and isinstance(verdict, events.Accepted):
                     transfer.read_sketch = functools.partial(drift.read_sketch, sent, header, reply)
                     if sum(len(source) for source in sent.arrays.values()) > HELD_MODEL_BYTES:
                         await asyncio.to_thread(transfer.finish)

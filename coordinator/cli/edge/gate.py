@@ -1,9 +1,19 @@
-"""`hanse gate`: what an owner tells other owners about their gate."""
+"""`hanse gate`: what an owner tells other owners about their gate, and which aggregators it accepts."""
 
 from __future__ import annotations
 
-from coordinator.cli.common import groups, kube_api, output
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from coordinator.cli.common import groups, kube_api, output, tables
 from coordinator.cli.edge import edge_manifests
+from federation.attestation import coco, snp
+from federation.policy import aggregators
+
+MAXIMUM_FILES = 100
+_REPORTS, _CERTIFICATES = (".bin", ".json"), (".der", ".pem", ".crt")
 
 app = groups.group("gate", "Your edge's gate, through which all replies leave.", "hanse gate key")
 
@@ -12,7 +22,7 @@ app = groups.group("gate", "Your edge's gate, through which all replies leave.",
 def key(
     namespace: kube_api.EdgeNamespace = edge_manifests.NAMESPACE, form: output.Form = output.Output.TEXT
 ) -> None:
-    """Print the fingerprint of your gate's key for secure aggregation.
+    """Print the fingerprint of your gate's key, for secure aggregation and attestation.
 
     Run it with the kubeconfig of the edge. Give the line to the other owners, but not through the hub or its
     operator. They add it to their ConfigMap hanse-known-members. The key lasts as long as the gate's volume.
@@ -27,3 +37,76 @@ def key(
         output.refuse("the agent has not published the key yet; check that it runs and is up to date")
     (fingerprint,) = map(str, fingerprints)
     output.result(form, fingerprint, {"gateKey": fingerprint})
+
+
+@app.command("evidence")
+def evidence(
+    directory: Annotated[
+        Path,
+        typer.Argument(
+            metavar="DIR",
+            exists=True,
+            file_okay=False,
+            help="Has reports (.bin, or .json of /aa/evidence) and chips' certificates (.der, .pem).",
+        ),
+    ],
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """Verify AMD SEV-SNP reports as your gate does, and print their values for your list.
+
+    The list is the ConfigMap hanse-aggregators, with one value on each line of three entries. A gate that
+    refuses an aggregator also names its values, in `hanse audit show`. Check them before you add them:
+
+    measurements: compute them with sev-snp-measure from the guest's firmware, kernel, parameters and number
+    of CPUs. Accept only a Kata guest whose default policy (AGENT_POLICY_FILE) denies all requests. Otherwise
+    a host can state the hash of Hanse's policy, and start the guest without it.
+
+    images: digests of aggregators' images that you trust, such as those of a signed release.
+
+    minimumTcb: for each family of processors, the oldest firmware that AMD's security bulletins call safe.
+    Hanse does not read AMD's revocation lists.
+
+    The exit code is 1 if a report is refused.
+
+    Example: `hanse gate evidence reports`
+    """
+    files = _read_files(directory)
+    certificates = [content for path, content in files.items() if path.suffix.lower() in _CERTIFICATES]
+    results = {
+        path.name: _verified(path, content, certificates)
+        for path, content in files.items()
+        if path.suffix.lower() in _REPORTS
+    }
+    if not results:
+        output.refuse(f"{directory} has no report; name a directory with .bin or .json files")
+    lines = []
+    for name, values in results.items():
+        lines += [tables.plain(name), *(f"  {entry}: {text}" for entry, text in values.items())]
+    output.result(form, "\n".join(lines), results)
+    if any("refused" in values for values in results.values()):
+        raise typer.Exit(output.FAILED)
+
+
+def _read_files(directory: Path) -> dict[Path, bytes]:
+    paths = [
+        path
+        for path in sorted(directory.glob("[!.]*"))
+        if path.suffix.lower() in _REPORTS + _CERTIFICATES and path.is_file()
+    ]
+    if len(paths) > MAXIMUM_FILES:
+        output.refuse(f"{directory} has more than {MAXIMUM_FILES} reports and certificates; divide them")
+    if large := [path for path in paths if path.stat().st_size > coco.MAXIMUM_BYTES]:
+        output.refuse(f"{large[0]} has more than {coco.MAXIMUM_BYTES} bytes, so it is no report; move it")
+    return {path: path.read_bytes() for path in paths}
+
+
+def _verified(path: Path, content: bytes, certificates: list[bytes]) -> dict[str, str]:
+    try:
+        report, attached = coco.read(content) if path.suffix.lower() == ".json" else (content, b"")
+        signer = next((chip for chip in (attached, *certificates) if snp.is_signed(report, chip)), b"")
+        if not signer and len(report) == snp.REPORT_BYTES:
+            return {"refused": "no certificate in the directory has signed it; add its chip's VCEK"}
+        verified = snp.verify(report, signer, snp.amd_roots())
+    except snp.NotAttested as error:
+        return {"refused": str(error)}
+    return {aggregators.MEASUREMENTS: verified.measurement, aggregators.MINIMUM_TCB: verified.tcb_line}

@@ -222,6 +222,8 @@ def _document(
         leaves.append("The bytes per round have no limit; `release` in the rule sets one.")
     if eventual.masks is not None:
         leaves.append(eventual.masks.description)
+    if eventual.attestation is not None:
+        leaves += eventual.attestation.description
     if eventual.egress_bytes_per_day is not None:
         leaves.append(f"All trainings of the rule send up to {eventual.egress_bytes_per_day:,} bytes a day.")
     return document | {
@@ -232,6 +234,7 @@ def _document(
         "release": eventual.release and eventual.release.manifest(),
         "bytesPerRound": eventual.release and release_words.bytes_per_round(eventual.release),
         "egressBytesPerDay": eventual.egress_bytes_per_day,
+        "attested": eventual.attestation is not None,
         "leaves": leaves,
     }
 

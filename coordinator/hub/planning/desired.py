@@ -267,6 +267,7 @@ def assignment_of(training: snapshot.Training) -> assignments.Assignment:
         app_digest=app.digest,
         client_app=app.client_app or None,
         signatures=spec.signatures or (),
+        confidential=spec.confidential is not None,
         run_config=json.dumps(spec.app.run_config, sort_keys=True),
         privacy=json.dumps(spec.privacy.manifest(), sort_keys=True),
         image=spec.client.image or "",

@@ -69,7 +69,7 @@ def training(
         for name, value in (spec.get("model") or {}).items()
         if name in ("store", "endpoint", "credentials")
     }
-    needed = ("app", "signatures", "client", "server", "dataset", "communication", "privacy")
+    needed = ("app", "signatures", "client", "server", "dataset", "communication", "privacy", "confidential")
     about = {"service": metadata["name"], "training": model.training, "version": model.version}
     return {
         "apiVersion": meta.API_VERSION,

@@ -110,13 +110,16 @@ def not_connected(training: snapshot.Training, cluster: snapshot.Cluster) -> Fin
 
 
 def gate_missing(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
-    if not (cluster.cannot_mask and training.spec.masks_updates):
+    if cluster.cannot_mask and training.spec.masks_updates:
+        lacking = "mask updates, which spec.privacy.secureAggregation"
+    elif cluster.cannot_verify and training.spec.confidential:
+        lacking = "verify aggregators, which spec.confidential"
+    else:
         return None
     return Finding(
         State.EXCLUDED,
         Reason.GATE_MISSING,
-        "Its agent cannot mask updates, which spec.privacy.secureAggregation requires; ask its operator to "
-        "upgrade Hanse.",
+        f"Its agent cannot {lacking} requires; ask its operator to upgrade Hanse.",
     )
 
 

@@ -144,7 +144,7 @@ class Cluster:
     disconnected_at: Unix seconds.
     left: it has left the federation.
     keeps_results: the names of the data sets whose owner keeps the results of ClientApps.
-    cannot_mask: its last agent had no secure aggregation.
+    cannot_mask, cannot_verify: its last agent had no secure aggregation, or no attestation.
     """
 
     name: str
@@ -158,6 +158,7 @@ class Cluster:
     left: bool = False
     keeps_results: frozenset[str] = frozenset()
     cannot_mask: bool = False
+    cannot_verify: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -334,6 +335,7 @@ def cluster_of(
     disconnected_at: float | None,
     *,
     cannot_mask: bool = False,
+    cannot_verify: bool = False,
 ) -> Cluster:
     metadata, spec, status = resource["metadata"], resource.get("spec", {}), resource.get("status") or {}
     maximum = spec.get("maximumTrainings")
@@ -351,6 +353,7 @@ def cluster_of(
         disconnected_at=disconnected_at,
         left=has_left(status),
         cannot_mask=cannot_mask,
+        cannot_verify=cannot_verify,
     )
 
 

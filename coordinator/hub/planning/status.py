@@ -387,6 +387,9 @@ def _running(snap: snapshot.Snapshot, plan: desired.Plan) -> tuple[str, str]:
             message = current.message or "The aggregator is being started."
             if waiting is not None:
                 reason, message = Reason.STARTING, _cannot_run(waiting)
+                if snap.training.spec.confidential and waiting.reason in _WITHOUT_A_GUEST:
+                    reason = Reason.NO_CONFIDENTIAL_NODE
+                    message = f"spec.confidential needs a node with AMD SEV-SNP. {message}"
             message = f"{sentences.sentence(message)}{_still_preparing(plan)}"
             return reason, message
         case desired.Stage.WAITING if phase(snap, plan) is Phase.PREPARING:
@@ -426,6 +429,13 @@ def _quota_wait(snap: snapshot.Snapshot, plan: desired.Plan) -> str:
         return f"The aggregator is not running. {waiting.message}"
     is_aggregator_running = waiting is None and snap.aggregator.recovering is None
     return message if reason == Reason.WAITING_FOR_QUOTA and is_aggregator_running else ""
+
+
+_WITHOUT_A_GUEST = (
+    reasons.ClusterReason.NOT_ADMITTED,  # the RuntimeClass is missing
+    reasons.ClusterReason.UNSCHEDULABLE,  # it selects no node
+    reasons.ClusterReason.NETWORK_NOT_READY,  # the node cannot start the sandbox
+)
 
 
 def _cannot_run(waiting: snapshot.Problem) -> str:

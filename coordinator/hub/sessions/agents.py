@@ -157,7 +157,12 @@ class Control(pb_grpc.ControlServicer):
         end_turn: Callable[[], Awaitable[None]],
     ) -> None:
         name = await self._authorised_cluster(context)
-        link = self._registry.open(name, serves_models=hello.serves_models, masks_updates=hello.masks_updates)
+        link = self._registry.open(
+            name,
+            serves_models=hello.serves_models,
+            masks_updates=hello.masks_updates,
+            verifies_aggregators=hello.verifies_aggregators,
+        )
         reason, message = (
             Reason.SESSION_CLOSED,
             "Its agent's session ended; the agent connects again by itself.",

@@ -51,6 +51,7 @@ class _Agent:
     reports: dict[str, snapshot.Report] = dataclasses.field(default_factory=dict)
     serves_models: bool = False
     cannot_mask: bool = False
+    cannot_verify: bool = False
     served: tuple[served_models.ServedModel, ...] | None = None
     """The models that it should serve; None before they are known."""
     servings: dict[tuple[str, str], served_models.Status] = dataclasses.field(default_factory=dict)
@@ -82,7 +83,14 @@ class AgentLinks:
         self.on_serving: Callable[[str], None] = lambda cluster: None
         """Called with a cluster's name when its session or what it serves has changed."""
 
-    def open(self, cluster: str, *, serves_models: bool = False, masks_updates: bool = False) -> Link:
+    def open(
+        self,
+        cluster: str,
+        *,
+        serves_models: bool = False,
+        masks_updates: bool = False,
+        verifies_aggregators: bool = False,
+    ) -> Link:
         """Start a session, and end an older one of the same cluster.
 
         serves_models: its agent can run model servers.
@@ -95,6 +103,7 @@ class AgentLinks:
         agent.link, agent.has_offered = link, False
         agent.serves_models, agent.servings = serves_models, {}
         agent.cannot_mask = not masks_updates
+        agent.cannot_verify = not verifies_aggregators
         link.has_updates.set()
         self._on_change(cluster)
         self.on_serving(cluster)
@@ -226,6 +235,9 @@ class AgentLinks:
     def cannot_mask(self, cluster: str) -> bool:
         """False while it is unknown, so that members keep their assignments when the hub restarts."""
         return cluster in self._agents and self._agents[cluster].cannot_mask
+
+    def cannot_verify(self, cluster: str) -> bool:
+        return cluster in self._agents and self._agents[cluster].cannot_verify
 
     def can_serve(self, cluster: str) -> bool:
         """Whether the agent of a connected cluster can run model servers."""

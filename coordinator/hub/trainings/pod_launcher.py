@@ -18,7 +18,7 @@ from coordinator.hub import config as hub_config
 from coordinator.hub.enrollment import authority
 from coordinator.hub.planning import prerequisites, snapshot
 from coordinator.hub.storage import app_bundles, cluster_objects, round_histories
-from coordinator.hub.trainings import exports, workloads
+from coordinator.hub.trainings import confidential_pod, exports, workloads
 from coordinator.tracker import config as tracker_config
 from federation.api import meta
 from federation.apps import run_record
@@ -121,7 +121,10 @@ class PodLauncher:
                 name, "the hub does not know the aggregators' image; set HANSE_AGGREGATOR_IMAGE"
             )
         mounts = _mounts(store, self.kubernetes.models_claim, one_node) + _first_mounts(first, first_on_one)
-        return await self._workload(name, training, clusters, store, first, mounts + data_mounts, address)
+        workload = await self._workload(name, training, clusters, store, first, mounts + data_mounts, address)
+        if training.spec.confidential:
+            return confidential_pod.of(workload, self.kubernetes.confidential_runtime_class)
+        return workload
 
     async def _data_mounts(
         self, name: str, training: snapshot.Training, model_claims: set[str]

@@ -33,8 +33,12 @@ class Launcher:
 
         clusters: how many take part now; more may join later.
 
-        Raises: OSError.
+        Raises: OSError, WorkloadImpossible.
         """
+        if training.spec.confidential:
+            raise runtimes.WorkloadImpossible(
+                workloads.workload_name(training.uid), "spec.confidential needs a hub on Kubernetes"
+            )
         home = self._home(training)
         identity = identities.AggregatorIdentity(self.issuer.trust_domain, training.namespace, training.name)
         credentials = home / "credentials"

@@ -61,6 +61,7 @@ SOURCE_KINDS = frozenset(
         ".pyi",
         ".typed",
         ".proto",
+        ".rego",
         ".yaml",
         ".toml",
         ".json",

@@ -12,7 +12,7 @@ import asyncio
 import concurrent.futures
 import json
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import pytest
@@ -36,7 +36,11 @@ def clusters(machine: choose.Machine, kubectl: Path) -> Iterator[Clusters]:
 
 
 def federated(
-    purpose: str, edges: tuple[str, ...], kubectl: Path, reused_lab: str = ""
+    purpose: str,
+    edges: tuple[str, ...],
+    kubectl: Path,
+    reused_lab: str = "",
+    pack: Callable[[Sequence[images.Built]], Path] = images.together,
 ) -> Iterator[Clusters]:
     name = reused_lab or f"{purpose}-{cluster.CHECKOUT}"
     lab = choose.lab(name)
@@ -50,7 +54,7 @@ def federated(
             if not reused_lab:
                 lab.down(cluster.print_step)
             lab.up(plan, cluster.print_step)
-            archive = images.together(building.result())
+            archive = pack(building.result())
         lab.load([archive], plan.clusters)
         asyncio.run(_federate(lab_federation, edges))
         yield Clusters(lab, kubectl, edges, lab_federation.hub_address)

@@ -27,6 +27,7 @@ ASSIGNMENT = assignments.Assignment(
     generation=4,
     evaluates=assignments.EvaluatedModel("heart-risk", "hospitals", "20"),
     signatures=("{}",),
+    confidential=True,
 )
 
 

@@ -239,3 +239,11 @@ def test_a_file_that_exists_but_is_not_packed(name: str, advice: str, plan: scen
     with pytest.raises(SimulationError, match=f"tiny/{name} exists but is not packed.*{advice}") as refusal:
         check(plan)
     assert str(refusal.value).startswith(f"{package / 'client_app.py'}:2: ")
+
+
+def test_a_confidential_training_is_not_simulated(plan: scenario.Scenario) -> None:
+    confidential = scenario.with_settings(
+        plan, ["spec.confidential=Required", "spec.model.store=s3://models"]
+    )
+    with pytest.raises(SimulationError, match="needs AMD SEV-SNP"):
+        check(confidential)

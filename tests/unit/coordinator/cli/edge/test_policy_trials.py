@@ -88,3 +88,10 @@ def test_it_says_why_a_training_without_rounds_gets_no_metrics(policy_test, tmp_
     del manifest["spec"]["app"]["runConfig"]
     training.write_text(yaml.safe_dump(manifest))
     assert "states no rounds" in policy_test(rules, "-o", "json", training=training)
+
+
+def test_it_tells_about_attestation(policy_test):
+    rules = [{"name": "attested", "privacy": {"attestation": {"knownMembers": 1}}}]
+    assert "demands an attested aggregator" in policy_test(rules, code=1)
+    text = policy_test(rules, "--set=spec.confidential=Required", "--set=spec.model.store=s3://models")
+    assert "hanse-aggregators lacks measurements, images, minimumTcb" in text

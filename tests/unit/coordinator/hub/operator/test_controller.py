@@ -104,6 +104,9 @@ class Edges:
         self.queried.append(cluster)
         return self.has_session(cluster)
 
+    def cannot_verify(self, cluster: str) -> bool:
+        return False
+
     def cannot_mask(self, cluster: str) -> bool:
         return False
 

@@ -1,0 +1,102 @@
+"""What an owner demands of a confidential aggregator, and their list of those that they accept."""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Mapping
+
+from federation.api import policy, sentences
+from federation.policy import members
+
+MEASUREMENTS, IMAGES, MINIMUM_TCB = _ENTRIES = ("measurements", "images", "minimumTcb")
+MAXIMUM_LINES = 256
+
+_VERSION = r"(fmc|bootloader|tee|snp|microcode)[ =]+([0-9]{1,3})"
+_LINES = {
+    MEASUREMENTS: (r"([0-9a-f]{96})", "96 hexadecimal digits"),
+    IMAGES: (r"(?:\S+@)?(sha256:[0-9a-f]{64})", "an image's digest, sha256:…"),
+    MINIMUM_TCB: (rf"((?:milan|genoa|turin):(?:[ ,]*{_VERSION})+)", "like Genoa: snp 23, microcode 84"),
+}
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Demand:
+    """An empty list accepts no aggregator. The gate's refusal then names the values that it saw.
+
+    minimum_tcb: by family of processors, the oldest accepted version of parts of the firmware.
+    known_members: 1 if the owner believes the hub's list of members.
+    is_of_rule: False if only the training asks for attestation.
+    """
+
+    measurements: tuple[str, ...]
+    images: tuple[str, ...]
+    minimum_tcb: Mapping[str, Mapping[str, int]]
+    known_members: int = 1
+    known_keys: tuple[str, ...] = ()
+    is_of_rule: bool = False
+
+    @property
+    def description(self) -> list[str]:
+        listed = dict(zip(_ENTRIES, (self.measurements, self.images, self.minimum_tcb), strict=True))
+        if lacking := [entry for entry, values in listed.items() if not values]:
+            proof = (
+                f"Nothing leaves yet: the ConfigMap {policy.AGGREGATORS} lacks {', '.join(lacking)}. "
+                "`hanse gate evidence --help` shows where to get them."
+            )
+        else:
+            proof = (
+                f"Nothing leaves until the aggregator proves AMD SEV-SNP on {' or '.join(self.minimum_tcb)}, "
+                f"a listed guest, this app, and a listed image ({sentences.listed(self.images)})."
+            )
+        about_members = (
+            "The hub may invent the other clusters (privacy.attestation.knownMembers prevents that)."
+        )
+        if self.known_members > 1:
+            about_members = (
+                f"The ServerApp gets your update only among those of {self.known_members} known gates."
+            )
+        elif not self.is_of_rule:
+            about_members = "The hub can drop this protection, unless the rule has privacy.attestation."
+        return [proof, about_members, "The ServerApp can pass updates on. The hub sees metrics and logs."]
+
+
+def demand_of(config_maps: Mapping[str, Mapping[str, str]], known_members: int) -> Demand:
+    """known_members: 0 if no rule demands attestation.
+
+    Raises: ValueError, as a part of a sentence that the hub may read.
+    """
+    entries = config_maps.get(policy.AGGREGATORS, {})
+    if unknown := sorted(entries.keys() - _ENTRIES):
+        raise ValueError(
+            f"its ConfigMap {policy.AGGREGATORS} has the entry {unknown[0]}, and may have only "
+            f"{', '.join(_ENTRIES)}"
+        )
+    minimum_tcb: dict[str, dict[str, int]] = {}
+    for line in _values(entries, MINIMUM_TCB):
+        versions = minimum_tcb.setdefault(line.partition(":")[0].title(), {})
+        for part, version in re.findall(_VERSION, line):
+            versions[part] = max(versions.get(part, 0), int(version))
+    return Demand(
+        measurements=_values(entries, MEASUREMENTS),
+        images=_values(entries, IMAGES),
+        minimum_tcb=minimum_tcb,
+        known_members=max(known_members, 1),
+        known_keys=members.known_keys(config_maps, known_members) if known_members > 1 else (),
+        is_of_rule=known_members > 0,
+    )
+
+
+def _values(entries: Mapping[str, str], entry: str) -> tuple[str, ...]:
+    pattern, expected_form = _LINES[entry]
+    place = f"{entry} in its ConfigMap {policy.AGGREGATORS}"
+    lines = entries.get(entry, "").lstrip("\ufeff").lower().splitlines()
+    if len(lines) > MAXIMUM_LINES:
+        raise ValueError(f"{place} has more than {MAXIMUM_LINES} lines")
+    values = set()
+    for number, line in enumerate(lines, 1):
+        if text := " ".join(line.partition("#")[0].split()):
+            if (match := re.fullmatch(pattern, text)) is None:
+                raise ValueError(f"line {number} of {place} is not {expected_form}")
+            values.add(match[1])
+    return tuple(sorted(values))

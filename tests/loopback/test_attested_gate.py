@@ -1,0 +1,250 @@
+"""A real gate and a confidential aggregator's exchange, with real TLS and a pretended chip."""
+
+from __future__ import annotations
+
+import dataclasses
+import pathlib
+from collections.abc import Iterator
+from typing import Any
+
+import grpc.aio
+import pytest
+
+from coordinator.aggregator import config
+from coordinator.aggregator.confidential import chip, confinement, guest
+from edge_agent.gate import app, upstream
+from federation import gate_key
+from federation.api import policy
+from federation.attestation import evidence, guest_policy
+from federation.masks import keys
+from federation.policy import aggregators, members
+from federation.trust import calls, certificates
+from federation.wire import hanse_pb2 as pb
+from federation.wire import hanse_pb2_grpc as pb_grpc
+from tests.fakes import confidential, pretended_chip, waiting
+from tests.fakes import exchange as fakes
+from tests.loopback import test_gate_streaming as streaming
+
+SESSIONS = {
+    "streaming": {},
+    "filtering": {"release": members.UNLIMITED, "examples": 31},
+    "masked": {"release": members.UNLIMITED, "examples": 31, "masks": members.Masks()},
+}
+FRIEND, STRANGER = b"f" * 32, b"s" * 32
+
+
+def demand(known_members: int = 1, **entries: str) -> aggregators.Demand:
+    friends = {"geneva": keys.fingerprint(keys.verifying_key(FRIEND))}
+    config_maps = {policy.AGGREGATORS: confidential.LIST | entries, policy.KNOWN_MEMBERS: friends}
+    return aggregators.demand_of(config_maps, known_members)
+
+
+class Scene:
+    edge: streaming.Edge
+
+    def __init__(self, directory: pathlib.Path) -> None:
+        self.machine = pretended_chip.Machine()
+        self.agent = pretended_chip.serve(self.machine.get)
+        self.federation = fakes.Federation(directory)
+        self.federation.guest = self.new_guest()
+
+    def new_guest(self, credentials: str = "aggregator", **changes: str) -> guest.Guest:
+        text = confidential.configuration(
+            credential_directory=str(self.federation.directory / credentials), **changes
+        )
+        self.settings, url = confinement.settings_of(text), f"http://127.0.0.1:{self.agent.server_port}"
+        self.machine.initdata = guest_policy.initdata(self.settings)
+        return guest.Guest(config.AggregatorConfig.read(text), self.settings, chip.Chip(url, url))
+
+    def restart(self, successor: guest.Guest | None) -> None:
+        self.federation.guest = successor
+        self.federation.dies()
+        self.federation.expect("zurich")
+
+    def connect(self, **route: Any) -> None:
+        self.edge.publish(**{"aggregator_address": self.federation.address} | route)
+        self.edge.open(roots=confidential.roots())
+        self.edge.client()
+
+    def refuses(self, cause: str) -> None:
+        waiting.until(lambda: (hold := self.edge.hold()) and cause in hold.message)
+        line = self.edge.lines("attestation")[-1]
+        assert (line.kind, line.reason) == ("Refused", "AggregatorNotAttested")
+        assert cause in line.message
+        self.federation.until_lost("zurich")
+
+    def never_sends(self, cause: str) -> None:
+        self.refuses(cause)
+        assert {line.kind for line in self.edge.lines()} == {"Refused"}
+        assert not self.federation.driver.app_may_start.done()
+
+    def introduce(self, cluster: str, signing_key: bytes, claimed_key: bytes = b"") -> None:
+        introduction = pb.Introduction(gate_key=keys.verifying_key(claimed_key or signing_key))
+        tls_key = certificates.key_sha256(self.federation.guest.key.public_key())
+        introduction.signature = keys.sign(signing_key, evidence.introduction_digest(tls_key, introduction))
+        own = self.federation.credentials_of(fakes.identity(cluster))
+
+        async def call() -> None:
+            async with own.channel(self.federation.address, fakes.SERVER_NAME) as channel:
+                await pb_grpc.ExchangeStub(channel).Introduce(introduction)
+
+        self.federation.call(call())
+
+
+@pytest.fixture
+def scene(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Scene]:
+    monkeypatch.setattr(upstream, "POLL_SECONDS", 0.05)
+    monkeypatch.setattr(app, "POLL_SECONDS", 0.05)
+    scene = Scene(tmp_path)
+    with scene.agent, scene.federation:
+        scene.edge = streaming.Edge(scene.federation)
+        scene.edge.publish(attestation=demand(), run_config="{}")
+        yield scene
+        scene.edge.close()
+        scene.agent.shutdown()
+
+
+@pytest.fixture
+def federation(scene: Scene) -> fakes.Federation:
+    return scene.federation
+
+
+proxy = fakes.proxy
+
+
+@pytest.mark.parametrize("attaches_certificate", [True, False])
+def test_the_right_aggregator_trains(scene: Scene, attaches_certificate: bool) -> None:
+    scene.machine.attaches_certificate = attaches_certificate
+    scene.connect()
+    scene.edge.train()
+    first = scene.edge.lines()[0]
+    assert (first.kind, first.message_type) == ("Allowed", "attestation")
+    assert first.details["minimumTcb"] == pretended_chip.TCB_LINE
+
+
+@pytest.mark.promise("A gate sends nothing to a confidential aggregator that its owner has not listed.")
+@pytest.mark.parametrize("session", SESSIONS)
+def test_no_session_opens_until_the_owner_lists_the_image(scene: Scene, session: str) -> None:
+    scene.connect(attestation=demand(images=confidential.OTHER_IMAGE), **SESSIONS[session])
+    scene.never_sends(f'images "{confidential.IMAGE}"')
+    details = scene.edge.lines()[0].details
+    scene.edge.publish(attestation=demand(**{entry: details[entry] for entry in confidential.LIST}))
+    scene.federation.started()
+    assert scene.edge.hold() is None
+
+
+@pytest.mark.parametrize(
+    ("route", "cause"),
+    [
+        ({"attestation": demand(measurements="0" * 96)}, pretended_chip.MEASUREMENT),
+        ({"attestation": demand(minimumTcb="Genoa: snp 24")}, "minimumTcb"),
+        ({"attestation": demand(minimumTcb="Milan: snp 1")}, "minimumTcb"),
+        (
+            {"uid": "v", "run_config": '{"rate": 9}', "strategy": "Krum"},
+            "uid and run config digest and strategy",
+        ),
+    ],
+)
+def test_other_settings_are_refused(scene: Scene, route: dict[str, Any], cause: str) -> None:
+    scene.connect(**route)
+    scene.never_sends(cause)
+
+
+def test_another_app_in_the_listed_image_is_refused(scene: Scene) -> None:
+    scene.restart(scene.new_guest(app_digest="sha256:cd"))
+    scene.connect()
+    scene.never_sends("another app digest")
+
+
+def test_an_image_cannot_call_itself_a_listed_one(scene: Scene) -> None:
+    started = scene.settings.model_copy(update={"image_digest": confidential.OTHER_IMAGE})
+    scene.machine.initdata = guest_policy.initdata(started)
+    scene.connect()
+    scene.never_sends("started for another image")
+
+
+def test_a_gate_as_it_is_shipped_refuses_the_pretended_chip(scene: Scene) -> None:
+    scene.edge.open()
+    scene.edge.client()
+    scene.never_sends("no certificate (VCEK) of AMD")
+
+
+def test_a_pod_without_a_chip_is_refused_until_the_route_ends(scene: Scene) -> None:
+    scene.machine.initdata = b""
+    scene.connect()
+    scene.never_sends("gives no evidence")
+    scene.edge.routes.withdraw(scene.edge.route.name)
+    waiting.until(lambda: scene.edge.hold() is None)
+
+
+def test_an_ordinary_aggregator_is_refused(scene: Scene) -> None:
+    scene.restart(None)
+    scene.connect()
+    scene.never_sends("does not run as a confidential container")
+
+
+@pytest.mark.parametrize("relays", [False, True])
+def test_another_key_of_the_hubs_ca_is_refused(scene: Scene, relays: bool) -> None:
+    """A relay passes on all of the genuine evidence, so only the TLS handshake can fail."""
+    authority, place = scene.federation.authority, scene.federation.directory
+    identity = scene.federation.credentials.identity()
+    if relays:
+        scene.restart(scene.new_guest("genuine"))
+        authority.issue(identity, key=scene.federation.guest.key).directory(place / "genuine")
+    authority.issue(identity).directory(place / "aggregator")
+    scene.connect()
+    scene.never_sends("another TLS key")
+
+
+@pytest.mark.parametrize("session", SESSIONS)
+def test_each_connection_needs_a_fresh_report(scene: Scene, proxy: Any, session: str) -> None:
+    scene.connect(aggregator_address=proxy.address, **SESSIONS[session])
+    scene.federation.started()
+    scene.machine.replays = True
+    scene.federation.on_loop(proxy.cut)
+    scene.refuses("replayed")
+    scene.machine.replays = False
+    scene.federation.until(lambda: bool(scene.federation.driver.sessions))
+    assert [line.kind for line in scene.edge.lines("attestation")] == ["Allowed", "Refused", "Allowed"]
+
+
+def test_with_known_members_a_restarted_gate_accepts_no_second_aggregator(scene: Scene) -> None:
+    scene.connect(attestation=demand(2))
+    scene.federation.started()
+    scene.edge.close()
+    scene.edge.links.clear()
+    scene.restart(scene.new_guest())
+    scene.connect()
+    scene.refuses("create the training again")
+    scene.edge.publish(attestation=dataclasses.replace(demand(2), known_members=1))
+    scene.edge.train()
+
+
+def test_invented_clusters_do_not_hide_an_update(scene: Scene) -> None:
+    scene.connect(attestation=demand(2))
+    scene.federation.started()
+    scene.introduce("geneva", FRIEND)
+    scene.introduce("invented", STRANGER)
+    scene.introduce("zurich-again", gate_key.load(scene.edge.state))
+    with pytest.raises(grpc.aio.AioRpcError, match="has not signed"):
+        scene.introduce("forged", STRANGER, claimed_key=FRIEND)
+    nodes = [fakes.node(cluster) for cluster in ("zurich", "invented", "zurich-again")]
+    assert "zurich demands updates of 2 known gates" in scene.federation.guest.why_exposed(nodes)
+    assert not scene.federation.guest.why_exposed([*nodes, fakes.node("geneva")])
+
+
+@pytest.mark.parametrize("cluster", ["zurich", "older"])
+def test_a_certificate_of_the_hub_alone_opens_no_session(scene: Scene, cluster: str) -> None:
+    scene.connect()
+    scene.federation.started()
+
+    async def greet() -> None:
+        async with scene.federation.session(scene.federation.credentials_of(fakes.identity(cluster))) as call:
+            await calls.admitted(call)
+            await call.write(pb.ClientFrame(hello=pb.ClientHello()))
+            await call.read()
+
+    with pytest.raises(grpc.aio.AioRpcError, match="has not verified"):
+        scene.federation.call(greet())
+    with pytest.raises(grpc.aio.AioRpcError, match="another gate as zurich"):
+        scene.introduce("zurich", STRANGER)
