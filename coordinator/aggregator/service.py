@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 log = logs.get_logger(__name__)
 
 SHUTDOWN_GRACE_SECONDS = 2.0
-FIRST_RENEWAL_DELAY_SECONDS = 2.0
+FIRST_RENEWAL_ATTEMPTS, FIRST_RENEWAL_DELAY_SECONDS = 30, 2.0
 WINDOWS_BYTES = 8 * 1024 * 1024
 """How many bytes a few clients together may send ahead. By default, gRPC increases each client's window to
 many megabytes. A window takes memory only while the aggregator reads more slowly than its client sends.
@@ -185,14 +185,14 @@ class Service:
             await self._serve()
         except Exception as error:
             self._ready.set_exception(error)
+            self._loop.stop()
         else:
             self._ready.set_result(None)
 
     async def _serve(self) -> None:
         tls.require()
-        # The hub knows the first key, so gates would refuse it.
-        while self._guest is not None and not await self._try_renewal():  # noqa: ASYNC110
-            await asyncio.sleep(FIRST_RENEWAL_DELAY_SECONDS)
+        if self._guest is not None:
+            await self._certify_guest_key()
         config, spec = self._config, self._spec
         machine = rounds.RoundMachine(
             f"{config.namespace}/{config.name}",
@@ -292,6 +292,17 @@ class Service:
             await asyncio.sleep(1.0)
             await tasks.sleep_until(due, lambda: dt.datetime.now(dt.UTC))
             failures = 0 if await self._try_renewal() else failures + 1
+
+    async def _certify_guest_key(self) -> None:
+        """Replace the first key, which the hub knows and gates would refuse. Raises: ConnectionError."""
+        for _ in range(FIRST_RENEWAL_ATTEMPTS):
+            if await self._try_renewal():
+                return
+            await asyncio.sleep(FIRST_RENEWAL_DELAY_SECONDS)
+        # The first certificate may have expired while the pod waited for a node. A restart gets a new one.
+        cause = "it got no certificate for the key of its guest"
+        self._on_refusal(cause)
+        raise ConnectionError(cause)
 
     async def _try_renewal(self) -> bool:
         config, key = self._config, self._guest.key if self._guest else None

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import concurrent.futures
 import dataclasses
 import pathlib
 from collections.abc import Iterator
@@ -10,7 +11,7 @@ from typing import Any
 import grpc.aio
 import pytest
 
-from coordinator.aggregator import config
+from coordinator.aggregator import config, service
 from coordinator.aggregator.confidential import chip, confinement, guest
 from edge_agent.gate import app, upstream
 from federation import gate_key
@@ -21,7 +22,7 @@ from federation.policy import aggregators, members
 from federation.trust import calls, certificates
 from federation.wire import hanse_pb2 as pb
 from federation.wire import hanse_pb2_grpc as pb_grpc
-from tests.fakes import confidential, pretended_chip, waiting
+from tests.fakes import confidential, pretended_chip, specs, waiting
 from tests.fakes import exchange as fakes
 from tests.loopback import test_gate_streaming as streaming
 
@@ -218,6 +219,39 @@ def test_with_known_members_a_restarted_gate_accepts_no_second_aggregator(scene:
     scene.refuses("create the training again")
     scene.edge.publish(attestation=dataclasses.replace(demand(2), known_members=1))
     scene.edge.train()
+
+
+def test_a_waiting_reply_leaves_after_the_owner_lists_a_further_image(scene: Scene) -> None:
+    scene.connect(egress_bytes_per_day=1, **SESSIONS["filtering"])
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        training = threads.submit(scene.edge.train)
+        waiting.until(scene.edge.hold)
+        longer_list = demand(images=f"{confidential.IMAGE}\n{confidential.OTHER_IMAGE}")
+        scene.edge.publish(attestation=longer_list, egress_bytes_per_day=None)
+        training.result()
+
+
+def test_an_aggregator_that_gets_no_certificate_ends(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The hub then starts another one, with new credentials."""
+    monkeypatch.setattr(service, "FIRST_RENEWAL_DELAY_SECONDS", 0.0)
+    scene.edge.open()
+    federation, refusals = scene.federation, list[str]()
+    configuration = confidential.configuration(
+        hub_address=federation.address,  # it refuses the call
+        hub_server_name=fakes.SERVER_NAME,
+        credential_directory=str(federation.credentials.path),
+    )
+    aggregator = service.Service(
+        config.AggregatorConfig.read(configuration),
+        specs.spec(),
+        federation.progress,
+        federation.journal,
+        on_refusal=refusals.append,
+        guest=federation.guest,
+    )
+    with pytest.raises(ConnectionError, match="no certificate") as raised:
+        aggregator.start()
+    assert refusals == [str(raised.value)]
 
 
 def test_invented_clusters_do_not_hide_an_update(scene: Scene) -> None:

@@ -47,6 +47,7 @@ _UNRELATED_TO_CONTENT = {
     "egress_bytes_per_day",
     "egress_rule",
     "higher_limits",
+    "attestation",
 }
 """Fields of a route that may change while a stored reply stays valid."""
 
