@@ -220,13 +220,19 @@ def _next(name: str, phase: str, has_model: bool) -> str:
 
 
 async def set_suspended(api: client.Client, training: str, *, suspended: bool) -> None:
-    """Suspend a training, or resume it. Raises: Refused if it has ended."""
+    """Suspend a training, or resume it. Raises: Refused if it has ended, or would lose its rounds."""
     resource = await watch.find(api, training)
     if phase(resource) in training_status.FINAL_PHASES:
         word = "suspended" if suspended else "resumed"
         raise output.Refused(
             f"{training} has ended ({phase(resource)}) and cannot be {word}; to train again, delete it "
             f"with `{output.command('trainings', 'delete', training)}` and apply it again"
+        )
+    current_round = (resource.get("status") or {}).get("round", {}).get("current")
+    if suspended and current_round and resource["spec"].get("confidential"):
+        raise output.Refused(
+            f"{training} is confidential, so it would lose its rounds; with `kubectl edit`, set spec.stop to "
+            "end it with its model, or spec.suspend to discard them"
         )
     metadata = resource["metadata"]
     await api.patch(watch.KIND, metadata["name"], metadata["namespace"], {"spec": {"suspend": suspended}})

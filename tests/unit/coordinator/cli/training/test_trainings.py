@@ -205,6 +205,20 @@ def test_a_training_is_suspended_and_resumed(hub: Hub) -> None:
     assert "has ended (Completed) and cannot be suspended" in late.stderr
 
 
+@pytest.mark.parametrize(("current_round", "is_suspended"), [(0, True), (7, False)])
+def test_suspend_does_not_discard_the_rounds_of_a_confidential_training(
+    hub: Hub, current_round: int, is_suspended: bool
+) -> None:
+    resource = training("hospitals")
+    resource["spec"] |= {"confidential": "Required", "model": {"store": "s3://models"}}
+    resource["status"]["round"] = {"current": current_round}
+    hub.put(resource)
+    result = hub.hanse("trainings", "suspend", "hospitals")
+    stored = hub.get("FederatedTraining", "hospitals")
+    assert stored is not None and stored["spec"].get("suspend", False) is is_suspended
+    assert is_suspended or "spec.stop" in result.stderr
+
+
 def test_a_deletion_says_what_it_deletes_and_asks(hub: Hub) -> None:
     """Without a terminal only --yes deletes. The packed app goes too, if it is of this training alone."""
     annotations = {"annotations": {"hanse.dev/app-digest": "sha256:1"}}
