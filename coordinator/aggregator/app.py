@@ -407,7 +407,12 @@ class Aggregator:
         strategy_spec = loading.StrategySpec(
             spec.strategy.name, self._total.rounds, dict(spec.strategy.parameters)
         )
-        return loading.from_strategy(strategy_spec, has_first_model=spec.model.first is not None), run_config
+        app = loading.from_strategy(
+            strategy_spec,
+            has_first_model=spec.model.first is not None,
+            attested_app=None if self._guest is None else directory,
+        )
+        return app, run_config
 
     def _server_sources(self) -> list[pathlib.Path]:
         """Return the Python files of a loaded app; none if the manifest's strategy runs."""

@@ -11,6 +11,7 @@ import inspect
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -49,10 +50,14 @@ class StrategySpec:
     parameters: Mapping[str, Any]
 
 
-def from_strategy(spec: StrategySpec, *, has_first_model: bool = False) -> ServerApp:
+def from_strategy(
+    spec: StrategySpec, *, has_first_model: bool = False, attested_app: Path | None = None
+) -> ServerApp:
     """Return a ServerApp that runs a strategy of Flower or Hanse for `spec.rounds` rounds.
 
     has_first_model: the manifest names the first model, so no client has to send one.
+    attested_app: the app's directory in a confidential guest. Gates verify the app but not the parameters,
+        so `initial-arrays` must not let the hub call other code of the image.
 
     Parameters are those of the strategy's constructor, with dashes or underscores; `initial-arrays`; and
     values for the ClientApp in each message, as `train-config.NAME` and `evaluate-config.NAME`.
@@ -72,6 +77,11 @@ def from_strategy(spec: StrategySpec, *, has_first_model: bool = False) -> Serve
     if source and not _REFERENCE.fullmatch(str(source)):
         raise StrategyInvalid(
             f"spec.strategy.parameters.{INITIAL_ARRAYS}: {source!r} is no module:function of the app"
+        )
+    if source and attested_app is not None and str(source).partition(":")[0] not in _modules_in(attested_app):
+        raise StrategyInvalid(
+            f"spec.strategy.parameters.{INITIAL_ARRAYS}: a confidential training takes {source!r} only from "
+            "a packed app; put the function there, or set spec.model.from"
         )
     app = ServerApp()
 
@@ -130,6 +140,11 @@ def build(name: str, arguments: Mapping[str, Any]) -> strategies.Strategy:
 
 
 _REFERENCE = re.compile(r"[^:\s]+:[^:\s]+")
+
+
+def _modules_in(directory: Path) -> set[str]:
+    paths = (path.relative_to(directory).with_suffix("") for path in directory.rglob("*.py"))
+    return {".".join(path.parts).removesuffix(".__init__") for path in paths}
 
 
 def _check_type(argument: str, value: Any, annotation: Any) -> None:

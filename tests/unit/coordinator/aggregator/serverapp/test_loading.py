@@ -226,3 +226,19 @@ def test_a_numpy_client_trains_with_a_strategy_of_the_manifest(
     assert np.array_equal(result.arrays["weight"].numpy(), WANT + 2 * step)
     assert result.train_metrics_clientapp[2]["good"] == 1
     assert dict(result.evaluate_metrics_clientapp[2]) == {"loss": 2 * step, "accuracy": 0.75}
+
+
+def test_a_confidential_training_takes_its_first_model_only_from_the_packed_app(tmp_path: Path) -> None:
+    (tmp_path / "mine").mkdir()
+    (tmp_path / "mine/__init__.py").touch()
+    (tmp_path / "mine/model.py").touch()
+
+    def load(reference: str) -> None:
+        strategy = loading.StrategySpec("FedAvg", 1, {"initial-arrays": reference})
+        loading.from_strategy(strategy, attested_app=tmp_path)
+
+    load("mine.model:first")
+    load("mine:first")
+    for reference in ("os:getcwd", "mine.absent:first"):
+        with pytest.raises(loading.StrategyInvalid, match="packed app"):
+            load(reference)
