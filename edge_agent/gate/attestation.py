@@ -94,7 +94,9 @@ class Verifier:
         with _refusals():
             await pb_grpc.ExchangeStub(pinned).Introduce(introduction, timeout=INTRODUCTION_SECONDS)
         if demand.known_members > 1:
-            _bind(routes.state_of(state_directory, self._route.name) / "aggregator", attested.key_sha256)
+            _require_first_aggregator(
+                routes.state_of(state_directory, self._route.name) / "aggregator", attested.key_sha256
+            )
         message = f"the aggregator runs {attested.settings.image_digest} on AMD SEV-SNP"
         await self._record(events.Kind.ALLOWED, "", message)
         self._holds.clear(_REASON)
@@ -125,7 +127,7 @@ class Verifier:
             self._last_event = event
 
 
-def _bind(path: pathlib.Path, key_sha256: str) -> None:
+def _require_first_aggregator(path: pathlib.Path, key_sha256: str) -> None:
     if not path.exists():
         durable.make_directory(path.parent, 0o700)
         with durable.replacing(path, synced=True) as partial:

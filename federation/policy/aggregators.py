@@ -26,7 +26,7 @@ class Demand:
 
     minimum_tcb: by family of processors, the oldest accepted version of parts of the firmware.
     known_members: 1 if the owner believes the hub's list of members.
-    is_of_rule: False if only the training asks for attestation.
+    is_required_by_rule: False if only the training asks for attestation.
     """
 
     measurements: tuple[str, ...]
@@ -34,7 +34,7 @@ class Demand:
     minimum_tcb: Mapping[str, Mapping[str, int]]
     known_members: int = 1
     known_keys: tuple[str, ...] = ()
-    is_of_rule: bool = False
+    is_required_by_rule: bool = False
 
     @property
     def description(self) -> list[str]:
@@ -56,7 +56,7 @@ class Demand:
             about_members = (
                 f"The ServerApp gets your update only among those of {self.known_members} known gates."
             )
-        elif not self.is_of_rule:
+        elif not self.is_required_by_rule:
             about_members = "The hub can drop this protection, unless the rule has privacy.attestation."
         return [proof, about_members, "The ServerApp can pass updates on. The hub sees metrics and logs."]
 
@@ -83,7 +83,7 @@ def demand_of(config_maps: Mapping[str, Mapping[str, str]], known_members: int) 
         minimum_tcb=minimum_tcb,
         known_members=max(known_members, 1),
         known_keys=members.known_keys(config_maps, known_members) if known_members > 1 else (),
-        is_of_rule=known_members > 0,
+        is_required_by_rule=known_members > 0,
     )
 
 
