@@ -139,7 +139,7 @@ def _fields(node: Mapping[str, Any], prefix: str) -> Iterator[tuple[str, str, st
     for name, child in node.get("properties", {}).items():
         text = child["description"].removeprefix(f"{name} ")
         change = next((short for sentence, short in MAY_CHANGE.items() if text.endswith(sentence)), "")
-        required = "required" if " Required." in text else ""
+        required = "required" if name in node.get("required", ()) else ""
         default = child.get("default", "")
         default = f"`{json.dumps(default)}`" if default != "" and not isinstance(default, dict) else required
         text = re.split(

@@ -77,3 +77,9 @@ def test_objects_are_applied_in_one_way(page: Path) -> None:
     """An object that was applied by the client and then on the server's side causes a conflict."""
     lines = re.findall(r"^ {4,}(kubectl .*\bapply\b.*)$", page.read_text(encoding="utf-8"), re.MULTILINE)
     assert all("--server-side" in line for line in lines), lines
+
+
+def test_the_value_required_does_not_make_a_field_required() -> None:
+    reference = (Path(__file__).parents[2] / "docs/reference/resources.md").read_text("utf-8")
+    assert "| `dataset` | required |" in reference
+    assert "| `confidential` |  |" in reference
