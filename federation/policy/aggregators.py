@@ -12,11 +12,11 @@ from federation.policy import members
 MEASUREMENTS, IMAGES, MINIMUM_TCB = _ENTRIES = ("measurements", "images", "minimumTcb")
 MAXIMUM_LINES = 256
 
-_VERSION = r"(fmc|bootloader|tee|snp|microcode)[ =]+([0-9]{1,3})"
+_VERSION = r"(fmc|bootloader|tee|snp|microcode)[ =:]+(0x[0-9a-f]{1,8}|[0-9]{1,3})\b"
 _LINES = {
     MEASUREMENTS: (r"([0-9a-f]{96})", "96 hexadecimal digits"),
     IMAGES: (r"(?:\S+@)?(sha256:[0-9a-f]{64})", "an image's digest, sha256:…"),
-    MINIMUM_TCB: (rf"((?:milan|genoa|turin):(?:[ ,]*{_VERSION})+)", "like Genoa: snp 23, microcode 84"),
+    MINIMUM_TCB: (rf"((?:milan|genoa|turin):(?:[ ,]*{_VERSION})+),?", "like Genoa: snp 23, microcode 84"),
 }
 
 
@@ -74,9 +74,10 @@ def demand_of(config_maps: Mapping[str, Mapping[str, str]], known_members: int) 
         )
     minimum_tcb: dict[str, dict[str, int]] = {}
     for line in _values(entries, MINIMUM_TCB):
-        versions = minimum_tcb.setdefault(line.partition(":")[0].title(), {})
+        family = line.partition(":")[0].title()
+        versions = minimum_tcb.setdefault(family, {})
         for part, version in re.findall(_VERSION, line):
-            versions[part] = max(versions.get(part, 0), int(version))
+            versions[part] = max(versions.get(part, 0), _version(family, part, version))
     return Demand(
         measurements=_values(entries, MEASUREMENTS),
         images=_values(entries, IMAGES),
@@ -87,16 +88,30 @@ def demand_of(config_maps: Mapping[str, Mapping[str, str]], known_members: int) 
     )
 
 
+def _version(family: str, part: str, text: str) -> int:
+    """Raises: ValueError for a minimum that no chip can reach."""
+    version = int(text, 16 if text.startswith("0x") else 10)
+    place = f"{MINIMUM_TCB} in its ConfigMap {policy.AGGREGATORS} has {part} {text} for {family}"
+    if version > 255:
+        raise ValueError(f"{place}, and versions end at 255 (of a microcode revision, the last byte counts)")
+    if part == "fmc" and version and family != "Turin":
+        raise ValueError(f"{place}, and only Turin has that part")
+    return version
+
+
 def _values(entries: Mapping[str, str], entry: str) -> tuple[str, ...]:
     pattern, expected_form = _LINES[entry]
     place = f"{entry} in its ConfigMap {policy.AGGREGATORS}"
     lines = entries.get(entry, "").lstrip("\ufeff").lower().splitlines()
     if len(lines) > MAXIMUM_LINES:
         raise ValueError(f"{place} has more than {MAXIMUM_LINES} lines")
-    values = set()
+    values = []
     for number, line in enumerate(lines, 1):
-        if text := " ".join(line.partition("#")[0].split()):
-            if (match := re.fullmatch(pattern, text)) is None:
-                raise ValueError(f"line {number} of {place} is not {expected_form}")
-            values.add(match[1])
-    return tuple(sorted(values))
+        for item in re.split(";" if entry == MINIMUM_TCB else r"[;,\s]", line.partition("#")[0]):
+            if text := " ".join(item.split()):
+                if (match := re.fullmatch(pattern, text)) is None:
+                    raise ValueError(f"line {number} of {place} is not {expected_form}")
+                values.append(match[1])
+    if len(values) > MAXIMUM_LINES:
+        raise ValueError(f"{place} has more than {MAXIMUM_LINES} values")
+    return tuple(sorted(set(values)))

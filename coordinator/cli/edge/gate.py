@@ -41,21 +41,20 @@ def key(
 
 @app.command("evidence")
 def evidence(
-    directory: Annotated[
+    place: Annotated[
         Path,
         typer.Argument(
-            metavar="DIR",
+            metavar="FILE|DIR",
             exists=True,
-            file_okay=False,
-            help="Has reports (.bin, or .json of /aa/evidence) and chips' certificates (.der, .pem).",
+            help="Reports (.bin, or .json of /aa/evidence), beside their chips' certificates (.der, .pem).",
         ),
     ],
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Verify AMD SEV-SNP reports as your gate does, and print their values for your list.
 
-    The list is the ConfigMap hanse-aggregators, with one value on each line of three entries. A gate that
-    refuses an aggregator also names its values, in `hanse audit show`. Check them before you add them:
+    The list is the ConfigMap hanse-aggregators, with three entries. Lines or semicolons separate values. A
+    gate that refuses an aggregator also names its values, in `hanse audit show`. Check them first:
 
     measurements: compute them with sev-snp-measure from the guest's firmware, kernel, parameters and number
     of CPUs. Accept only a Kata guest whose default policy (AGENT_POLICY_FILE) denies all requests. Otherwise
@@ -70,15 +69,12 @@ def evidence(
 
     Example: `hanse gate evidence reports`
     """
-    files = _read_files(directory)
-    certificates = [content for path, content in files.items() if path.suffix.lower() in _CERTIFICATES]
-    results = {
-        path.name: _verified(path, content, certificates)
-        for path, content in files.items()
-        if path.suffix.lower() in _REPORTS
-    }
-    if not results:
-        output.refuse(f"{directory} has no report; name a directory with .bin or .json files")
+    directory = place if place.is_dir() else place.parent
+    reports = _files(place, _REPORTS) if place.is_dir() else [place]
+    if not reports:
+        output.refuse(f"{place} has no report; name one, or a directory with .bin or .json files")
+    certificates = [_read(path) for path in _files(directory, _CERTIFICATES)]
+    results = {path.name: _verified(path, _read(path), certificates) for path in reports}
     lines = []
     for name, values in results.items():
         lines += [tables.plain(name), *(f"  {entry}: {text}" for entry, text in values.items())]
@@ -87,17 +83,21 @@ def evidence(
         raise typer.Exit(output.FAILED)
 
 
-def _read_files(directory: Path) -> dict[Path, bytes]:
-    paths = [
-        path
-        for path in sorted(directory.glob("[!.]*"))
-        if path.suffix.lower() in _REPORTS + _CERTIFICATES and path.is_file()
-    ]
+def _files(directory: Path, suffixes: tuple[str, ...]) -> list[Path]:
+    paths = sorted(
+        path for path in directory.glob("[!.]*") if path.suffix.lower() in suffixes and path.is_file()
+    )
     if len(paths) > MAXIMUM_FILES:
-        output.refuse(f"{directory} has more than {MAXIMUM_FILES} reports and certificates; divide them")
-    if large := [path for path in paths if path.stat().st_size > coco.MAXIMUM_BYTES]:
-        output.refuse(f"{large[0]} has more than {coco.MAXIMUM_BYTES} bytes, so it is no report; move it")
-    return {path: path.read_bytes() for path in paths}
+        output.refuse(f"{directory} has more than {MAXIMUM_FILES} reports or certificates; divide them")
+    return paths
+
+
+def _read(path: Path) -> bytes:
+    with path.open("rb") as file:
+        content = file.read(coco.MAXIMUM_BYTES + 1)
+    if len(content) > coco.MAXIMUM_BYTES:
+        output.refuse(f"{path} has more than {coco.MAXIMUM_BYTES} bytes, so it is no report; move it")
+    return content
 
 
 def _verified(path: Path, content: bytes, certificates: list[bytes]) -> dict[str, str]:

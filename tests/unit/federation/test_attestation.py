@@ -82,6 +82,14 @@ def test_the_command_takes_no_root_from_the_directory(tmp_path: pathlib.Path) ->
     }
 
 
+def test_the_command_takes_one_report_with_the_certificates_beside_it(tmp_path: pathlib.Path) -> None:
+    report, certificate = coco.read(pretended_chip.Machine().evidence(b"a"))
+    for name, content in {"report": report, "vcek.der": certificate, "other.bin": b""}.items():
+        (tmp_path / name).write_bytes(content)
+    result = CliRunner().invoke(hanse.app, ["gate", "evidence", str(tmp_path / "report")])
+    assert result.stdout == "report\n  refused: its chip has no certificate (VCEK) of AMD\n"
+
+
 def test_the_guests_policy_is_the_one_that_released_gates_expect() -> None:
     settings = guest_policy.Settings(**dict.fromkeys(guest_policy.Settings.model_fields, confidential.IMAGE))
     assert guest_policy.host_data(settings).hex()[:16] == "443acf2b8816fbce"
@@ -109,12 +117,27 @@ def test_a_list_is_read_as_people_write_it() -> None:
     assert untidy == plain
 
 
+def test_a_list_takes_hexadecimal_versions_and_several_values_in_one_argument() -> None:
+    entries = {
+        "measurements": f"{'a' * 96}, {'b' * 96}",
+        "minimumTcb": "Genoa: SNP: 0x17, microcode 084; Turin: fmc 1,",
+    }
+    demand = decide(LAX, confidential=True, config_maps={policy.AGGREGATORS: entries}).attestation
+    assert demand.measurements == ("a" * 96, "b" * 96)
+    assert demand.minimum_tcb == {"Genoa": {"snp": 23, "microcode": 84}, "Turin": {"fmc": 1}}
+
+
 @pytest.mark.parametrize(
     ("entries", "cause"),
     [
         ({"roots": "-----BEGIN"}, "has the entry roots"),
         ({"images": "\nhanse:latest"}, "line 2 of images"),
         ({"minimumTcb": "Genoa: snp 23, ucode 84"}, "line 1 of minimumTcb"),
+        ({"minimumTcb": "Genoa: snp 23; microcode 84"}, "line 1 of minimumTcb"),
+        ({"minimumTcb": "Genoa: microcode 840"}, "versions end at 255"),
+        ({"minimumTcb": "Genoa: microcode 0x0A101154"}, "last byte"),
+        ({"minimumTcb": "Genoa: fmc 1"}, "only Turin has"),
+        ({"measurements": f"{'a' * 96}," * 300}, "more than 256 values"),
         ({"measurements": "\n" * 300}, "more than 256 lines"),
     ],
 )
