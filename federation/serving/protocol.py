@@ -226,6 +226,8 @@ def _plain_tensor(want: Tensor, data: Any, *, is_optional: bool) -> Values:
     flat = _flat([data])
     if is_optional and want.data_type == BYTES:
         flat = ["" if item is None else item for item in flat]
+    elif is_optional:  # an empty cell of a CSV file
+        flat = [None if item == "" else item for item in flat]
     values = _from_json(want.name, want.data_type, flat)
     shape: list[int] = []
     level = [data]

@@ -178,3 +178,10 @@ def test_plain_values_are_named_in_any_case_unless_that_is_ambiguous() -> None:
     for body, cause in ((b'{"age": 1, "Age": 2}', "age is given twice"), (b'{"ph": 7}', "no input ph")):
         with pytest.raises(protocol.InvalidRequest, match=cause):
             protocol.read(body, None, inputs, optional)
+
+
+def test_an_empty_cell_is_a_missing_number_only_if_the_input_is_optional() -> None:
+    body, inputs = b'[{"age": "63"}, {"age": ""}]', [protocol.Tensor("age", "FP64")]
+    np.testing.assert_equal(protocol.read(body, None, inputs, frozenset({"age"})).inputs["age"], [63, np.nan])
+    with pytest.raises(protocol.InvalidRequest, match="input age"):
+        protocol.read(body, None, inputs)

@@ -40,6 +40,15 @@ def category(value):
     return f"{value:.15g}" if isinstance(value, float) else (value or "").strip().casefold()
 
 
+def _classes(values):
+    """Return each class in its commonest spelling."""
+    counts = Counter(value.strip() if isinstance(value, str) else category(value) for value in values)
+    spellings = {}
+    for name in sorted(counts, key=lambda name: (-counts[name], name)):
+        spellings.setdefault(category(name), name)
+    return sorted(spellings.values(), key=category)
+
+
 def labelled(rows, label):
     """Return the rows that have a class."""
     usable = [row for row in rows if row.get(label) is not None]
@@ -59,7 +68,7 @@ def split(rows, fraction):
 
 def summarize(rows, held_out, label, ignored):
     """Return what the hub learns about the columns: the classes, sums of numbers, and common categories."""
-    classes = sorted({category(row[label]) for row in rows + held_out})
+    classes = _classes(row[label] for row in rows + held_out)
     if len(classes) > MAXIMUM_CLASSES:
         raise ValueError(
             f"{label} has {len(classes)} different values; set label in training.yaml to a column with at "
@@ -83,7 +92,7 @@ def agree(summaries):
     labels = sorted({summary["label"] for summary in summaries})
     if len(labels) > 1:
         raise ValueError(f"the last column is {' or '.join(labels)}; set label in training.yaml")
-    classes = sorted({name for summary in summaries for name in summary["classes"]})
+    classes = _classes(name for summary in summaries for name in summary["classes"])
     if not 2 <= len(classes) <= MAXIMUM_CLASSES:
         raise ValueError(
             f"{labels[0]} has {len(classes)} classes, want 2 to {MAXIMUM_CLASSES}; set another label"
@@ -126,6 +135,7 @@ def _number(name, value):
 def examples(rows, columns):
     """Return the features and the number of each row's class."""
     names = [category(row[columns["label"]]) for row in rows]
-    if not set(names) <= set(columns["classes"]):
+    classes = [category(name) for name in columns["classes"]]
+    if not set(names) <= set(classes):
         raise ValueError(f"{columns['label']} has other classes than {', '.join(columns['classes'])}")
-    return features(rows, columns), np.array([columns["classes"].index(name) for name in names], np.int64)
+    return features(rows, columns), np.array([classes.index(name) for name in names], np.int64)
