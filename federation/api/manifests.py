@@ -9,7 +9,7 @@ from __future__ import annotations
 import base64
 import binascii
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
@@ -175,6 +175,27 @@ def read_directory(path: Path) -> list[Loaded]:
     return resources
 
 
+def about_unlisted(directory: Path, loaded: Sequence[Loaded]) -> list[str]:
+    """Return a sentence for each manifest that the directory's kustomization leaves out."""
+    used = {file.resolve() for entry in loaded for file in (entry.file, *entry.originals.values())}
+    return [
+        f"{file} is not read; add it to resources in the kustomization beside it"
+        for file in _yaml_files(directory)
+        if file.name not in KUSTOMIZATION_NAMES and file.resolve() not in used and _has_resources(file)
+    ]
+
+
+def _has_resources(file: Path) -> bool:
+    try:
+        return bool(read_file(file, is_local=True))
+    except ManifestError as error:
+        return isinstance(error, InvalidManifest) and bool(error.kind)
+
+
+def _yaml_files(directory: Path) -> list[Path]:
+    return sorted(file for file in directory.iterdir() if file.suffix in (".yaml", ".yml") and file.is_file())
+
+
 def _directory(path: Path, root: Path, outer: tuple[Path, ...]) -> Iterator[Loaded]:
     resolved = path.resolve()
     if resolved in outer:
@@ -185,7 +206,7 @@ def _directory(path: Path, root: Path, outer: tuple[Path, ...]) -> Iterator[Load
     if kustomization is not None:
         yield from _kustomized(kustomization, root, (*outer, resolved))
         return
-    files = sorted(file for file in path.iterdir() if file.suffix in (".yaml", ".yml") and file.is_file())
+    files = _yaml_files(path)
     if not files:
         raise UnreadableManifest(_source(path, root) or str(path), "", "", "", "has no *.yaml or *.yml file")
     for file in files:

@@ -58,7 +58,7 @@ def check(
             "copy without it, and without privacy.attestation in the edges' rules"
         )
     _check_names(scenario)
-    _check_dataset_and_quorum(scenario)
+    check_dataset_and_quorum(scenario)
     _check_server_data(scenario, on_clusters)
     _check_app(scenario, on_clusters, imports_app)
     _check_port("--port", port)
@@ -83,6 +83,7 @@ def notes(scenario: Scenario, *, on_clusters: bool = False) -> list[str]:
         raise SimulationError(f"{scenario.title}: {error}") from error
     return [
         *about_app,
+        *(note for edge in scenario.edges if not edge.is_copy for note in edge.notes),
         *_without_namespace(scenario),
         *dict.fromkeys(f"{file.location}: {file.problem}" for file in missing_files.find(scenario)),
         *shared_folders.warnings(scenario),
@@ -146,7 +147,7 @@ def _check_names(scenario: Scenario) -> None:
             )
 
 
-def _check_dataset_and_quorum(scenario: Scenario) -> None:
+def check_dataset_and_quorum(scenario: Scenario) -> None:
     spec = scenario.training.spec
     offering = [
         edge.name for edge in scenario.edges if any(d.spec.name == spec.dataset for d in edge.datasets)
@@ -157,8 +158,7 @@ def _check_dataset_and_quorum(scenario: Scenario) -> None:
             f"{scenario.title}: spec.dataset: no edge offers {spec.dataset}; "
             + (f"they offer {', '.join(offered)}" if offered else "no edge offers any data set")
         )
-    labels = {cluster.name: cluster.spec.labels for cluster in scenario.clusters}
-    selected = [name for name in offering if spec.clusters.selector.matches(labels.get(name, {}))]
+    selected = scenario.selected_edges
     if spec.clusters.minimum > len(selected):
         total = len(scenario.edges)
         supply = f"there are {total} edges"

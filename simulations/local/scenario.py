@@ -54,6 +54,7 @@ class Edge:
     generated: tuple[manifests.Loaded, ...] = ()
     is_copy: bool = False
     dataset_files: Mapping[str, Path] = dataclasses.field(default_factory=dict, compare=False)
+    notes: tuple[str, ...] = dataclasses.field(default=(), compare=False)
 
     @property
     def datasets(self) -> tuple[EdgeDataset, ...]:
@@ -74,6 +75,17 @@ class Scenario:
     def title(self) -> str:
         """The training as namespace/name."""
         return f"{self.training.metadata.namespace}/{self.training.metadata.name}"
+
+    @property
+    def selected_edges(self) -> list[Edge]:
+        """The edges that offer the training's data set and match its selector."""
+        spec, labels = self.training.spec, {cluster.name: cluster.spec.labels for cluster in self.clusters}
+        return [
+            edge
+            for edge in self.edges
+            if any(dataset.spec.name == spec.dataset for dataset in edge.datasets)
+            and spec.clusters.selector.matches(labels.get(edge.name, {}))
+        ]
 
     @property
     def app_directory(self) -> Path | None:
@@ -149,7 +161,8 @@ def _edge(path: Path) -> Edge:
         resources.append(resource)
     generated = tuple(entry for entry in loaded if entry.originals)
     files = {entry.resource.name: entry.file for entry in loaded if isinstance(entry.resource, EdgeDataset)}
-    return Edge(path.name, tuple(resources), generated, dataset_files=files)
+    notes = tuple(manifests.about_unlisted(path, loaded))
+    return Edge(path.name, tuple(resources), generated, dataset_files=files, notes=notes)
 
 
 @contextlib.contextmanager

@@ -74,7 +74,11 @@ def try_training(
     Example: `hanse policy test -f simulations/hospitals --policy simulations/hospitals/edges/zurich`
     """
     assignment = _assignment(filename, settings or [], signature_paths or [])
-    edge = _from_files(policy_paths) if policy_paths else kube_api.run(lambda api: _from_edge(api, namespace))
+    edge = (
+        _from_files(policy_paths, namespace)
+        if policy_paths
+        else kube_api.run(lambda api: _from_edge(api, namespace))
+    )
     policies = [resource for resource in edge.resources if isinstance(resource, policy.EdgePolicy)]
     patterns = (match for owners in policies for rule in owners.spec.rules for match in rule.trainings or ())
     if not hub and (pattern := next((match.hub for match in patterns if match.hub != "*"), "")):
@@ -158,13 +162,23 @@ def _assignment(place: Path, settings: list[str], signature_paths: list[Path]) -
     return desired.assignment_of(planned)
 
 
-def _from_files(paths: Sequence[Path]) -> _Edge:
+def _from_files(paths: Sequence[Path], namespace: str) -> _Edge:
     """A later file replaces an object of the same name, as `kubectl apply` would."""
-    resources = {
-        (resource.kind, resource.name): resource
+    loaded = [
+        entry
         for path in paths
-        for resource in (manifests.load_directory(path) if path.is_dir() else manifests.load_file(path))
-    }
+        for entry in (manifests.read_directory(path) if path.is_dir() else manifests.read_file(path))
+    ]
+    for directory in filter(Path.is_dir, paths):
+        for note in manifests.about_unlisted(directory, loaded):
+            output.note(note)
+    resources = {(entry.resource.kind, entry.resource.name): entry.resource for entry in loaded}
+    for resource in resources.values():
+        if resource.namespace not in (None, namespace):
+            output.note(
+                f"{resource.kind} {resource.name} is in the namespace {resource.namespace}; it counts here, "
+                f"but on a cluster only in the agent's namespace, {namespace}"
+            )
     return _Edge(list(resources.values()))
 
 

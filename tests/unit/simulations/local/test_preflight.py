@@ -47,6 +47,14 @@ def test_what_would_differ_on_a_cluster_is_noted(plan: scenario.Scenario) -> Non
     assert all("is in the namespace default" in note for note in further_notes)
 
 
+def test_a_manifest_that_the_kustomization_lacks_is_noted(tmp_path: Path) -> None:
+    mine = shutil.copytree(Path(simulations.__file__).parent / "starter", tmp_path / "mine")
+    (mine / "edges/north/keys.yaml").write_text("{apiVersion: v1, kind: ConfigMap, metadata: {name: keys}}")
+    (mine / "edges/north/labels.yaml").write_text("cat: 1")
+    (note,) = preflight.notes(scenario.read(mine))
+    assert "north/keys.yaml is not read" in note
+
+
 def test_a_data_file_with_another_name_is_noted(tmp_path: Path) -> None:
     """Whoever replaces the example's data may forget one of the two places."""
     shutil.copytree(Path(simulations.__file__).parent / "starter", tmp_path / "mine")

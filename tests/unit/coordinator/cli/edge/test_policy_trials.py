@@ -95,3 +95,13 @@ def test_it_tells_about_attestation(policy_test):
     assert "demands an attested aggregator" in policy_test(rules, code=1)
     text = policy_test(rules, "--set=spec.confidential=Required", "--set=spec.model.store=s3://models")
     assert "hanse-aggregators lacks measurements, images, minimumTcb" in text
+
+
+def test_it_names_manifests_that_an_agent_would_not_get(policy_test, tmp_path):
+    edge = shutil.copytree(HOSPITALS / "edges" / "zurich", tmp_path / "zurich")
+    keys = edge / "keys.yaml"
+    keys.write_text("{apiVersion: v1, kind: ConfigMap, metadata: {name: hanse-signing-keys}}")
+    assert "keys.yaml is not read" in policy_test([FILTERED], "--policy", str(edge))
+    text = policy_test([FILTERED], "--policy", str(edge), "--policy", str(keys))
+    assert "is not read" not in text
+    assert "ConfigMap hanse-signing-keys is in the namespace default" in text
