@@ -77,6 +77,15 @@ def protections(plan: scenario.Scenario) -> Iterator[tuple[str, budget.Protectio
                 yield edge.name, data
 
 
+def has_weights(plan: scenario.Scenario) -> bool:
+    """Whether a data set of the training declares its examples."""
+    return any(
+        dataset.spec.name == plan.training.spec.dataset and dataset.spec.declare.examples is not None
+        for edge in plan.selected_edges
+        for dataset in edge.datasets
+    )
+
+
 def report(plan: scenario.Scenario, state: Path, logs: Path) -> dict[str, Any]:
     """Return `Outcome.privacy` from the gates' budget files; empty if nothing was spent."""
     budgets, costs = [], []

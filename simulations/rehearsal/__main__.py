@@ -5,6 +5,7 @@ After an error, the last line of the output has the cause.
 
 from __future__ import annotations
 
+import dataclasses
 import datetime as dt
 import functools
 import json
@@ -24,11 +25,11 @@ from edge_agent.gate import routes
 from edge_agent.gate.filtering import reading
 from federation import stored_models
 from federation.api import dataset_privacy, manifests, policy, release
-from federation.apps import bundle
+from federation.apps import bundle, signature_files
 from federation.apps import config as app_config
 from federation.flower import host, messages, model_files, older_clients
 from federation.policy import decision, private_data
-from simulations.local import private, scenario
+from simulations.local import engine, known_members, private, scenario
 from simulations.local.errors import SimulationError
 from simulations.rehearsal import edges, grid
 
@@ -41,6 +42,12 @@ class Federation:
         if plan.app_directory is None or spec.model.first is not None:
             raise SimulationError("this needs an app's directory, and a training without spec.model.from")
         self._packed, directory = bundle.pack(plan.app_directory), scratch / "app"
+        signed = {"signatures": spec.signatures or ()}
+        signature_files.attach(signed, signature_files.of_app(plan.app_directory), self._packed.digest)
+        self._signatures = tuple(signed["signatures"])
+        self._server_config = {"data": str(plan.data_directory)} if plan.data_directory else {}
+        self._default_examples = None if private.has_weights(plan) else 1
+        self._gate_keys = {edge.name: f"sha256:{number:064x}" for number, edge in enumerate(plan.edges)}
         bundle.unpack(self._packed.data, directory)
         os.chdir(directory)
         described = app_config.load(directory)
@@ -63,7 +70,7 @@ class Federation:
         )
         self._nodes = {
             node: (edge, offer)
-            for node, edge in enumerate(plan.edges, start=host.SERVER_NODE_ID + 1)
+            for node, edge in enumerate(plan.selected_edges, start=host.SERVER_NODE_ID + 1)
             for offer in offers.read(
                 edge.datasets,
                 [resource for resource in edge.resources if isinstance(resource, manifests.ConfigMap)],
@@ -78,7 +85,8 @@ class Federation:
                 {node: self._edge(node, epsilon, Path(directory, str(node))) for node in self._nodes}
             )
             self._new_server()(
-                nodes, host.make_context(grid.RUN_ID, host.SERVER_NODE_ID, {}, self._run_config)
+                nodes,
+                host.make_context(grid.RUN_ID, host.SERVER_NODE_ID, self._server_config, self._run_config),
             )
         if nodes.last_evaluation is None:
             raise SimulationError("the training evaluates no model at the edges; set its fraction_evaluate")
@@ -101,7 +109,8 @@ class Federation:
         reported = names.intersection(*(answer.metrics for answer in answers))
         if not reported:
             raise SimulationError(
-                f"the app reports none of spec.privacy.metrics; name its own in {private.FILE}"
+                f"the app reports none of spec.privacy.metrics ({', '.join(sorted(names))}); name its own in "
+                f'{private.FILE}, as in {{unit: Record, metrics: [{{name: error, maximum: "10"}}]}}'
             )
         return {
             name: float(np.average([answer.metrics[name] for answer in answers], weights=weights))
@@ -127,24 +136,29 @@ class Federation:
         training = self._plan.training
         promise = training.spec.privacy.differential_privacy
         request = decision.Request(
-            hub="",
+            hub=engine.TRUST_DOMAIN,
             cluster=edge.name,
             namespace=training.namespace or "default",
             training=training.name,
             dataset=offer.name,
             app_digest=self._packed.digest,
-            image="",
+            signatures=self._signatures,
+            image=training.spec.client.image or "",
+            strategy=training.spec.strategy.name if training.spec.strategy else "",
+            confidential=training.spec.confidential is not None,
             rounds=self._rounds,
-            privacy={
-                "differentialPrivacy": {"clippingNorm": promise and promise.clipping_norm},
-                "secureAggregation": training.spec.privacy.secure_aggregation,
+            privacy=training.spec.privacy.manifest(),
+            config_maps={
+                resource.name: resource.data
+                for resource in known_members.with_keys(edge, self._gate_keys).resources
+                if isinstance(resource, manifests.ConfigMap)
             },
-            config_maps={policy.KNOWN_MEMBERS: {str(node): f"sha256:{node:064x}" for node in self._nodes}},
-            declared_examples=offer.examples,
+            declared_examples=offer.examples or self._default_examples,
         )
         policies = [resource for resource in edge.resources if isinstance(resource, policy.EdgePolicy)]
-        decided = decision.decide(request, policies, dt.datetime.now(dt.UTC))
-        rule = decided.release if isinstance(decided, decision.Allowed) else None
+        decided = decision.after_waiting(request, policies, dt.datetime.now(dt.UTC))
+        if not isinstance(decided, decision.Allowed):
+            raise SimulationError(decided.message)
         assert offer.protection is not None
         changes = {
             "epsilon": str(epsilon),
@@ -154,10 +168,11 @@ class Federation:
         protection = offer.protection.model_copy(
             update={"privacy": offer.protection.privacy.model_copy(update=changes)}
         )
-        masks = decided.masks if isinstance(decided, decision.Allowed) else None
-        allowed = decision.Allowed(
-            "", masks=masks, release=rule.model_copy(update={"epsilon": None}) if rule else None
-        )
+        # The epsilons of rule and training give way to the one that is tried.
+        rule = decided.release and decided.release.model_copy(update={"epsilon": None})
+        clipping = {"differentialPrivacy": {"clippingNorm": promise and promise.clipping_norm}}
+        request = dataclasses.replace(request, privacy={**request.privacy, **clipping})
+        allowed = decision.Allowed("", masks=decided.masks, release=rule)
         restricted = private_data.restrict(request, allowed, protection, protection.limit)
         if isinstance(restricted, decision.Refused):
             raise SimulationError(restricted.message)

@@ -106,7 +106,7 @@ def _plan(
     place: str, epsilons: Sequence[float], runs: int, settings: Sequence[str], form: output.Output
 ) -> None:
     from coordinator.cli.simulation import simulate  # only a plan needs these
-    from simulations.local import checkpoints, private, scenario
+    from simulations.local import checkpoints, preflight, private, scenario
 
     if not all(private_data.MINIMUM_EPSILON <= epsilon <= accountant.MAXIMUM_EPSILON for epsilon in epsilons):
         output.refuse(
@@ -114,9 +114,10 @@ def _plan(
         )
     directory = simulate.federation(Path(place) if place else None)
     federation = private.applied(scenario.with_settings(scenario.read(directory), settings))
+    preflight.check_dataset_and_quorum(federation)
     deltas = [protection.delta for _, protection in private.protections(federation)]
-    if not deltas:
-        output.refuse(f"no edge of {directory} has the data set {federation.training.spec.dataset}")
+    if not private.has_weights(federation):
+        output.note("no data set has spec.declare.examples, so all clusters weigh the same in this plan")
     output.note(f"running {1 + runs * len(epsilons)} trainings on the rows in {directory}")
     request = checkpoints.Request(directory=str(directory), settings=tuple(settings))
     metrics = private.rehearse(private.Rehearsal(request=request, epsilons=epsilons, runs=runs))
