@@ -903,7 +903,7 @@ class FederatedTrainingSpec(Model):
     suspend: Annotated[
         bool,
         Doc(
-            "ends all pods of the training; false resumes it in the same round.",
+            "ends all pods of the training; false resumes it in the same round, unless it is confidential.",
             Change.ANY_TIME,
         ),
     ] = False

@@ -934,8 +934,8 @@ spec:
                 default:
                   maximumMessageBytes: 4294967296
               suspend:
-                description: suspend ends all pods of the training; false resumes it in the same round. Default
-                  false. May change at any time.
+                description: suspend ends all pods of the training; false resumes it in the same round, unless it
+                  is confidential. Default false. May change at any time.
                 default: false
                 type: boolean
               stop:

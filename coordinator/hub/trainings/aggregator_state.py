@@ -230,14 +230,15 @@ def restart_at(
     return died_at + min(delay, LONGEST_DELAY_SECONDS)
 
 
-def lost(died: snapshot.Exit, round_number: int) -> snapshot.Problem:
+def lost(died: snapshot.Exit, round_number: int, *, is_confidential: bool) -> snapshot.Problem:
     """Return the message for the status until it is restarted."""
     if died.not_now is not None:
         return died.not_now
     how = died.description.rstrip(".")
+    outcome = "begins at round 1, because it is confidential" if is_confidential else "resumes from there"
     return snapshot.Problem(
         reasons.TrainingReason.AGGREGATOR_LOST,
-        f"The aggregator ended in round {round_number} ({how}). It is started again and resumes from there.",
+        f"The aggregator ended in round {round_number} ({how}). It is started again and {outcome}.",
     )
 
 
@@ -329,4 +330,5 @@ def _ended(
         return aggregator
     if (needed := prerequisites.why_not_startable(training.app)) is not None:
         return dataclasses.replace(aggregator, exit=None, recovering=needed)
-    return dataclasses.replace(aggregator, exit=None, recovering=lost(aggregator.exit, number), restart_at=at)
+    problem = lost(aggregator.exit, number, is_confidential=training.spec.confidential is not None)
+    return dataclasses.replace(aggregator, exit=None, recovering=problem, restart_at=at)

@@ -6,6 +6,7 @@ import pytest
 import scene
 
 from coordinator.hub.planning import desired, selection, snapshot
+from coordinator.hub.trainings import aggregator_state
 from federation.api import conditions, errors, validation
 from federation.wire import assignments
 from tests.fakes import confidential
@@ -50,3 +51,11 @@ def test_the_status_names_the_missing_hardware() -> None:
 def test_settings_that_cannot_hold_are_refused(spec: dict[str, Any], cause: str) -> None:
     with pytest.raises(errors.InvalidManifest, match=cause):
         validation.parse(federations.training(confidential.SPEC | spec), "training.yaml")
+
+
+def test_the_status_promises_no_resume_after_a_crash() -> None:
+    crashed = aggregator_state.Process(TRAINING.uid, exit=snapshot.Exit("exit status 1"), ran=True)
+    aggregator = aggregator_state.observed(
+        TRAINING, crashed, None, snapshot.Aggregator(), has_reported=True, now=scene.NOW
+    )
+    assert "begins at round 1" in aggregator.recovering.message
