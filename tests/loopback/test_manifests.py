@@ -20,7 +20,7 @@ from coordinator.cli.edge import edge_manifests
 from coordinator.hub.storage import cluster_objects, round_histories
 from federation.kube import client, errors
 from federation.kube import round_history as stored
-from federation.runtime import pods, port
+from federation.runtime import pods, port, queued_jobs
 from federation.telemetry import round_history
 from tests.fakes import controlplane, kubectl, permissions
 from tests.fakes import foreign_kinds as foreign
@@ -526,7 +526,8 @@ async def may(
     control_plane: controlplane.ControlPlane, api: client.Client, rendered: object, tmp_path: pathlib.Path
 ) -> May:
     """Ask the server what a user may do in a namespace, beyond everybody's rights."""
-    served = set(await _resources(api))
+    of_kueue = {(kind.group, kind.plural) for kind in queued_jobs.WORKLOAD_KINDS}  # this server lacks it
+    served = set(await _resources(api)) | of_kueue
 
     async def grants(user: str, namespace: str) -> permissions.Grants:
         kubeconfig = yaml.safe_load(control_plane.kubeconfig.read_text())
