@@ -19,7 +19,7 @@ import grpc.aio
 
 from edge_agent.agent import credentials, facts
 from edge_agent.datasets import offers
-from federation.api import policy
+from federation.api import policy, reasons
 from federation.policy import summaries
 from federation.runtime import failpoints, tasks
 from federation.telemetry import logs
@@ -268,7 +268,7 @@ class Link:
         self._has_pending.set()
         await tasks.together(
             self._listen(call, welcome.hub),
-            self._send_all(call),
+            self._send_all(call, welcome),
             self._send_leaving(call),
             self._send_heartbeats(call, welcome.heartbeat_interval_seconds),
         )
@@ -288,7 +288,7 @@ class Link:
             elif kind == "goodbye":
                 _handle_goodbye(message.goodbye)
 
-    async def _send_all(self, call: grpc.aio.StreamStreamCall) -> None:
+    async def _send_all(self, call: grpc.aio.StreamStreamCall, welcome: hanse_pb2.AgentWelcome) -> None:
         while True:
             await self._has_pending.wait()
             self._has_pending.clear()
@@ -298,7 +298,11 @@ class Link:
                 await self._send(call, hanse_pb2.AgentMessage(datasets=datasets))
             while self._reports:
                 uid = next(iter(self._reports))
-                await self._send(call, hanse_pb2.AgentMessage(assignment=_status(self._reports.pop(uid))))
+                status = _status(self._reports.pop(uid))
+                if status.reason == reasons.ClusterReason.WAITING_FOR_QUOTA and not welcome.knows_quota:
+                    # For an unknown reason a hub pauses the training, and the client would leave its queue.
+                    status.reason = reasons.ClusterReason.UNSCHEDULABLE
+                await self._send(call, hanse_pb2.AgentMessage(assignment=status))
                 failpoints.reach("agent.report-sent")
             while self._is_asked_to_serve and self._servings:
                 key = next(iter(self._servings))

@@ -213,14 +213,16 @@ class HubMessage(_message.Message):
     def __init__(self, welcome: _Optional[_Union[AgentWelcome, _Mapping]] = ..., assignments: _Optional[_Union[Assignments, _Mapping]] = ..., goodbye: _Optional[_Union[Goodbye, _Mapping]] = ..., served: _Optional[_Union[ServedModels, _Mapping]] = ...) -> None: ...
 
 class AgentWelcome(_message.Message):
-    __slots__ = ("protocol", "heartbeat_interval_seconds", "hub")
+    __slots__ = ("protocol", "heartbeat_interval_seconds", "hub", "knows_quota")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_INTERVAL_SECONDS_FIELD_NUMBER: _ClassVar[int]
     HUB_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_QUOTA_FIELD_NUMBER: _ClassVar[int]
     protocol: int
     heartbeat_interval_seconds: float
     hub: str
-    def __init__(self, protocol: _Optional[int] = ..., heartbeat_interval_seconds: _Optional[float] = ..., hub: _Optional[str] = ...) -> None: ...
+    knows_quota: bool
+    def __init__(self, protocol: _Optional[int] = ..., heartbeat_interval_seconds: _Optional[float] = ..., hub: _Optional[str] = ..., knows_quota: _Optional[bool] = ...) -> None: ...
 
 class Assignments(_message.Message):
     __slots__ = ("assignments",)

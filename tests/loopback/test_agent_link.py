@@ -477,6 +477,15 @@ async def test_a_client_that_a_quota_refuses_is_started_when_there_is_room(
         await edge.hub.hear_until_running()
 
 
+async def test_a_hub_that_knows_no_queues_gets_a_reason_for_which_it_waits(edge: Edge) -> None:
+    async with working(edge):
+        edge.hub.want(edge.hub.assignment())
+        name = (await edge.runtime.started.get()).name
+        edge.runtime.happened.put_nowait(port.Waiting(name, port.WAITING_FOR_QUOTA, "It waits for quota."))
+        report = await edge.hub.hear_state("WAITING", "waits for quota")
+        assert report.reason == reasons.ClusterReason.UNSCHEDULABLE
+
+
 async def test_a_client_that_is_impossible_fails(edge: Edge) -> None:
     """It would always be rejected, so its slot becomes free for another cluster, and the reason
     is reported.

@@ -173,7 +173,10 @@ class Control(pb_grpc.ControlServicer):
             await end_turn()
             failpoints.reach("coordinator.session-written")
             welcome = pb.AgentWelcome(
-                protocol=version, heartbeat_interval_seconds=self._heartbeat_seconds, hub=self._hub
+                protocol=version,
+                heartbeat_interval_seconds=self._heartbeat_seconds,
+                hub=self._hub,
+                knows_quota=True,
             )
             await context.write(pb.HubMessage(welcome=welcome))
             await tasks.together(
