@@ -271,7 +271,7 @@ def _by_strictest(request: Request, allowing: Sequence[rules.Rule]) -> Decision:
             if other.egress_bytes_per_day is not None
         ),
         release=rule.release,
-        queue=next((other.queue for other in allowing if other.queue is not None), None),
+        queue=next((candidate.queue for candidate in allowing if candidate.queue is not None), None),
         other_rules=tuple(other.name for other in allowing if other is not rule),
     )
 

@@ -18,7 +18,7 @@ Object = Mapping[str, Any]
 WORKLOAD_KINDS = tuple(
     kinds.Kind("kueue.x-k8s.io", version, "Workload", "workloads") for version in ("v1beta2", "v1beta1")
 )
-"""Kueue's record of a Job, which says why it waits. The newest version comes first."""
+"""Kueue's record of a Job, with the cause of its wait. The newest version comes first."""
 JOB_UID_LABEL = "kueue.x-k8s.io/job-uid"
 
 SUBMITTED_ANNOTATION = "hanse.dev/queued"
@@ -55,7 +55,7 @@ def submit(pod: port.Pod) -> dict[str, Any]:
 
 
 def queue_of(job: Object) -> str:
-    """Return the name of the Job's LocalQueue; empty if it has none."""
+    """Return the name of the Job's LocalQueue; empty without a queue."""
     return str((job["metadata"].get("labels") or {}).get(queues.NAME_LABEL) or "")
 
 

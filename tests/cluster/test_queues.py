@@ -99,21 +99,34 @@ def test_a_team_borrows_a_gpu_until_the_other_team_needs_it(clusters: Clusters, 
     eventually(lambda: not clusters.get(EDGE, "workloads,jobs", "hanse"), "the return of all quota")
 
 
-def test_an_urgent_training_preempts_an_aggregator(clusters: Clusters) -> None:
+def test_an_urgent_training_preempts_an_aggregator_and_gets_its_clients_quota(clusters: Clusters) -> None:
     team = "neurology"
     clusters.kubectl(HUB, "create", "namespace", team)
     clusters.apply(HUB, *kueue.queue("default", team, {"pods": 1}))
-    clusters.offer(EDGE, "unqueued", {"held-2": True})
-    train(clusters, "routine", team, dataset="unqueued")
+    clusters.apply(EDGE, *kueue.queue(team, "hanse", {"pods": 1}))
+    rule = {"name": team, "datasets": ["scans"], "queue": {"name": team}}
+    clusters.offer(EDGE, "scans", {"held-2": True}, rules=[rule])
+    train(clusters, "routine", team, dataset="scans")
     until_held(clusters, "routine", team)
 
     mistyped = {queues.NAME_LABEL: "defualt", queues.PRIORITY_LABEL: "urgent"}
-    train(clusters, "pressing", team, dataset="unqueued", labels=mistyped)
+    train(clusters, "pressing", team, dataset="scans", labels=mistyped)
     until_queued(clusters, "pressing", team, "LocalQueue defualt doesn't exist")
     clusters.kubectl(
         HUB, "label", "ft", "pressing", "-n", team, "--overwrite", f"{queues.NAME_LABEL}=default"
     )
     until_queued(clusters, "routine", team, "It was preempted.")
+
+    def certificates() -> list[str]:
+        secrets = clusters.get(HUB, "secrets", team, "-l", "hanse.dev/training=routine")
+        return [secret["data"]["tls.crt"] for secret in secrets if "tls.crt" in secret["data"]]
+
+    until_held(clusters, "pressing", team)
+    before = certificates()
+    assert before
+    clusters.kubectl(HUB, "delete", "pods", "--all", "-n", "hanse-system")
+    eventually(lambda: certificates() != before, "a certificate from the next coordinator")
+    until_queued(clusters, "routine", team)
     assert finish(clusters, "pressing", team) == finish(clusters, "routine", team)
 
 

@@ -244,7 +244,8 @@ def is_paused(snap: snapshot.Snapshot, stage: Stage) -> bool:
 
 def _assignment(snap: snapshot.Snapshot, stage: Stage, lacks_slot: bool) -> assignments.Assignment:
     is_halted = stage is Stage.SUSPENDED or is_paused(snap, stage)
-    on_hold = is_halted or lacks_slot
+    # Idle clients would keep quota from the training that has preempted their aggregator.
+    on_hold = is_halted or lacks_slot or snap.aggregator.waits_for_quota
     ready = not on_hold and (stage in ACTIVE or stage is Stage.STOPPING)
     return dataclasses.replace(
         assignment_of(snap.training),

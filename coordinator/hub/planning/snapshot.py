@@ -219,6 +219,10 @@ class Aggregator:
     server_name: str = ""
     progress: hub_messages.Progress = NO_PROGRESS
 
+    @property
+    def waits_for_quota(self) -> bool:
+        return self.waiting is not None and self.waiting.reason == reasons.TrainingReason.WAITING_FOR_QUOTA
+
 
 @dataclasses.dataclass(frozen=True)
 class GracePeriods:

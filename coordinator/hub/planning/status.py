@@ -425,7 +425,7 @@ def _running(snap: snapshot.Snapshot, plan: desired.Plan) -> tuple[str, str]:
 def _quota_wait(snap: snapshot.Snapshot, plan: desired.Plan) -> str:
     """Return who keeps the training waiting for quota; empty if nobody does."""
     waiting, (_, reason, message) = snap.aggregator.waiting, plan.quorum
-    if waiting is not None and waiting.reason == Reason.WAITING_FOR_QUOTA:
+    if waiting is not None and snap.aggregator.waits_for_quota:
         return f"The aggregator is not running. {waiting.message}"
     is_aggregator_running = waiting is None and snap.aggregator.recovering is None
     return message if reason == Reason.WAITING_FOR_QUOTA and is_aggregator_running else ""

@@ -18,7 +18,9 @@ QUEUED = ("WaitingForQuota", "It waits for quota in the queue night.")
         (None, snapshot.Report("WAITING", *QUEUED), "waiting for quota at zurich"),
     ],
 )
-def test_it_says_who_waits_and_keeps_every_place_in_a_queue(round_number, waiting, report, words) -> None:
+def test_it_says_who_waits_and_clients_end_only_with_their_aggregator(
+    round_number, waiting, report, words
+) -> None:
     snap = scene.snap(
         scene.cluster("basel"),
         scene.cluster("zurich"),
@@ -29,4 +31,4 @@ def test_it_says_who_waits_and_keeps_every_place_in_a_queue(round_number, waitin
     assert status["summary"]["reason"] == "WaitingForQuota"
     assert words in training_status.message(status)
     assert plan.aggregator_wanted
-    assert not plan.assignments["zurich"].on_hold
+    assert plan.assignments["zurich"].on_hold == (waiting is not None)
