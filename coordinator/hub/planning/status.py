@@ -411,9 +411,10 @@ def _running(snap: snapshot.Snapshot, plan: desired.Plan) -> tuple[str, str]:
                 f"The training is over; see the condition {'Stopped' if plan.stopped else 'Failed'}.",
             )
         case desired.Stage.WAITING if desired.is_paused(snap, plan.stage):
+            outcome = "begins at round 1" if snap.training.spec.confidential else "resumes in the same round"
             return (
                 Reason.WAITING_FOR_CLUSTERS,
-                "It is paused until enough clusters can take part, and then resumes in the same round.",
+                f"It is paused until enough clusters can take part, and then {outcome}.",
             )
         case desired.Stage.SUSPENDED:
             return Reason.SUSPEND_REQUESTED, _SUSPENDED
