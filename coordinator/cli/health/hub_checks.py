@@ -14,7 +14,11 @@ from coordinator.hub.planning import snapshot
 from federation.api import cluster, conditions
 from federation.kube import stores
 from federation.trust import bundle, pinning
+from federation.wire import addresses
+from simulations.lab import port
 from simulations.lab.bare import layout
+
+_LAB_ADDRESSES = {addresses.join(networks.hub, port.HUB_NODE_PORT) for networks in (layout.IPV4, layout.IPV6)}
 
 
 async def _services(hub: Installation) -> Findings:
@@ -61,7 +65,7 @@ async def _address(hub: Installation) -> Findings:
             "give it a load balancer, or name the address of your gateway with --hub HOST:PORT",
         )
         return
-    if not hub.hub_address and address in (layout.IPV4.hub, layout.IPV6.hub):
+    if not hub.hub_address and address in _LAB_ADDRESSES:
         raise findings.NotChecked(f"only a lab's edges reach {address}; run this command on one of them")
     authority = await common_checks.certificate_in(hub, await hub.setting("ca_secret", join_tokens.CA_SECRET))
     if authority is None:
