@@ -69,7 +69,7 @@ def _descendants(pid: int) -> set[int]:
 
 
 def _small_model(run: parts.Run, directory: Path, edges: int) -> tuple[object, ...]:
-    timings, scenario, rounds = directory / "timings.jsonl", directory / "scenario", 20 if edges == 40 else 3
+    timings, scenario, rounds = directory / "timings.jsonl", directory / "scenario", 80 if edges == 40 else 3
     hanse.write_scenario(scenario, timings, clients=1, model_bytes=10_000, rounds=rounds)
     options = ("--edges", str(edges), "--pool", "--set", f"spec.clusters.minimum={edges}")
     began = time.time()

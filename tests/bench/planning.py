@@ -23,6 +23,7 @@ from coordinator.hub.storage import app_bundles
 from coordinator.hub.trainings import workloads
 from federation.kube import events, memory
 from federation.runtime import port as runtimes
+from federation.telemetry import logs
 from tests.bench import parts
 from tests.fakes.runtime import FakeRuntime
 
@@ -181,6 +182,7 @@ async def change_seconds(size: Size, number: int = 20) -> float:
 
 
 def _measure(run: parts.Run) -> None:
+    logs.configure("bench", level="ERROR")
     trainings = 2 if run.quick else 100
     size = Size(trainings=trainings, clusters=10 * trainings, clusters_each=10)
     text = f"a change at a hub with {size.trainings} trainings and {size.clusters:,} clusters"

@@ -32,8 +32,8 @@ def component(name: str) -> Any:
 
 
 def with_data(message: Message, context: Context) -> Message:
-    """Tell the client where its data are."""
-    context.run_config.update(RUN_CONFIG)
+    """Tell the client where its data are. The engine refuses a changed run config in its own context."""
+    context = Context(context.run_id, context.node_id, dict(context.node_config), context.state, RUN_CONFIG)
     if FILES:
         context.node_config["data"] = str(FILES[int(context.node_config["partition-id"])])
     reply: Message = component("clientapp")(message, context)
