@@ -8,13 +8,14 @@ from __future__ import annotations
 import argparse
 import asyncio
 import functools
+import gc
 import os
 import pathlib
 import signal
 import sys
 import time
 
-from edge_agent.gate import app
+from edge_agent.gate import app, upstream
 from edge_agent.gate import config as configs
 from federation.api import settings_files
 from federation.runtime import allocator, hardening, lifeline, tasks
@@ -65,7 +66,8 @@ async def _run(config: configs.GateConfig) -> None:
         loop.add_signal_handler(number, stop.set)
     lifeline.hold(functools.partial(loop.call_soon_threadsafe, stop.set))
     imports_seconds = time.process_time()
-    await tasks.together(app.Gate(config).run(), stop.wait())
+    gc.freeze()  # collections then skip the imported modules
+    await tasks.together(app.Gate(config).run(), upstream.close_unused_connections(), stop.wait())
     _log.info("gate stopped", processor_seconds=round(time.process_time() - imports_seconds, 3))
 
 

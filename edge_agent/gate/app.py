@@ -164,6 +164,8 @@ class _OpenRoute:
                 await asyncio.wait({serving})
             finally:
                 await _end(serving)
+                if self._calls.get(call.copy) is serving:
+                    del self._calls[call.copy]  # its exception would keep the connection to the hub open
             if not serving.cancelled():
                 return serving.result()
         if self.is_over:

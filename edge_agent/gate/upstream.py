@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 import os
 from collections.abc import AsyncIterator, Awaitable, Sequence
 from typing import TypeVar
@@ -60,6 +61,17 @@ def why_closed(ips: Sequence[str], port: int, closed_addresses: Sequence[str]) -
                 "to which address its name resolves"
             )
     return ""
+
+
+async def close_unused_connections() -> None:
+    """Collect garbage until cancelled.
+
+    A closed channel keeps its connection until its calls are freed. A call that has ended with an exception
+    is part of a cycle, and nothing in an idle gate would start the collector.
+    """
+    while True:
+        await asyncio.sleep(POLL_SECONDS)
+        gc.collect()
 
 
 class Upstream:

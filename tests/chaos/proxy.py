@@ -110,6 +110,10 @@ class Proxy:
     def is_frozen(self) -> bool:
         return not self._open.is_set()
 
+    @property
+    def open_connections(self) -> int:
+        return len(self._connections)
+
     def thaw(self) -> None:
         """Let everything pass again, and first what waited."""
         self._open.set()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime as dt
+import gc
 import hashlib
 import queue
 import random
@@ -433,3 +434,25 @@ def test_a_silent_proxy_keeps_no_connection_of_a_closed_route(
             while connection.recv(1000):
                 pass
         assert f"connects only to {test_proxies.NAME}" in edge.until_held().message
+
+
+@pytest.mark.parametrize("ended_by", ["client", "aggregator", "route"])
+def test_the_connection_to_the_hub_ends_with_its_session(
+    edge: Edge, proxy: proxies.Proxy, ended_by: str, request: pytest.FixtureRequest
+) -> None:
+    gc.disable()  # in an idle gate, nothing starts the collector
+    request.addfinalizer(gc.enable)
+    edge.publish(aggregator_address=proxy.address)
+    edge.open()
+    client = edge.client()
+    edge.train()
+    assert proxy.open_connections == 1
+    if ended_by == "client":
+        client.stop()
+    elif ended_by == "aggregator":
+        edge.federation.client("zurich")  # it replaces the gate's session
+    else:
+        edge.routes.withdraw(edge.route.name)
+    closing = edge.federation.on_loop(lambda: asyncio.create_task(upstream.close_unused_connections()))
+    request.addfinalizer(lambda: edge.federation.on_loop(closing.cancel))
+    waiting.until(lambda: not proxy.open_connections)
