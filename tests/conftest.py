@@ -31,8 +31,8 @@ import typer.testing
 
 import federation.trust  # noqa: F401  (before anything imports grpc: no TLS 1.2)
 from federation.kube import client
-from federation.system import library_settings
-from hanse.simulation.local import processes
+from federation.system import forkserver, library_settings, open_files
+from hanse.simulation.local import fork_servers
 from tests.fakes import controlplane
 
 # With Python's default of 700 allocations, garbage collection takes a quarter of the time to load the tests.
@@ -180,5 +180,7 @@ def fork_server(interruptible: None, tmp_path_factory: pytest.TempPathFactory) -
     """
     directory = tmp_path_factory.mktemp("fork-server")
     with_tests = {library_settings.OPENMP: "1", "PYTHONPATH": str(Path(__file__).resolve().parents[1])}
-    with processes.fork_server(directory, "tests.process.preload", extra=with_tests) as server:
+    modules = (*fork_servers.BEFORE_NUMPY, *fork_servers.WITH_NUMPY, "tests.process.preload")
+    open_files.raise_limit()
+    with forkserver.running(directory, modules, fork_servers.environment() | with_tests) as server:
         yield server

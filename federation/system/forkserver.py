@@ -26,13 +26,15 @@ import json
 import os
 import runpy
 import select
+import shutil
 import signal
 import socket
 import subprocess
 import sys
+import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Protocol
+from typing import NoReturn, Protocol
 
 from federation.system import failpoints, interpreter, operating_system
 
@@ -61,56 +63,92 @@ class Process(Protocol):
     async def wait(self) -> int: ...
 
 
-def has_server() -> bool:
-    """Whether VARIABLE names a server, which has already imported its modules."""
-    return os.environ.get(VARIABLE, "none") not in {"", "none"}
+def is_wanted() -> bool:
+    """Whether this process should start a server: it can, and VARIABLE neither names nor disables one."""
+    return not os.environ.get(VARIABLE) and operating_system.can_fork()
+
+
+def given() -> str:
+    """Return the server that VARIABLE names; empty for none."""
+    address = os.environ.get(VARIABLE, "")
+    return "" if address == "none" else address
+
+
+class Server:
+    """A server that imports its first modules at once, and forks after `complete` has named the others.
+
+    It ends with the process that started it. The caller must end the forks.
+    """
+
+    def __init__(
+        self, modules: Sequence[str], environment: Mapping[str, str], directory: Path | None = None
+    ) -> None:
+        """Start it. directory: the place for its socket (default: that of temporary files)."""
+        self.address = ""
+        """The argument `server` for `start`; empty if the server could not start."""
+        self._process: subprocess.Popen[bytes] | None = None
+        with contextlib.suppress(OSError), contextlib.ExitStack() as on_error:
+            path = Path(tempfile.mkdtemp(prefix="hanse-forks-", dir=directory), "fork-server")
+            on_error.callback(shutil.rmtree, path.parent)
+            with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
+                with _short(path) as place:
+                    listener.bind(place)  # fails on a file system without sockets, such as a drive in WSL
+                listener.listen(4096)  # callers wait while the server imports
+                self._process = subprocess.Popen(
+                    interpreter.command(__name__, str(listener.fileno()), str(path), *modules),
+                    stdin=subprocess.PIPE,
+                    stdout=subprocess.DEVNULL,
+                    stderr=subprocess.DEVNULL,
+                    env=environment,
+                    pass_fds=(listener.fileno(),),
+                    start_new_session=True,
+                )
+            on_error.pop_all()
+            self.address = str(path)
+
+    @property
+    def is_running(self) -> bool:
+        return self._process is not None and self._process.poll() is None and Path(self.address).exists()
+
+    def complete(
+        self, modules: Sequence[str], environment: Mapping[str, str], *, is_batch: bool = False
+    ) -> None:
+        """Let the server set these variables, import these modules too, and then serve. Call it once.
+
+        is_batch: a thread of a fork that wakes does not displace a running one. With many clients on few
+            cores, each process then handles several messages in a row.
+        """
+        if self._process is None or self._process.stdin is None:
+            return
+        if is_batch:
+            operating_system.schedule_as_batch(self._process.pid)
+        line = json.dumps({"modules": list(modules), "environment": dict(environment)}) + "\n"
+        with contextlib.suppress(BrokenPipeError):  # then processes are started as usual
+            self._process.stdin.write(line.encode())
+            self._process.stdin.flush()
+
+    def close(self) -> None:
+        if self._process is not None:
+            self._process.kill()
+            self._process.communicate()
+            self._process = None
+            shutil.rmtree(Path(self.address).parent, ignore_errors=True)
 
 
 @contextlib.contextmanager
 def running(
-    directory: Path,
-    modules: Sequence[str],
-    environment: Mapping[str, str] = os.environ,
-    *,
-    is_batch: bool = False,
+    directory: Path, modules: Sequence[str], environment: Mapping[str, str] = os.environ
 ) -> Iterator[str]:
     """Start a server that imports these modules in this order. Yields the argument `server` for `start`.
 
     If VARIABLE already names a server, that one is used. Yields an empty string if there can be no server.
-    The caller must end the processes that it started.
-
-    is_batch: a thread of a fork that wakes does not displace a running one. With many clients on few cores,
-        each process then handles several messages in a row.
     """
-    configured = os.environ.get(VARIABLE, "")
-    if configured or not operating_system.can_fork():
-        yield configured if has_server() else ""
+    if not is_wanted():
+        yield given()
         return
-    path = directory / "fork-server"
-    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
-        with contextlib.suppress(OSError), _short(path) as place:
-            listener.bind(place)
-        if not listener.getsockname():  # a file system without sockets, such as a Windows drive in WSL
-            yield ""
-            return
-        listener.listen(4096)  # callers wait while the server imports
-        process = subprocess.Popen(
-            interpreter.command(__name__, str(listener.fileno()), ",".join(modules)),
-            stdin=subprocess.PIPE,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-            env=environment,
-            pass_fds=(listener.fileno(),),
-            start_new_session=True,
-        )
-    try:
-        if is_batch:
-            operating_system.schedule_as_batch(process.pid)
-        yield str(path)
-    finally:
-        process.kill()
-        process.communicate()
-        path.unlink(missing_ok=True)
+    with contextlib.closing(Server(modules, environment, directory)) as server:
+        server.complete((), {})
+        yield server.address
 
 
 async def start(
@@ -217,12 +255,9 @@ def main() -> None:
                 sys.stderr.flush()
                 os._exit(exit_code)
 
-    listener = socket.socket(fileno=int(sys.argv[1]))
-    for name in sys.argv[2].split(","):
-        importlib.import_module(name)
-    gc.collect()
-    gc.freeze()  # otherwise the garbage collector would copy shared pages in each fork
-    request = _serve(listener)
+    listener, path = socket.socket(fileno=int(sys.argv[1])), Path(sys.argv[2])
+    _import_all(sys.argv[3:], path)
+    request = _serve(listener, path)
     module, *arguments = request.argv[request.argv.index("-m") + 1 :]
     sys.argv[1:] = arguments
     places = [] if "-P" in request.argv[:2] else [request.directory]
@@ -236,7 +271,27 @@ def main() -> None:
         raise
 
 
-def _serve(listener: socket.socket) -> _Request:
+def _import_all(first_modules: Sequence[str], path: Path) -> None:
+    """Import the first modules, and then those of `Server.complete`."""
+    gc.disable()  # imports make many objects and little garbage
+    for name in first_modules:
+        importlib.import_module(name)
+    with open(0, "rb", buffering=0, closefd=False) as stdin:  # sys.stdin stays unused for the forks
+        rest = json.loads(stdin.readline() or _end(path))
+    os.environ.update(rest["environment"])
+    for name in rest["modules"]:
+        importlib.import_module(name)
+    gc.freeze()  # otherwise the garbage collector would copy shared pages in each fork
+    gc.enable()
+
+
+def _end(path: Path) -> NoReturn:
+    """End the server, because the process that started it was killed."""
+    shutil.rmtree(path.parent, ignore_errors=True)
+    os._exit(0)
+
+
+def _serve(listener: socket.socket, path: Path) -> _Request:
     """Fork for each caller and report the exit status to it, until the process that started the server ends.
 
     Returns only in the forks.
@@ -276,7 +331,7 @@ def _serve(listener: socket.socket) -> _Request:
                 callers[ended] = pid, caller
                 events.register(ended, select.POLLIN)
             elif not os.read(0, 1):
-                os._exit(0)
+                _end(path)
 
 
 def _prepare_fork(request: _Request) -> None:

@@ -8,6 +8,7 @@ The child runs `python -m hanse.apps.probe DIRECTORY FILE SECONDS REFERENCE...` 
 object to FILE.
 """
 
+import asyncio
 import contextlib
 import dataclasses
 import importlib
@@ -16,13 +17,13 @@ import math
 import os
 import pathlib
 import signal
-import subprocess
 import sys
 import traceback
 from collections.abc import Mapping, Sequence
 
 from federation.apps import environment as app_environment
-from federation.system import durable, interpreter, scratch
+from federation.system import durable, forkserver, interpreter, scratch
+from hanse.session import event_loop
 
 MAXIMUM_REASON_CHARACTERS = 500  # one line for a message
 
@@ -56,13 +57,14 @@ def check(
     kinds: Mapping[str, str] | None = None,
     python: str = sys.executable,
     environment: Mapping[str, str] | None = None,
+    fork_server: str = "",
 ) -> ImportFailure | None:
     """Import each reference in a child process. Return the first failure, or None if all can be loaded.
 
     `directory` is first on the child's path, as in Flower, and is its working directory. Pass a copy if the
     app must not write there. `kinds` has the Flower class (ClientApp, ServerApp) that a reference must be an
     instance of. Blocks for at most about `limit_seconds`. Processes that the child started in its group are
-    killed.
+    killed. With a `fork_server`, the child has Flower already.
     """
     if not references:
         return None
@@ -75,24 +77,44 @@ def check(
             str(math.ceil(limit_seconds) + 1),
             *(f"{reference}={(kinds or {}).get(reference, '')}" for reference in references),
         ]
-        child = subprocess.Popen(
-            command,
-            cwd=directory,
-            env=_environment(str(place), os.environ if environment is None else environment),
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,
-            start_new_session=True,
-        )
+        variables = _environment(str(place), os.environ if environment is None else environment)
         try:
-            code: int | None = child.wait(limit_seconds)
-        except subprocess.TimeoutExpired:
-            code = None
-        finally:
-            with contextlib.suppress(ProcessLookupError, PermissionError):
-                os.killpg(child.pid, signal.SIGKILL)
-            child.wait()
+            code = event_loop.in_thread(_run(command, directory, variables, fork_server, limit_seconds))
+        except asyncio.CancelledError:
+            raise KeyboardInterrupt from None
         return _read(answer, references, code, limit_seconds)
+
+
+async def _run(
+    command: Sequence[str],
+    directory: pathlib.Path,
+    environment: Mapping[str, str],
+    fork_server: str,
+    limit_seconds: float,
+) -> int | None:
+    """Return the child's exit code; None if it has not ended within the limit."""
+    nothing = os.open(os.devnull, os.O_RDWR)
+    try:
+        child = await forkserver.start(
+            command,
+            stdin=nothing,
+            stdout=nothing,
+            stderr=nothing,
+            directory=directory,
+            environment=environment,
+            server=fork_server,
+        )
+    finally:
+        os.close(nothing)
+    try:
+        async with asyncio.timeout(limit_seconds):
+            return await child.wait()
+    except TimeoutError:
+        return None
+    finally:
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            os.killpg(child.pid, signal.SIGKILL)
+        await child.wait()
 
 
 def _environment(home: str, inherited: Mapping[str, str]) -> dict[str, str]:
@@ -130,6 +152,7 @@ def main(arguments: Sequence[str]) -> int:
     """Import the references one by one and write the result. This is the child's main function."""
     directory, answer, references = arguments[0], pathlib.Path(arguments[1]), arguments[3:]
     signal.alarm(int(arguments[2]))  # ends this process if the parent was killed
+    sys.dont_write_bytecode = True  # a fork does not read PYTHONDONTWRITEBYTECODE again
     app_environment.activate_or_exit()
     app_environment.link_files(pathlib.Path(directory))
     sys.path.insert(0, directory)

@@ -6,6 +6,7 @@ line instead of a traceback. So it imports almost nothing.
 
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import sys
@@ -29,10 +30,17 @@ def main() -> None:
     def begin() -> None:
         from hanse.cli.common import diagnostics
 
+        gc.freeze()
+        gc.enable()
         diagnostics.to_stderr()
         signal.signal(signal.SIGINT, before)
 
+    gc.disable()  # imports make many objects and little garbage
     try:
+        if _simulates_here(sys.argv[1:]):
+            from hanse.simulation.local import fork_servers
+
+            fork_servers.begin()  # the server imports while the command does
         from hanse.cli import root
 
         root.app(obj=begin)
@@ -42,6 +50,14 @@ def main() -> None:
         from hanse.cli.common import diagnostics
 
         sys.exit(diagnostics.bug(error))
+    finally:
+        gc.enable()
+
+
+def _simulates_here(arguments: list[str]) -> bool:
+    """Guess whether the command will start local processes. A wrong guess only costs time."""
+    names = {argument.partition("=")[0] for argument in arguments}
+    return arguments[:1] == ["simulate"] and not names & {"-h", "--help", "--on"}
 
 
 def _exit_interrupted(number: int = signal.SIGINT, frame: FrameType | None = None) -> None:

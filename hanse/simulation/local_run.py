@@ -21,6 +21,7 @@ from typing import Any
 
 from coordinator.hub import config as coordinator_config
 from coordinator.hub.enrollment import tokens
+from federation.apps.errors import AppError
 from federation.models.runs import Notes
 from federation.system import library_settings
 from hanse.display import view
@@ -61,25 +62,38 @@ class LocalRun:
             app_environments.prepared(
                 self.session, self.plan, self.directory, on_clusters=self.on_clusters
             ) as self.plan,
-            self._completed_for_privacy() as self.plan,
+            self.fork_server(self.plan) as server,
+            self._completed_for_privacy(server) as self.plan,
         ):
             if not is_checked:
-                self._check()
+                self._check(server)
             if self.notes != Notes():
                 run_notes.change(self.directory, self.notes.added_to)
             yield
 
-    def _completed_for_privacy(self) -> contextlib.AbstractContextManager[scenario.Scenario]:
+    @contextlib.contextmanager
+    def fork_server(self, plan: scenario.Scenario) -> Iterator[str]:
+        """Let the run's fork servers import. Yield the one for the check of the app; empty for none."""
+        with contextlib.ExitStack() as stack:
+            server = ""
+            if not self.on_clusters:
+                with contextlib.suppress(AppError):  # an app that cannot be packed; the check explains it
+                    server = stack.enter_context(engine.fork_servers_of(plan, self.options)).of_pools
+            yield server
+
+    def _completed_for_privacy(self, server: str) -> contextlib.AbstractContextManager[scenario.Scenario]:
         request = self.options.request
         if request is None or not request.private:
             return contextlib.nullcontext(self.plan)
         if assumptions := private.assumptions(self.plan):  # the app may run next, so its faults come first
-            preflight.check(self.plan, results=self.directory, port=0, on_clusters=self.on_clusters)
+            preflight.check(
+                self.plan, results=self.directory, port=0, on_clusters=self.on_clusters, fork_server=server
+            )
         for assumption in assumptions:
             self.session.note(assumption)
         return private.completed(self.plan, request, self.directory)
 
-    def _check(self) -> None:
+    def _check(self, server: str) -> None:
         options = self.options
         preflight.check(
             self.plan,
@@ -87,6 +101,7 @@ class LocalRun:
             port=options.port,
             metrics_port=options.metrics_port or 0,
             on_clusters=self.on_clusters,
+            fork_server=server,
         )
         if options.resumed and options.request:
             resuming.check_inputs(self.plan, self.directory, options.resumed, options.request)

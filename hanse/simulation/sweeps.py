@@ -28,7 +28,7 @@ from hanse.session import suggestions
 from hanse.session.errors import Error, Interrupted, Refused
 from hanse.session.session import Session
 from hanse.simulation import app_environments, grid, local_run, summary, tracking
-from hanse.simulation.local import checkpoints, engine, preflight, processes, scenario
+from hanse.simulation.local import checkpoints, engine, preflight, scenario
 
 MAX_PARALLEL = 64
 
@@ -89,17 +89,10 @@ class Sweep:
             raise Refused(f"--parallel {parallel}: between 1 and {MAX_PARALLEL} runs can share a machine")
         edges = len(self.trials[0].simulation.plan.edges)
         parallel = min(parallel or _runs_at_once(edges, operating_system.cores()), len(self.trials))
-        threads = processes.threads_of_each(edges * parallel)
-        with (
-            local_run.environment_of(self._request),
-            scratch.directory("sweep") as directory,
-            processes.fork_server(directory, f"{__package__}.preload", extra=threads) as server,
-        ):
-            self._check(directory)  # the server imports meanwhile
-            for simulation in (trial.simulation for trial in self.trials):
-                simulation.options = dataclasses.replace(
-                    simulation.options, fork_server=server, parallel_runs=parallel
-                )
+        for simulation in (trial.simulation for trial in self.trials):
+            simulation.options = dataclasses.replace(simulation.options, parallel_runs=parallel)
+        with local_run.environment_of(self._request), scratch.directory("sweep") as directory:
+            self._check(directory)
             display.start(f"{self.tag}: {len(self.trials)} runs, {parallel} at a time")
             self._session.complete(self._run_all(parallel, display))
         if self._request.track and not self.is_interrupted:
@@ -111,8 +104,14 @@ class Sweep:
             app_environments.lock(self._session, plan)
         for trial in reversed(self.trials):  # the slow check comes last
             is_first = trial is self.trials[0]
-            with app_environments.prepared(self._session, trial.simulation.plan, directory) as plan:
-                preflight.check(plan, results=trial.simulation.directory, port=0, imports_app=is_first)
+            simulation = trial.simulation
+            with (
+                app_environments.prepared(self._session, simulation.plan, directory) as plan,
+                simulation.fork_server(plan) as server,
+            ):
+                preflight.check(
+                    plan, results=simulation.directory, port=0, imports_app=is_first, fork_server=server
+                )
                 for note in preflight.notes(plan) if is_first else ():
                     self._session.note(note)
 

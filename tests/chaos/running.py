@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
 from federation.runtime import processes
-from hanse.simulation.local import processes as local
+from hanse.simulation.local import fork_servers
 from tests.chaos import faults, federation, injection, judging, scenario
 
 LIMIT_SECONDS = 180.0
@@ -44,7 +44,7 @@ class Runner:
         Raises: NoReference.
         """
         self._directory.mkdir(parents=True, exist_ok=True)
-        with local.fork_server(self._directory, "coordinator.hub.app") as self._fork_server:
+        with fork_servers.shared({}, is_batch=False) as self._fork_server:
             await self._all(iter(plans), jobs, ends_at, on_result)
 
     async def _all(

@@ -18,12 +18,11 @@ from rich.console import Console
 from hanse.cli.common import options, output, times
 from hanse.cli.experiment import run_commands, sweep_summary
 from hanse.cli.simulation import lab
-from hanse.cli.training import ui
 from hanse.display import view
 from hanse.results import outcomes, run_notes
 from hanse.session.errors import Refused
 from hanse.simulation import examples, grid, local_run, resuming, summary, sweeps, tracking
-from hanse.simulation.local import checkpoints, engine, pools
+from hanse.simulation.local import checkpoints, engine, fork_servers, pools
 
 
 class Where(enum.StrEnum):
@@ -206,7 +205,8 @@ def simulate(
     if parallel and not sweep:
         raise Refused("--parallel is for the runs of --sweep")
     console, is_quiet = Console(stderr=form.is_document), output.is_set(output.QUIET)
-    with _interruptible(), contextlib.ExitStack() as pages:
+    with _interruptible(), contextlib.ExitStack() as cleanup:
+        cleanup.callback(fork_servers.close)  # a command has no next run
         if sweep:
             experiment = sweeps.Sweep(session, request, grid.parse(sweep), notes, timeout)
             experiment.run(parallel, view.Silent() if is_quiet else view.Lines(console))
@@ -227,7 +227,9 @@ def simulate(
         )
         with local_run.environment_of(request), simulation.prepared():
             if page:
-                pages.enter_context(ui.beside(simulation.directory))
+                from hanse.cli.training import ui  # only the page needs a web server
+
+                cleanup.enter_context(ui.beside(simulation.directory))
             display = view.Silent() if is_quiet else view.for_console(console)
             outcome = session.complete(
                 local_run.train_on_clusters(simulation, on.value, kubernetes, node_image, keep_lab, display)

@@ -21,7 +21,7 @@ import shutil
 import signal
 import tempfile
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -29,7 +29,7 @@ from federation import gate_key
 from federation.api import sentences
 from federation.models import round_history
 from federation.runtime.processes import Child, remove_tree, write_private_file
-from federation.system import forkserver, lifeline, open_files, operating_system
+from federation.system import lifeline, open_files, operating_system
 from federation.telemetry import trace_ids
 from hanse.display import view
 from hanse.results import live_status, outcomes
@@ -37,6 +37,7 @@ from hanse.session.errors import SimulationError, SimulationFailed
 from hanse.simulation.local import (
     checkpoints,
     fingerprints,
+    fork_servers,
     known_members,
     memory,
     missing_files,
@@ -114,8 +115,6 @@ class Options:
     request: checkpoints.Request | None = None
     """What a resumed run repeats. None: a run that ends early leaves neither model nor checkpoint."""
     resumed: checkpoints.Checkpoint | None = None
-    fork_server: str = ""
-    """A server that several runs share; empty for a run that starts its own."""
     parallel_runs: int = 1
     """How many runs share the machine's cores."""
 
@@ -124,6 +123,46 @@ NewToken = Callable[[str, dt.datetime], tuple[str, Mapping[str, Any]]]
 """Creates a join token for a cluster that is valid until a time. Returns the token and the hub's record of
 it.
 """
+
+
+@dataclasses.dataclass(frozen=True)
+class ForkServers:
+    """The servers that start a run's processes. of_pools also has the libraries that pooled clients share."""
+
+    main: str
+    of_pools: str
+
+
+@contextlib.contextmanager
+def fork_servers_of(plan: scenario.Scenario, options: Options) -> Iterator[ForkServers]:
+    """Yield the servers of a run. A caller that enters this before the run lets them import meanwhile."""
+    layout, threads = _layout(plan, options), _threads(plan, options)
+    with contextlib.ExitStack() as stack:
+        main = of_pools = stack.enter_context(fork_servers.shared(threads, is_batch=bool(layout.pools)))
+        if len(layout.pools) > 1 and (libraries := pools.shared_libraries(fingerprints.app_files(plan))):
+            # Not in the main server, because the aggregator loads them with all cores.
+            of_pools = stack.enter_context(fork_servers.shared(threads, libraries, is_batch=True))
+        yield ForkServers(main, of_pools)
+
+
+def _edges(plan: scenario.Scenario, options: Options) -> list[scenario.Edge]:
+    spare_edges = options.resumed.spare_edges if options.resumed else ()
+    # A spare edge that joined first would take the slot of an edge that the journal knows.
+    return [edge for edge in plan.edges if edge.name not in spare_edges]
+
+
+def _threads(plan: scenario.Scenario, options: Options) -> dict[str, str]:
+    return processes.threads_of_each(len(plan.edges) * options.parallel_runs)
+
+
+def _layout(plan: scenario.Scenario, options: Options) -> pools.Layout:
+    return pools.arrange(
+        _edges(plan, options),
+        plan.training,
+        wants_pool=options.request.pool if options.request else None,
+        drilled={drill.edge.removesuffix(".gate") for drill in options.drills},
+        cores=operating_system.cores() // options.parallel_runs,
+    )
 
 
 class Simulation:
@@ -135,9 +174,7 @@ class Simulation:
         self._new_token = new_token
         self._options = options
         self._view = display
-        spare_edges = options.resumed.spare_edges if options.resumed else ()
-        # A spare edge that joined first would take the slot of an edge that the journal knows.
-        self._edges = [edge for edge in plan.edges if edge.name not in spare_edges]
+        self._edges = _edges(plan, options)
         self._monitor = monitor.Monitor(
             plan.title,
             len(self._edges),
@@ -150,14 +187,8 @@ class Simulation:
         self._live_status = live_status.Writer(options.results)
         self._agents: dict[str, Child] = {}
         self._drilled: set[Drill] = set()
-        self._threads = processes.threads_of_each(len(plan.edges) * options.parallel_runs)
-        self._layout = pools.arrange(
-            self._edges,
-            plan.training,
-            wants_pool=options.request.pool if options.request else None,
-            drilled={drill.edge.removesuffix(".gate") for drill in options.drills},
-            cores=operating_system.cores() // options.parallel_runs,
-        )
+        self._threads = _threads(plan, options)
+        self._layout = _layout(plan, options)
         self._incidents = pools.Incidents(options.results / outcomes.LOGS, self._layout)
         self._further_seconds = SECONDS_PER_EDGE * max(len(self._edges) - pools.MOST_UNPOOLED, 0)
 
@@ -192,7 +223,7 @@ class Simulation:
                 (self._options.results / outcomes.REPORT_FILE).unlink(missing_ok=True)  # it marks the end
             (self._options.results / _INTERIM_MODELS).mkdir(mode=0o700, exist_ok=True)
             try:
-                outcome = await self._run(state, logs, packed)
+                outcome = await self._run(state, logs)
                 outcome.privacy = private.report(self._plan, state, logs)
             finally:
                 self._take_interim_model()
@@ -219,20 +250,11 @@ class Simulation:
             if janitor is not None:
                 await janitor.dismiss()
 
-    async def _run(self, state: Path, logs: Path, packed: Mapping[str, bytes]) -> outcomes.Outcome:
+    async def _run(self, state: Path, logs: Path) -> outcomes.Outcome:
         self._view.start("starting the coordinator")
         async with contextlib.AsyncExitStack() as stack:
-            server = self._options.fork_server or stack.enter_context(
-                processes.fork_server(state, extra=self._threads, is_batch=bool(self._layout.pools))
-            )
-            clients_server = server
-            if len(self._layout.pools) > 1 and (libraries := pools.shared_libraries(packed)):
-                # Not in the first server, because the aggregator loads them with all cores.
-                (state / "pools").mkdir(mode=0o700)
-                clients_server = stack.enter_context(
-                    processes.fork_server(state / "pools", *libraries, extra=self._threads, is_batch=True)
-                )
-            coordinator = await self._start_coordinator(state, logs, server)
+            servers = stack.enter_context(fork_servers_of(self._plan, self._options))
+            coordinator = await self._start_coordinator(state, logs, servers.main)
             stack.push_async_callback(self._stop, coordinator)
             endpoints = await self._endpoints(coordinator, state / "coordinator")
             for sentence in self._layout.notes():
@@ -240,7 +262,7 @@ class Simulation:
             if len(self._layout.direct) < len(self._edges):
                 self._view.note(NO_ISOLATION)
             self._view.start(f"joining {len(self._edges)} edges")
-            await self._start_edges(endpoints, state, logs, server, clients_server)
+            await self._start_edges(endpoints, state, logs, servers)
             stack.callback(self._live_status.close)
             if self._options.beside is not None:
                 stack.callback(asyncio.create_task(self._options.beside()).cancel)
@@ -308,8 +330,6 @@ class Simulation:
             # The coordinator passes them on to the aggregator, and to no client.
             extra={**further, **processes.of_app(self._plan.environment)},
             server=server,
-            # A new server is still importing its modules.
-            is_fork=bool(self._options.fork_server) or forkserver.has_server(),
         )
 
     async def _endpoints(self, coordinator: Child, directory: Path) -> Mapping[str, str]:
@@ -329,7 +349,7 @@ class Simulation:
         return endpoints
 
     async def _start_edges(
-        self, endpoints: Mapping[str, str], state: Path, logs: Path, server: str, clients_server: str
+        self, endpoints: Mapping[str, str], state: Path, logs: Path, servers: ForkServers
     ) -> None:
         gate_keys = {
             edge.name: gate_key.fingerprint(state / "edges" / edge.name / "state" / "gate")
@@ -349,7 +369,7 @@ class Simulation:
                 module,
                 directory / "config.json",
                 logs,
-                server=server,
+                server=servers.main,
                 extra={**self._threads, **processes.of_app(self._plan.environment)},
             )
 
@@ -369,7 +389,7 @@ class Simulation:
                 ],
                 "directory": str(state / name),
                 "clients_log": str(logs / f"{name}.clients.log"),
-                "clients_fork_server": clients_server,
+                "clients_fork_server": servers.of_pools,
             }
             await start(f"{name}.agents", "hanse.simulation.pool", state / name, config)
 

@@ -45,11 +45,13 @@ def check(
     metrics_port: int = 0,
     on_clusters: bool = False,
     imports_app: bool = True,
+    fork_server: str = "",
 ) -> None:
     """Check the app, the data set, the quorum, the port and the disk.
 
     on_clusters: whether the app's dependencies are in images, so that this machine need not have them.
     imports_app: False if an earlier check has imported the same app.
+    fork_server: starts the process that imports the app; empty for a new interpreter.
 
     Raises: SimulationError with the first fault.
     """
@@ -61,7 +63,7 @@ def check(
     _check_names(scenario)
     check_dataset_and_quorum(scenario)
     _check_server_data(scenario, on_clusters)
-    _check_app(scenario, on_clusters, imports_app)
+    _check_app(scenario, on_clusters, imports_app, fork_server)
     _check_port("--port", port)
     _check_port("--metrics-port", metrics_port)
     for directory in (results.parent, Path(tempfile.gettempdir())):
@@ -190,7 +192,7 @@ def _check_server_data(scenario: Scenario, on_clusters: bool) -> None:
         )
 
 
-def _check_app(scenario: Scenario, on_clusters: bool, imports_app: bool) -> None:
+def _check_app(scenario: Scenario, on_clusters: bool, imports_app: bool, fork_server: str) -> None:
     spec = scenario.training.spec
     directory = scenario.app_directory
     try:
@@ -212,7 +214,7 @@ def _check_app(scenario: Scenario, on_clusters: bool, imports_app: bool) -> None
         _check_server_app(scenario, "ServerApp" in kinds.values())
         further = processes.further_environment() if spec.server.env_from else {}
         variables = {**further, **processes.environment(), **processes.of_app(scenario.environment)}
-        failure = _import(directory, kinds, variables) if imports_app else None
+        failure = _import(directory, kinds, variables, fork_server) if imports_app else None
     except app_errors.AppError as error:
         raise SimulationError(f"{scenario.title}: {error}") from error
     if failure is not None:
@@ -226,7 +228,7 @@ def _check_app(scenario: Scenario, on_clusters: bool, imports_app: bool) -> None
 
 
 def _import(
-    directory: Path | None, kinds: Mapping[str, str], environment: Mapping[str, str]
+    directory: Path | None, kinds: Mapping[str, str], environment: Mapping[str, str], fork_server: str
 ) -> probe.ImportFailure | None:
     """Import an app like the federation's processes do: from its packed files, with the same environment
     variables.
@@ -250,6 +252,7 @@ def _import(
             kinds=kinds,
             limit_seconds=IMPORT_LIMIT_SECONDS,
             environment=environment,
+            fork_server=fork_server,
         )
     if failure is None:
         return None

@@ -16,16 +16,7 @@ from pathlib import Path
 from federation.apps import environment as app_environment
 from federation.runtime import processes
 from federation.runtime.processes import Child
-from federation.system import forkserver, interpreter, library_settings, open_files, operating_system
-
-PRELOADED = (
-    "federation.trust.tls",  # before grpc
-    "edge_agent.agent.app",
-    "edge_agent.gate.app",
-    "edge_agent.client.app",
-    "coordinator.aggregator.app",
-)
-"""Modules that all processes of a federation import, except the coordinator."""
+from federation.system import forkserver, interpreter, library_settings, operating_system
 
 
 def environment() -> dict[str, str]:
@@ -57,22 +48,6 @@ def threads_of_each(clients: int) -> dict[str, str]:
     return library_settings.thread_limits(max(operating_system.cores() // clients, 1), os.environ)
 
 
-def fork_server(
-    directory: Path, *further: str, extra: Mapping[str, str] | None = None, is_batch: bool = False
-) -> contextlib.AbstractContextManager[str]:
-    """Return a fork server with which `start` starts processes faster. Its socket is in this directory.
-
-    further: additional modules that it imports.
-    extra: additional environment variables. numpy reads its number of threads when it is imported, which
-        happens in the server and not in the forks.
-    """
-    open_files.raise_limit()
-    # Hashes of strings must be the same with and without the server, because the aggregator may be restarted
-    # without it.
-    variables = {**environment(), "PYTHONHASHSEED": "0", **(extra or {})}
-    return forkserver.running(directory, (*PRELOADED, *further), variables, is_batch=is_batch)
-
-
 async def start(
     name: str,
     module: str,
@@ -82,7 +57,6 @@ async def start(
     read_stdout: bool = False,
     extra: Mapping[str, str] | None = None,
     server: str = "",
-    is_fork: bool = True,
 ) -> Child:
     """Start `python -P -m module --config config` in a new process group, with a lifeline as its stdin.
 
@@ -90,14 +64,13 @@ async def start(
 
     extra: additional environment variables.
     server: the fork server that this process and its child processes may use; empty for none.
-    is_fork: whether this process itself is forked. False if it would have to wait for the server's imports.
     """
     return await Child.start(
         interpreter.command(module, "--config", str(config)),
         log=logs / f"{name}.log",
         directory=Path.cwd(),
         environment={**environment(), forkserver.VARIABLE: server, **(extra or {})},
-        server=server if is_fork else "",
+        server=server,
         read_stdout=read_stdout,
     )
 

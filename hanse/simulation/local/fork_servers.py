@@ -1,0 +1,147 @@
+"""Keeps the fork servers of this process's simulations, so that only the first one waits for imports.
+
+A server imports in two steps. The first needs nothing from the manifests, so a command begins it before its
+own imports. The second loads numpy, which reads its number of threads at that moment. That number depends on
+the edges.
+
+A server stays until this process ends, or until a simulation needs other variables. It never imports an app
+or activates an app's environment: only its forks do, and they end with their run.
+
+The command imports this module first, so it imports little.
+"""
+
+from __future__ import annotations
+
+import atexit
+import contextlib
+import dataclasses
+import os
+import site
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+from federation.system import forkserver, library_settings, open_files
+from hanse.simulation.local import processes
+
+BEFORE_NUMPY = (
+    "federation.trust.tls",  # before grpc
+    "coordinator.hub.app",
+    "hanse.simulation.local.warm_up",
+)
+WITH_NUMPY = (
+    "edge_agent.agent.app",
+    "edge_agent.gate.app",
+    "edge_agent.client.app",
+    "coordinator.aggregator.app",
+)
+
+_READ_IN_SECOND_STEP = frozenset((*library_settings.THREADS, *library_settings.OFFLINE))
+
+
+@dataclasses.dataclass(frozen=True)
+class _FirstStep:
+    """What a server's first step depends on.
+
+    installed_at: when each directory of packages last changed. A notebook may install one between two runs.
+    """
+
+    environment: Mapping[str, str]
+    installed_at: tuple[int, ...]
+
+    @classmethod
+    def now(cls) -> _FirstStep:
+        places = map(Path, (*site.getsitepackages(), site.getusersitepackages()))
+        return cls(
+            {name: value for name, value in environment().items() if name not in _READ_IN_SECOND_STEP},
+            tuple(place.stat().st_mtime_ns for place in places if place.is_dir()),
+        )
+
+
+@dataclasses.dataclass(frozen=True)
+class _SecondStep:
+    environment: Mapping[str, str]
+    libraries: tuple[str, ...]
+    is_batch: bool
+
+
+@dataclasses.dataclass
+class _Kept:
+    server: forkserver.Server
+    first: _FirstStep
+    second: _SecondStep | None = None
+    users: int = 0
+
+
+_kept: list[_Kept] = []
+_lock = threading.Lock()
+
+
+def environment() -> dict[str, str]:
+    """Return the variables of a server."""
+    # Hashes of strings must be the same with and without the server, because the aggregator may be restarted
+    # without it.
+    return {**processes.environment(), "PYTHONHASHSEED": "0"}
+
+
+def begin() -> None:
+    """Start the first step of a server that `shared` will use."""
+    if forkserver.is_wanted():
+        with _lock:
+            _start(_FirstStep.now())
+
+
+@contextlib.contextmanager
+def shared(threads: Mapping[str, str], libraries: Sequence[str] = (), *, is_batch: bool) -> Iterator[str]:
+    """Yield the argument `server` for `processes.start`. The server may still be importing.
+
+    threads: the variables that limit the threads of each fork.
+    libraries: further modules to import. is_batch: see `forkserver.Server.complete`.
+    """
+    open_files.raise_limit()
+    if not forkserver.is_wanted():
+        yield forkserver.given()
+        return
+    with _lock:
+        kept = _fitting(_FirstStep.now(), _SecondStep(environment() | threads, tuple(libraries), is_batch))
+        kept.users += 1
+    try:
+        yield kept.server.address
+    finally:
+        with _lock:
+            kept.users -= 1
+
+
+def _fitting(first: _FirstStep, second: _SecondStep) -> _Kept:
+    """Return a server with these steps. End the unused ones that it replaces."""
+    for kept in list(_kept):
+        if kept.server.is_running and kept.first == first:
+            if kept.second in (second, None):
+                break
+            if kept.second is not None and kept.second.libraries != second.libraries:
+                continue  # a run with pools has one server with the app's libraries, and one without
+        if not kept.users:
+            kept.server.close()
+            _kept.remove(kept)
+    else:
+        kept = _start(first)
+    if kept.second is None:
+        kept.second = second
+        kept.server.complete((*WITH_NUMPY, *second.libraries), second.environment, is_batch=second.is_batch)
+    return kept
+
+
+def _start(first: _FirstStep) -> _Kept:
+    open_files.raise_limit()
+    _kept.append(_Kept(forkserver.Server(BEFORE_NUMPY, first.environment), first))
+    return _kept[-1]
+
+
+@atexit.register
+def close() -> None:
+    """End all servers."""
+    while _kept:
+        _kept.pop().server.close()
+
+
+os.register_at_fork(after_in_child=_kept.clear)  # a worker of multiprocessing must not end its parent's
