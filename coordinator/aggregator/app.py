@@ -29,7 +29,6 @@ from coordinator.aggregator import final_report, progress_collector, service
 from coordinator.aggregator.journal import database, errors, lock, schema
 from coordinator.aggregator.masked import grid as masked_grid
 from coordinator.aggregator.recording import tracing
-from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import (
     call_history,
     first_model,
@@ -480,14 +479,8 @@ class Aggregator:
 
     def _replied(self, replies: list[Message]) -> None:
         """The ServerApp is about to get these replies. Raises: TrainingOver."""
-        if self._guest is not None:
-            updated = [
-                reply.metadata.src_node_id
-                for reply in replies
-                if reply.has_content() and events.kind_of(reply.metadata.message_type) is events.Kind.TRAIN
-            ]
-            if why := self._guest.why_exposed(updated):
-                self._service.driver.end(reasons.TrainingReason.TOO_FEW_MEMBERS, why)
+        if self._guest is not None and (why := self._guest.why_exposed(replies)):
+            self._service.driver.end(reasons.TrainingReason.TOO_FEW_MEMBERS, why)
         self._noise.replied(replies)
 
     def _bind_round(self, number: int) -> None:

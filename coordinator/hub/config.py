@@ -94,10 +94,13 @@ class KubernetesConfig(_Model):
     """The image of clients whose training names none; empty: the client image of each edge's own release."""
     runtime_class: str = ""
     """The RuntimeClass of aggregators; empty: the cluster's default."""
-    confidential_runtime_class: Annotated[str, pydantic.Field(min_length=1)] = "kata-qemu-snp"
-    """Their RuntimeClass with spec.confidential. It must select nodes with AMD SEV-SNP, pull images in the
-    guest, allow the annotation cc_init_data, and set the kernel parameter
-    agent.guest_components_rest_api=attestation. The guest's policy is for Kata 4.1 with containerd."""
+    confidential_runtime_class: str = ""
+    """Their RuntimeClass with spec.confidential; empty: kata-qemu-snp if the cluster has it, else
+    kata-qemu-snp-runtime-rs. It must select nodes with AMD SEV-SNP, pull images in the guest, allow the
+    annotation cc_init_data, and set the kernel parameter agent.guest_components_rest_api=attestation. The
+    guest's policy is for Kata 4.1 with containerd 2.0 or newer."""
+    queue: Annotated[str, pydantic.Field(max_length=63, pattern=r"^([a-z0-9]([-.a-z0-9]*[a-z0-9])?)?$")] = ""
+    """Kueue's LocalQueue, in each training's namespace, for aggregators whose training names none."""
     priority_class: str = ""
     """Their PriorityClass; empty: the cluster's default."""
     image_pull_secrets: tuple[str, ...] = ()

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import datetime as dt
 import pathlib
 import secrets
 from collections.abc import Iterator
@@ -27,6 +28,8 @@ from federation.wire import denials
 from federation.wire import hanse_pb2 as pb
 from federation.wire import hanse_pb2_grpc as pb_grpc
 
+EVIDENCE_SECONDS = 120.0
+"""A guest answers its gates one by one, and may have to ask AMD for its chip's certificate first."""
 INTRODUCTION_SECONDS = 60.0
 
 _REASON = reasons.ClusterReason.AGGREGATOR_NOT_ATTESTED
@@ -58,14 +61,16 @@ class Verifier:
         self._last_event: events.Event | None = None
 
     async def challenge(self, channel: grpc.aio.Channel) -> evidence.Attested:
-        """Wait, without a time limit, for the aggregator's evidence."""
+        """Wait until the aggregator runs, and then EVIDENCE_SECONDS for its evidence."""
         route, nonce = self._route, secrets.token_bytes(evidence.CHALLENGE_BYTES)
         self._details = {}
+        await channel.channel_ready()
         with _refusals():
             answer = await pb_grpc.ExchangeStub(channel).Attest(
-                pb.Challenge(nonce=nonce), wait_for_ready=True
+                pb.Challenge(nonce=nonce), timeout=EVIDENCE_SECONDS
             )
-        attested = evidence.verify(answer or pb.Evidence(), nonce, self._roots)  # None: gRPC cannot parse it
+        answer = answer or pb.Evidence()  # None: gRPC cannot parse it
+        attested = evidence.verify(answer, nonce, self._roots, dt.datetime.now(dt.UTC))
         self._details = attested.list_entries | {
             "settings": attested.settings.digest,
             "tls_key": attested.key_sha256,
@@ -149,6 +154,8 @@ def _refusals() -> Iterator[None]:
         is_older = denial is not None and denial.reason is denials.Reason.NOT_AUTHORISED
         if is_older or error.code() is grpc.StatusCode.UNIMPLEMENTED:
             raise snp.NotAttested("it does not run as a confidential container") from error
+        if error.code() is grpc.StatusCode.DEADLINE_EXCEEDED:
+            raise snp.NotAttested("it has not answered the gate's challenge in time") from error
         if "CERTIFICATE_VERIFY_FAILED" in (error.details() or ""):
             raise snp.NotAttested("its report belongs to another TLS key") from error
         raise

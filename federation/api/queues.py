@@ -42,3 +42,8 @@ class Queue(Model):
 def labels_in(labels: Mapping[str, str] | None) -> dict[str, str]:
     """Return those of an object's labels that name a queue and a priority."""
     return {key: value for key in (NAME_LABEL, PRIORITY_LABEL) if (value := (labels or {}).get(key))}
+
+
+def with_default(labels: Mapping[str, str], queue: str) -> dict[str, str]:
+    """Return the labels, which name this queue unless they name another. queue: may be empty."""
+    return ({NAME_LABEL: queue} if queue else {}) | dict(labels)

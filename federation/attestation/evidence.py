@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import dataclasses
+import datetime as dt
 import hashlib
 from collections.abc import Mapping
 
@@ -55,9 +56,9 @@ def introduction_digest(key_sha256: str, introduction: pb.Introduction) -> bytes
     return keys.derive("introduction", key_sha256, introduction.known_members, *introduction.known_keys)
 
 
-def verify(evidence: pb.Evidence, challenge: bytes, roots: snp.Roots) -> Attested:
+def verify(evidence: pb.Evidence, challenge: bytes, roots: snp.Roots, now: dt.datetime) -> Attested:
     """Return what the chip vouches for. Raises: snp.NotAttested."""
-    report = snp.verify(evidence.report, evidence.chip_certificate, roots)
+    report = snp.verify(evidence.report, evidence.chip_certificate, roots, now)
     try:
         settings = guest_policy.Settings.model_validate_json(evidence.settings_json)
         certificate = x509.load_pem_x509_certificate(evidence.certificate_pem)

@@ -1,21 +1,23 @@
 """Verifies AMD SEV-SNP attestation reports.
 
-It needs no clock and no network. So it checks neither dates nor revocations; an owner's `minimumTcb` excludes
-firmware with known faults.
+It needs no network. So it checks no revocations; an owner's `minimumTcb` excludes firmware with known faults.
 """
 
 from __future__ import annotations
 
+import base64
 import dataclasses
+import datetime as dt
 import functools
 import importlib.resources
+import re
 import tomllib
-import warnings
 from collections.abc import Mapping
 
+from Crypto.Util import asn1
 from cryptography import exceptions, x509
 from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec, utils
+from cryptography.hazmat.primitives.asymmetric import ec, padding, rsa, utils
 
 REPORT_BYTES = 1184
 SIGNED_BYTES = 672
@@ -70,8 +72,12 @@ _CHIP_OID = "4"
 _TCB_OIDS = {"bootloader": "3.1", "tee": "3.2", "snp": "3.3", "microcode": "3.8", "fmc": "3.9"}
 _MIGRATION_AGENT, _DEBUGGING = 1 << 18, 1 << 19
 _ECDSA_P384 = 1
+_AMD_PADDING = padding.PSS(padding.MGF1(hashes.SHA384()), salt_length=48)
+_CLOCK_SKEW = dt.timedelta(days=1)
+"""AMD makes a chip's certificate when it is asked for, and its clock may be ahead of an edge's."""
 _UNREADABLE = (
     ValueError,
+    IndexError,
     TypeError,
     x509.InvalidVersion,
     exceptions.InvalidSignature,
@@ -105,6 +111,14 @@ class Report:
         return f"{self.family}: " + ", ".join(f"{part} {version}" for part, version in self.tcb.items())
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class _ChipCertificate:
+    """A VCEK. fields: the same certificate with a valid serial number. signed: what AMD has signed."""
+
+    fields: x509.Certificate
+    signed: bytes
+
+
 @functools.cache
 def amd_roots() -> Roots:
     return read_roots((importlib.resources.files(__package__) / "amd_roots.toml").read_text("ascii"))
@@ -129,7 +143,7 @@ def tcb_of(report: bytes, family: str, field: str = "reported_tcb") -> dict[str,
 def is_signed(report: bytes, chip_certificate: bytes) -> bool:
     signature = utils.encode_dss_signature(number(report, "r"), number(report, "s"))
     try:
-        key = _load(chip_certificate).public_key()
+        key = _load(chip_certificate).fields.public_key()
         if not isinstance(key, ec.EllipticCurvePublicKey):
             return False
         key.verify(signature, report[:SIGNED_BYTES], ec.ECDSA(hashes.SHA384()))
@@ -138,7 +152,7 @@ def is_signed(report: bytes, chip_certificate: bytes) -> bool:
     return True
 
 
-def verify(report: bytes, chip_certificate: bytes, roots: Roots) -> Report:
+def verify(report: bytes, chip_certificate: bytes, roots: Roots, now: dt.datetime) -> Report:
     """chip_certificate: the VCEK, as DER or PEM. Raises: NotAttested."""
     is_known = number(report, "version") >= 2 and number(report, "sig_algo") == _ECDSA_P384
     if len(report) != REPORT_BYTES or not is_known:
@@ -148,9 +162,12 @@ def verify(report: bytes, chip_certificate: bytes, roots: Roots) -> Report:
         raise NotAttested("its chip has no certificate (VCEK) of AMD")
     if not is_signed(report, chip_certificate):
         raise NotAttested("its chip has not signed its report")
+    chip = _load(chip_certificate).fields
+    _check_dates(chip, "its chip's certificate", now)
+    _check_dates(roots[family], f"AMD's certificate for {family} in this release of Hanse", now)
     tcb = tcb_of(report, family)
     # The key of an old, broken firmware must not sign for a new one.
-    if not _certifies(_load(chip_certificate), report[FIELDS["chip_id"]], tcb):
+    if not _certifies(chip, report[FIELDS["chip_id"]], tcb):
         raise NotAttested("its report names another chip or firmware than the chip's certificate")
     if number(report, "policy") & _DEBUGGING:
         raise NotAttested("its guest can be debugged, so the host can read its memory")
@@ -168,18 +185,39 @@ def verify(report: bytes, chip_certificate: bytes, roots: Roots) -> Report:
     )
 
 
-def _load(certificate: bytes) -> x509.Certificate:
-    is_pem = b"-----BEGIN" in certificate
-    with warnings.catch_warnings(action="ignore"):  # AMD gives every chip the serial number 0
-        return (x509.load_pem_x509_certificate if is_pem else x509.load_der_x509_certificate)(certificate)
+def _load(certificate: bytes) -> _ChipCertificate:
+    """AMD gives every chip the serial number 0. RFC 5280 forbids that, and cryptography will refuse it."""
+    if pem := re.search(rb"-----BEGIN CERTIFICATE-----([^-]*)-----END", certificate):
+        certificate = base64.b64decode(pem[1])
+    whole = asn1.DerSequence().decode(certificate, nr_elements=3)
+    signed = whole[0]
+    if not isinstance(signed, bytes):
+        raise TypeError("the certificate begins with a number")
+    content = asn1.DerSequence().decode(signed)
+    content[1] = 1  # the serial number follows the version
+    whole[0] = content.encode()
+    return _ChipCertificate(x509.load_der_x509_certificate(whole.encode()), signed)
 
 
 def _is_issued(chip_certificate: bytes, root: x509.Certificate) -> bool:
+    key = root.public_key()
     try:
-        _load(chip_certificate).verify_directly_issued_by(root)
+        chip = _load(chip_certificate)
+        if not isinstance(key, rsa.RSAPublicKey):
+            return False
+        key.verify(chip.fields.signature, chip.signed, _AMD_PADDING, hashes.SHA384())
+        return chip.fields.issuer == root.subject
     except _UNREADABLE:
         return False
-    return True
+
+
+def _check_dates(certificate: x509.Certificate, title: str, now: dt.datetime) -> None:
+    start, end = certificate.not_valid_before_utc, certificate.not_valid_after_utc
+    if not start - _CLOCK_SKEW <= now <= end:
+        raise NotAttested(
+            f"{title} is valid from {start:%Y-%m-%d} to {end:%Y-%m-%d}, and this machine's date is "
+            f"{now:%Y-%m-%d}"
+        )
 
 
 def _certifies(certificate: x509.Certificate, chip_id: bytes, tcb: Mapping[str, int]) -> bool:

@@ -81,6 +81,7 @@ def _built_in() -> Iterator[Kind]:
         ("rbac.authorization.k8s.io", "v1", "ClusterRoleBinding", "clusterrolebindings", False),
         ("rbac.authorization.k8s.io", "v1", "Role", "roles", True),
         ("rbac.authorization.k8s.io", "v1", "RoleBinding", "rolebindings", True),
+        ("node.k8s.io", "v1", "RuntimeClass", "runtimeclasses", False),
         ("storage.k8s.io", "v1", "StorageClass", "storageclasses", False),
     ):
         yield Kind(group, version, kind, plural, namespaced)

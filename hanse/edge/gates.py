@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import datetime as dt
 from pathlib import Path
 
 from federation.attestation import coco, snp
@@ -37,7 +38,7 @@ def _verified(path: Path, content: bytes, certificates: list[bytes]) -> dict[str
         signer = next((chip for chip in (attached, *certificates) if snp.is_signed(report, chip)), b"")
         if not signer and len(report) == snp.REPORT_BYTES:
             return {"refused": "no certificate in the directory has signed it; add its chip's VCEK"}
-        verified = snp.verify(report, signer, snp.amd_roots())
+        verified = snp.verify(report, signer, snp.amd_roots(), dt.datetime.now(dt.UTC))
     except snp.NotAttested as error:
         return {"refused": str(error)}
     return {aggregators.MEASUREMENTS: verified.measurement, aggregators.MINIMUM_TCB: verified.tcb_line}

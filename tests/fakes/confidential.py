@@ -45,8 +45,11 @@ def configuration(**changes: Any) -> bytes:
     return json.dumps(fields | changes).encode()
 
 
-async def pod(image: str = f"registry.example/hanse@{IMAGE}") -> dict[str, Any]:
+async def pod(image: str = f"registry.example/hanse@{IMAGE}", runtime_classes=()) -> dict[str, Any]:
     """Return the pod that a hub makes for a confidential training."""
+    api = memory.MemoryStore()
+    for name in runtime_classes:
+        await api.create({"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": name}})
     settings = config.CoordinatorConfig(state_directory=pathlib.Path("/state"))
     ca = certificates.Authority()
     launcher = pod_launcher.PodLauncher(
@@ -55,7 +58,7 @@ async def pod(image: str = f"registry.example/hanse@{IMAGE}") -> dict[str, Any]:
         bundles=None,
         control_address=lambda: "127.0.0.1:1",
         kubernetes=config.KubernetesConfig(namespace="hanse-system", pod_ip="127.0.0.1"),
-        api=memory.MemoryStore(),
+        api=api,
         images=prerequisites.ServerImages(image),
         tracing={"OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:1"},
     )

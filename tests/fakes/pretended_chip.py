@@ -26,6 +26,7 @@ MEASUREMENT = hashlib.sha384(b"a pretended guest").hexdigest()
 CHIP_ID = hashlib.sha512(b"a pretended chip").digest()
 TCB_LINE = "Genoa: bootloader 9, tee 0, snp 23, microcode 200"
 CERTIFICATE_PATH = f"/vcek/v1/Genoa/{CHIP_ID.hex()}?blSPL=09&teeSPL=00&snpSPL=23&ucodeSPL=200"
+_PADDING = padding.PSS(padding.MGF1(hashes.SHA384()), 48)
 _KEY = ec.derive_private_key(int.from_bytes(CHIP_ID[:40]), ec.SECP384R1())
 
 
@@ -40,7 +41,15 @@ def manufacturer() -> tuple[str, bytes]:
         _certificate("ARK-Genoa", root_key, "ARK-Genoa", root_key, {}),
     )
     pem = "".join(link.public_bytes(serialization.Encoding.PEM).decode() for link in chain)
-    return f"Genoa = '''\n{pem}'''\n", chip.public_bytes(serialization.Encoding.DER)
+    return f"Genoa = '''\n{pem}'''\n", _with_serial_0(chip, signing_key)
+
+
+def _with_serial_0(certificate: x509.Certificate, signer: Any) -> bytes:
+    """As AMD makes them, and as cryptography's builder refuses to."""
+    content = certificate.tbs_certificate_bytes
+    changed = content.replace(b"\x02\x01\x02\x02\x01\x01", b"\x02\x01\x02\x02\x01\x00", 1)
+    der = certificate.public_bytes(serialization.Encoding.DER).replace(content, changed)
+    return der.replace(certificate.signature, signer.sign(changed, _PADDING, hashes.SHA384()))
 
 
 def _certificate(
@@ -53,7 +62,7 @@ def _certificate(
     for suffix, value in values.items():
         oid = x509.ObjectIdentifier(f"1.3.6.1.4.1.3704.1.{suffix}")
         builder = builder.add_extension(x509.UnrecognizedExtension(oid, bytes.fromhex(value)), critical=False)
-    return builder.sign(signer, hashes.SHA384(), rsa_padding=padding.PSS(padding.MGF1(hashes.SHA384()), 48))
+    return builder.sign(signer, hashes.SHA384(), rsa_padding=_PADDING)
 
 
 @dataclasses.dataclass
@@ -70,6 +79,10 @@ class Machine:
     attaches_certificate: bool = True
     replays: bool = False
     answers: list[bytes] = dataclasses.field(default_factory=list)
+    is_answering: threading.Event = dataclasses.field(default_factory=threading.Event)
+
+    def __post_init__(self) -> None:
+        self.is_answering.set()
 
     def evidence(self, runtime_data: bytes) -> bytes:
         report_data, host_data = runtime_data.ljust(64, b"\0"), hashlib.sha256(self.initdata).digest()
@@ -101,6 +114,7 @@ class Machine:
 
     def get(self, path: str) -> bytes:
         """Answer as the guest's agent and as AMD's service for certificates; empty for 404."""
+        self.is_answering.wait(60)
         if path == CERTIFICATE_PATH:
             return self.certificate
         url = urllib.parse.urlsplit(path)

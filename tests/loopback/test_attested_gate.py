@@ -9,11 +9,13 @@ from collections.abc import Iterator
 from typing import Any
 
 import grpc.aio
+import numpy as np
 import pytest
+from flwr.app import ArrayRecord, Message, Metadata, MetricRecord, RecordDict
 
 from coordinator.aggregator import config, service
 from coordinator.aggregator.confidential import chip, confinement, guest
-from edge_agent.gate import app, upstream
+from edge_agent.gate import app, attestation, upstream
 from federation import gate_key
 from federation.api import policy
 from federation.attestation import evidence, guest_policy
@@ -37,6 +39,12 @@ def demand(known_members: int = 1, **entries: str) -> aggregators.Demand:
     friends = {"geneva": keys.fingerprint(keys.verifying_key(FRIEND))}
     config_maps = {policy.AGGREGATORS: confidential.LIST | entries, policy.KNOWN_MEMBERS: friends}
     return aggregators.demand_of(config_maps, known_members)
+
+
+def reply(cluster: str, message_type: str = "train", *, has_arrays: bool = True) -> Message:
+    records = {"arrays": ArrayRecord([np.ones(2)])} if has_arrays else {"metrics": MetricRecord({"n": 1})}
+    metadata = Metadata(1, "", fakes.node(cluster), 1, "asked", "", 0.0, 60.0, message_type)
+    return Message(content=RecordDict(records), metadata=metadata)
 
 
 class Scene:
@@ -261,9 +269,34 @@ def test_invented_clusters_do_not_hide_an_update(scene: Scene) -> None:
     scene.introduce("zurich-again", gate_key.load(scene.edge.state))
     with pytest.raises(grpc.aio.AioRpcError, match="has not signed"):
         scene.introduce("forged", STRANGER, claimed_key=FRIEND)
-    nodes = [fakes.node(cluster) for cluster in ("zurich", "invented", "zurich-again")]
-    assert "zurich demands updates of 2 known gates" in scene.federation.guest.why_exposed(nodes)
-    assert not scene.federation.guest.why_exposed([*nodes, fakes.node("geneva")])
+    why_exposed = scene.federation.guest.why_exposed
+    updates = [reply(cluster) for cluster in ("zurich", "invented", "zurich-again")]
+    assert "zurich demands updates of 2 known gates" in why_exposed(updates)
+    assert not why_exposed([*updates, reply("geneva")])
+
+
+def test_known_members_hold_for_each_reply_but_an_evaluation_without_arrays(scene: Scene) -> None:
+    scene.connect(attestation=demand(2))
+    scene.federation.started()
+    scene.introduce("geneva", FRIEND)
+    why_exposed = scene.federation.guest.why_exposed
+    assert why_exposed([reply("zurich", "evaluate")])
+    assert why_exposed([reply("zurich", "query.histogram", has_arrays=False)])
+    assert why_exposed([reply("zurich"), reply("geneva", "query")])
+    assert not why_exposed([reply("zurich", "query"), reply("geneva", "query")])
+    assert not why_exposed([reply("zurich", "evaluate", has_arrays=False)])
+
+
+def test_an_aggregator_that_sends_no_evidence_is_named_and_asked_again(
+    scene: Scene, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(attestation, "EVIDENCE_SECONDS", 0.2)
+    scene.machine.is_answering.clear()
+    scene.connect()
+    scene.never_sends("has not answered the gate's challenge in time")
+    monkeypatch.setattr(attestation, "EVIDENCE_SECONDS", 120.0)
+    scene.machine.is_answering.set()
+    scene.federation.started()
 
 
 @pytest.mark.parametrize("cluster", ["zurich", "older"])

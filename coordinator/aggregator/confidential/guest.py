@@ -6,13 +6,17 @@ it, and only that gate's TLS key opens its sessions.
 
 from __future__ import annotations
 
+import collections
 import dataclasses
 import functools
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Any
+
+from flwr.app import Message
 
 from coordinator.aggregator import config as configs
 from coordinator.aggregator.confidential import chip as chips
+from coordinator.aggregator.rounds import events
 from federation.attestation import evidence, guest_policy, snp
 from federation.flower import node_ids
 from federation.masks import keys as gate_keys
@@ -60,8 +64,21 @@ class Guest:
             detail = f"the training is confidential, and {cluster} has not verified it; upgrade the edge"
             raise denials.Denied(denials.Reason.NOT_ATTESTED, detail=detail)
 
-    def why_exposed(self, nodes: Collection[int]) -> str:
-        """Return why the ServerApp must not get the updates of just these nodes; empty if it may."""
+    def why_exposed(self, replies: Iterable[Message]) -> str:
+        """Return why the ServerApp must not get just these replies; empty if it may.
+
+        Replies of different types do not hide each other. An evaluation without arrays needs no company,
+        because the hub sees each cluster's metrics anyway.
+        """
+        nodes_by_type = collections.defaultdict(set)
+        for reply in replies:
+            message_type = reply.metadata.message_type
+            is_evaluation = events.kind_of(message_type) is events.Kind.EVALUATE
+            if reply.has_content() and (not is_evaluation or any(reply.content.array_records.values())):
+                nodes_by_type[message_type].add(reply.metadata.src_node_id)
+        return next(filter(None, map(self._why_too_few, nodes_by_type.values())), "")
+
+    def _why_too_few(self, nodes: Collection[int]) -> str:
         gates = [self._gates[node] for node in nodes]
         fingerprints = {gate.fingerprint for gate in gates}
         for gate in gates:

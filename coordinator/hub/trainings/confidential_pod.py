@@ -7,7 +7,24 @@ import dataclasses
 from coordinator.aggregator.confidential import confinement
 from coordinator.hub.trainings import workloads
 from federation.attestation import guest_policy
+from federation.kube import errors, stores
 from federation.runtime import port as runtimes
+
+GO_RUNTIME_CLASS, RUST_RUNTIME_CLASS = "kata-qemu-snp", "kata-qemu-snp-runtime-rs"
+"""Kata 4.0 has deprecated the first for the second."""
+
+
+async def installed_runtime_class(api: stores.Store) -> str:
+    """Return the RuntimeClass for a hub whose settings name none. Raises: KubernetesError.
+
+    A cluster that has both keeps the older one. The other starts guests with another measurement, which the
+    owners have not listed.
+    """
+    try:
+        has_older = await stores.find(api, "RuntimeClass", GO_RUNTIME_CLASS) is not None
+    except errors.Forbidden:  # the hub still has the role of 0.2.0
+        has_older = True
+    return GO_RUNTIME_CLASS if has_older else RUST_RUNTIME_CLASS
 
 
 def of(workload: runtimes.Workload, runtime_class: str) -> runtimes.Workload:

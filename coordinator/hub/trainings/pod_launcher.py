@@ -20,7 +20,7 @@ from coordinator.hub.planning import prerequisites, snapshot
 from coordinator.hub.storage import app_bundles, cluster_objects, round_histories
 from coordinator.hub.trainings import confidential_pod, exports, package_pods, workloads
 from coordinator.tracker import config as tracker_config
-from federation.api import meta
+from federation.api import meta, queues
 from federation.apps import run_record
 from federation.kube import errors, round_history, stores
 from federation.runtime import jobs, pods
@@ -112,6 +112,9 @@ class PodLauncher:
             data_mounts = await self._data_mounts(name, training, model_claims={claim, first_claim})
             await cluster_objects.ensure_account(self.api, training.namespace)
             address = await self._hub_address()
+            runtime_class = self.kubernetes.confidential_runtime_class
+            if training.spec.confidential and not runtime_class:
+                runtime_class = await confidential_pod.installed_runtime_class(self.api)
         except prerequisites.UnusableStore as error:
             raise runtimes.WorkloadImpossible(name, str(error)) from error
         except errors.KubernetesError as error:
@@ -123,7 +126,7 @@ class PodLauncher:
         mounts = _mounts(store, self.kubernetes.models_claim, one_node) + _first_mounts(first, first_on_one)
         workload = await self._workload(name, training, clusters, store, first, mounts + data_mounts, address)
         if training.spec.confidential:
-            return confidential_pod.of(workload, self.kubernetes.confidential_runtime_class)
+            return confidential_pod.of(workload, runtime_class)
         if _brings_packages(training):
             return package_pods.with_environment(workload, workload.pod.blobs[APP], training.uid)
         return workload
@@ -226,7 +229,7 @@ class PodLauncher:
                     source.manifest(defaults=False) for source in training.spec.server.env_from
                 ),
                 ingress_port=PORT,
-                queue_labels=training.queue_labels,
+                queue_labels=queues.with_default(training.queue_labels, self.kubernetes.queue),
                 service_account=cluster_objects.AGGREGATOR_ACCOUNT,
             ),
         )  # fmt: skip

@@ -49,6 +49,11 @@ rules:
   - apiGroups: [kueue.x-k8s.io]
     resources: [workloads]
     verbs: [list]
+  # Finds out which runtime of Kata Containers the cluster has, for confidential trainings.
+  - apiGroups: [node.k8s.io]
+    resources: [runtimeclasses]
+    resourceNames: [kata-qemu-snp]
+    verbs: [get]
   # Runs the pods of a ModelService, and follows how many are ready.
   - apiGroups: [apps]
     resources: [deployments]

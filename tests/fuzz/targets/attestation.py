@@ -4,6 +4,7 @@ certificate, or nothing for that of the pretended chip; the settings; and the TL
 
 from __future__ import annotations
 
+import datetime as dt
 import functools
 import pathlib
 from collections.abc import Iterator
@@ -17,6 +18,7 @@ from tests.fakes import certificates as fake_certificates
 from tests.fakes import pretended_chip
 from tests.fuzz import inputs
 
+_NOW = dt.datetime(2026, 12, 1, tzinfo=dt.UTC)
 _CHALLENGE = bytes(evidence.CHALLENGE_BYTES)
 _GENUINE = pathlib.Path(__file__).parents[4] / "shared" / "attest" / "reports"
 """Reports of real chips are not in the repository. They are seeds where this directory exists."""
@@ -51,9 +53,9 @@ def read(parts: list[bytes]) -> bool:
             report, chip = coco.read(report)
         chip = chip or pretended_chip.manufacturer()[1]
         if not settings:
-            return bool(snp.verify(report, chip, _roots()).tcb_line)
+            return bool(snp.verify(report, chip, _roots(), _NOW).tcb_line)
         answer = pb.Evidence(report=report, chip_certificate=chip, certificate_pem=pem)
         answer.settings_json = settings.decode(errors="replace")
-        return bool(evidence.verify(answer, _CHALLENGE, _roots()).list_entries)
+        return bool(evidence.verify(answer, _CHALLENGE, _roots(), _NOW).list_entries)
     except snp.NotAttested:
         return False

@@ -1,6 +1,7 @@
 """Reports of a pretended chip, an owner's rule and list, and what a confidential aggregator follows."""
 
 import contextlib
+import datetime as dt
 import json
 import pathlib
 import random
@@ -8,6 +9,7 @@ import re
 from typing import Any
 
 import pytest
+from cryptography import x509
 from typer.testing import CliRunner
 
 from coordinator.aggregator.confidential import confinement
@@ -20,11 +22,26 @@ from hanse.cli import root
 from tests.fakes import confidential, pretended_chip
 from tests.unit.federation.policy.test_members import LAX, decide
 
+NOW = dt.datetime(2026, 12, 1, tzinfo=dt.UTC)
 STRICT = {"name": "attested", "privacy": {"attestation": {}}}
 
 
-def verified(**machine: Any) -> snp.Report:
-    return snp.verify(*coco.read(pretended_chip.Machine(**machine).evidence(b"a")), confidential.roots())
+def verified(now: dt.datetime = NOW, **machine: Any) -> snp.Report:
+    answer = pretended_chip.Machine(**machine).evidence(b"a")
+    return snp.verify(*coco.read(answer), confidential.roots(), now)
+
+
+@pytest.mark.parametrize("year", [2019, 2046])
+def test_a_chips_certificate_counts_only_between_its_dates(year: int) -> None:
+    with pytest.raises(snp.NotAttested, match=f"valid from 2020-01-01 to 2045-01-01, .* is {year}-06-01"):
+        verified(dt.datetime(year, 6, 1, tzinfo=dt.UTC))
+
+
+@pytest.mark.filterwarnings("error")
+def test_the_serial_number_0_of_amd_never_reaches_cryptography() -> None:
+    with pytest.raises((Warning, ValueError), match="serial"):
+        x509.load_der_x509_certificate(pretended_chip.manufacturer()[1])
+    assert verified().tcb_line == pretended_chip.TCB_LINE
 
 
 @pytest.mark.parametrize(
@@ -58,9 +75,9 @@ def test_changed_bytes_are_refused_without_another_error() -> None:
 
     for _ in range(200):
         with pytest.raises(snp.NotAttested):
-            snp.verify(flipped(report, snp.FIELDS["s"].stop), certificate, roots)
+            snp.verify(flipped(report, snp.FIELDS["s"].stop), certificate, roots, NOW)
         with pytest.raises(snp.NotAttested):
-            snp.verify(report, flipped(certificate, len(certificate) // 2), roots)
+            snp.verify(report, flipped(certificate, len(certificate) // 2), roots, NOW)
         with contextlib.suppress(snp.NotAttested):
             assert len(coco.read(flipped(answer, len(answer)))[0]) == snp.REPORT_BYTES
 
@@ -161,10 +178,21 @@ def test_an_aggregator_follows_only_its_own_configuration_and_no_paths_of_it(tmp
             confinement.confine(confidential.configuration(**changes), digest, tmp_path)
 
 
+@pytest.mark.parametrize(
+    ("installed", "chosen"),
+    [
+        (["kata-qemu-snp"], "kata-qemu-snp"),
+        (["kata-qemu-snp-runtime-rs"], "kata-qemu-snp-runtime-rs"),
+        (["kata-qemu-snp", "kata-qemu-snp-runtime-rs"], "kata-qemu-snp"),
+    ],
+)
+async def test_the_hub_takes_the_runtime_of_kata_that_it_has(installed: list[str], chosen: str) -> None:
+    assert (await confidential.pod(runtime_classes=installed))["spec"]["runtimeClassName"] == chosen
+
+
 async def test_the_hubs_pod_has_only_what_its_policy_names() -> None:
     pod = await confidential.pod()
     rules, (container,) = confidential.policy_of(pod), pod["spec"]["containers"]
-    assert pod["spec"]["runtimeClassName"] == "kata-qemu-snp"
     assert json.dumps(container["command"]) in rules
     assert all(f'"{mount["mountPath"]}"' in rules for mount in container["volumeMounts"])
     assert all("secret" in volume or volume["emptyDir"]["medium"] for volume in pod["spec"]["volumes"])

@@ -34,3 +34,9 @@ def test_a_preemption_is_explained_without_the_other_teams_workload(message: str
         {"type": "QuotaReserved", "status": "False", "message": message},
     ]
     assert queued_jobs.cause_of_wait(JOB, [{"status": {"conditions": conditions}}]) == cause
+
+
+def test_the_hubs_queue_is_for_trainings_that_name_none() -> None:
+    assert queues.with_default({}, "trainings") == {queues.NAME_LABEL: "trainings"}
+    assert queues.with_default({queues.NAME_LABEL: "own"}, "trainings") == {queues.NAME_LABEL: "own"}
+    assert queues.with_default({}, "") == {}
