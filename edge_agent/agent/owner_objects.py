@@ -152,13 +152,23 @@ def dataset_status(
 
 
 def policy_status(
-    policy: policies.EdgePolicy, now: dt.datetime, waiting: Sequence[approvals.ApprovalRequest] = ()
+    policy: policies.EdgePolicy,
+    now: dt.datetime,
+    waiting: Sequence[approvals.ApprovalRequest] = (),
+    *,
+    lacks_kueue: bool = False,
 ) -> policies.EdgePolicyStatus:
     """Return the status of a policy. `waiting` are trainings that need its approval."""
     broken = next((rule for rule in rules.read(policy) if rule.unusable), None)
     if broken is None:
         progress, reason = Progress.READY, reasons.EdgePolicyReason.VALID
         message = f"the agent decides by its {len(policy.spec.rules)} rules"
+        if lacks_kueue and (queued := [rule.name for rule in policy.spec.rules if rule.queue]):
+            reason = reasons.EdgePolicyReason.QUEUE_IGNORED
+            message = (
+                f"this cluster has no Kueue, so the clients of {sentences.listed(queued, 5)} wait for no "
+                "quota; install Kueue, or remove `queue` from these rules"
+            )
     else:
         progress, reason = Progress.STALLED, reasons.EdgePolicyReason.INVALID_RULE
         message = (

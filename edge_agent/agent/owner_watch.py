@@ -20,7 +20,7 @@ from federation.api import dataset as datasets
 from federation.api import policy as policies
 from federation.audit import files as audit_files
 from federation.kube import client, errors, object_watch
-from federation.runtime import pods
+from federation.runtime import jobs, pods
 from federation.system import tasks
 from federation.telemetry import logs
 
@@ -32,6 +32,8 @@ VOLUMES_SECONDS = 10.0
 AUDIT_SECONDS = 10.0
 """How often to read the end of the audit log. Each change is a request per policy."""
 
+KUEUE_SECONDS = 30.0
+"""How often the agent looks for a Kueue that a rule needs and the cluster lacks."""
 RETRY_SECONDS = 2.0
 """Delay after a failed watch."""
 
@@ -66,6 +68,7 @@ class Owner:
         self._ready = asyncio.Event()
         self._changed = asyncio.Event()
         self._statuses_stale = asyncio.Event()
+        self._kueue_check: asyncio.TimerHandle | None = None
 
     async def declared(self) -> owner_files.Resources:
         """Return the current offers and policies. The first call waits until all resources have been read."""
@@ -263,7 +266,8 @@ class Owner:
             for policy in self._owned.policies:
                 if f"EdgePolicy {policy.name}" not in self._owned.unreadable:
                     waiting = self._waiting.get(policy.name, ())
-                    policy_status = owner_objects.policy_status(policy, now, waiting)
+                    lacks_kueue = await self._lacks_kueue_for(policy)
+                    policy_status = owner_objects.policy_status(policy, now, waiting, lacks_kueue=lacks_kueue)
                     all_written = await self._write(policy, policy_status) and all_written
             owned = self._owned
             for resource in owned.invalid:
@@ -271,6 +275,19 @@ class Owner:
                 all_written = await self._write(resource, why) and all_written
             if not all_written:
                 asyncio.get_running_loop().call_later(RETRY_SECONDS, self._statuses_stale.set)
+
+    async def _lacks_kueue_for(self, policy: policies.EdgePolicy) -> bool:
+        if not any(rule.queue for rule in policy.spec.rules):
+            return False
+        try:
+            if await jobs.kueue_workloads(self._api) is not None:
+                return False
+        except errors.KubernetesError:  # the status cannot be written either, and that is tried again
+            return False
+        if self._kueue_check is not None:
+            self._kueue_check.cancel()
+        self._kueue_check = asyncio.get_running_loop().call_later(KUEUE_SECONDS, self._statuses_stale.set)
+        return True
 
     async def report_leaving(self) -> None:
         """Write into the statuses that the agent has left the federation."""

@@ -572,6 +572,11 @@ class EdgePolicyReason(Documented):
     """Reasons of an EdgePolicy's conditions."""
 
     VALID = "Valid", "Every rule can be enforced."
+    QUEUE_IGNORED = (
+        "QueueIgnored",
+        "A rule names a queue, but the cluster has no Kueue, so its clients wait for no quota. All else is "
+        "enforced. Install Kueue, or remove the queue.",
+    )
     INVALID_RULE = (
         "InvalidRule",
         "A rule cannot be read or enforced, so the policy allows nothing; the message names the rule.",

@@ -10,6 +10,7 @@ import asyncio
 import collections
 import contextlib
 import dataclasses
+import functools
 import itertools
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from typing import Any
@@ -58,6 +59,8 @@ class _Entry:
     finishing: asyncio.Task[None] | None = None
     asking_kueue: asyncio.Task[None] | None = None
     cause_of_wait: str = ""
+    marking: dict[str, asyncio.Task[None]] = dataclasses.field(default_factory=dict)
+    """By name, the pods of a reservation that are being marked as ready."""
 
 
 class Jobs:
@@ -159,6 +162,7 @@ class Jobs:
             task for entry in entries for task in (entry.finishing, entry.reading_log, entry.asking_kueue)
         ]
         working += self._removing.values()
+        working += [task for entry in entries for task in entry.marking.values()]
         for task in (self._watching, *working):
             if task is not None:
                 task.cancel()
@@ -346,6 +350,7 @@ class Jobs:
                 entry.asking_kueue = asyncio.create_task(self._ask_kueue(entry, job))
         else:
             _stop_asking_kueue(entry)
+        self._mark_placeholders(entry, job)
         if pod is not None:
             entry.pod = pod["metadata"]["name"]
         if isinstance(state, pod_states.Running):
@@ -366,6 +371,16 @@ class Jobs:
                 self._report_started(entry)
             self._finishing_task(entry, 0)
 
+    def _mark_placeholders(self, entry: _Entry, job: client.Object) -> None:
+        unmarked = queued_jobs.placeholders_to_mark(job, self._mirror.pods_owned_by(job))
+        for name in entry.marking.keys() - set(unmarked):
+            entry.marking.pop(name).cancel()
+        for name in set(unmarked) - entry.marking.keys():
+            patch = functools.partial(
+                self._api.patch, "Pod", name, entry.namespace, queued_jobs.mark_ready(), subresource="status"
+            )
+            entry.marking[name] = asyncio.create_task(self._retry(patch))
+
     async def _ask_kueue(self, entry: _Entry, job: client.Object) -> None:
         """Keep the cause of a Job's wait current, until cancelled."""
         labels = f"{queued_jobs.JOB_UID_LABEL}={job['metadata']['uid']}"
@@ -374,7 +389,7 @@ class Jobs:
                 backoff.seconds(attempt, FIRST_QUEUE_POLL_SECONDS, LONGEST_QUEUE_POLL_SECONDS)
             )
             try:
-                kind = await _kueue_workloads(self._api)
+                kind = await kueue_workloads(self._api)
                 records = (await self._api.list(kind, entry.namespace, labels=labels)).items if kind else ()
             except errors.KubernetesError as error:
                 _log.info("queue not read", workload=entry.name, error=str(error))
@@ -561,7 +576,7 @@ _NOT_REMOVED = "It has ended, and the cluster does not let its Job be removed, w
 async def has_kueue(api: client.Client, name: str) -> bool:
     """Whether the cluster has Kueue now. name: of a workload that names a queue. Raises: RuntimeFailure."""
     try:
-        kind = await _kueue_workloads(api)
+        kind = await kueue_workloads(api)
     except errors.KubernetesError as error:
         raise not_started(name, error) from error
     if kind is None:
@@ -569,7 +584,8 @@ async def has_kueue(api: client.Client, name: str) -> bool:
     return kind is not None
 
 
-async def _kueue_workloads(api: client.Client) -> kinds.Kind | None:
+async def kueue_workloads(api: client.Client) -> kinds.Kind | None:
+    """Return the kind of Kueue's records; None without Kueue. Raises: KubernetesError."""
     for kind in queued_jobs.WORKLOAD_KINDS:
         if await api.serves(kind.api_version):
             return kind

@@ -71,13 +71,16 @@ class Mirror:
 
     def pod_of(self, job: client.Object) -> client.Object | None:
         """Return a Job's newest pod."""
+        owned = self.pods_owned_by(job)
+        return owned[-1] if owned else None
+
+    def pods_owned_by(self, job: client.Object) -> list[client.Object]:
         uid = job["metadata"]["uid"]
-        mine = [
+        return [
             pod
             for pod in self.pods_of(pods.workload_name(job), job["metadata"]["namespace"])
             if any(owner["uid"] == uid for owner in pod["metadata"].get("ownerReferences") or ())
         ]
-        return mine[-1] if mine else None
 
     def warnings(self, *regarding: client.Object | None) -> list[client.Object]:
         """Return the warnings about these objects, oldest first."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from federation.api import queues, sentences, untrusted_text
+from federation.api import conditions, queues, sentences, untrusted_text
 from federation.kube import kinds
 from federation.runtime import pod_states, port
 
@@ -92,6 +92,27 @@ def state_of(job: Object, pod_state: pod_states.State, cause: str) -> pod_states
     if isinstance(pod_state, pod_states.Accepted):
         return pod_states.Waiting(port.WAITING_FOR_QUOTA, "Kueue has admitted it, and its pod is starting.")
     return pod_state
+
+
+def placeholders_to_mark(job: Object, pods: Sequence[Object]) -> list[str]:
+    """Return the names of a reservation's pods that need `mark_ready`.
+
+    These pods only hold quota, and no kubelet ever sees them. Kueue evicts a Job whose pods do not become
+    ready (`waitForPodsReady`, by default after 30 minutes since version 0.19).
+    """
+    if not _is_reservation(job):
+        return []
+    return [
+        pod["metadata"]["name"]
+        for pod in pods
+        if "deletionTimestamp" not in pod["metadata"] and not conditions.is_true(pod, "Ready")
+    ]
+
+
+def mark_ready() -> dict[str, Any]:
+    """Return the merge patch for a placeholder's status. It replaces all conditions."""
+    gated = {"type": "PodScheduled", "status": "False", "reason": "SchedulingGated"}
+    return {"status": {"conditions": [gated, {"type": "Ready", "status": "True", "reason": "HoldsQuota"}]}}
 
 
 def cause_of_wait(job: Object, workloads: Sequence[Object]) -> str:

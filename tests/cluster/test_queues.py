@@ -21,6 +21,7 @@ from tests.programs import KUEUE
 pytestmark = pytest.mark.full
 
 EDGE = "zurich"
+PODS_READY = '{.items[*].status.conditions[?(@.type=="PodsReady")].status}'
 ONE_GPU = {"maximumRestarts": 0, "resources": {"limits": {kueue.GPU: "1"}}}
 
 
@@ -155,6 +156,10 @@ def test_the_copies_of_a_private_training_get_and_lose_their_quota_together(clus
 
     clusters.apply(EDGE, *kueue.queue(name, "hanse", {"pods": 2}))
     assert [pod["spec"]["nodeSelector"] for pod in until_copies_work()] == [kueue.NODE_LABELS] * 2
+    eventually(
+        lambda: kubectl("get", "workloads", "-o", f"jsonpath={PODS_READY}") == "True",
+        lambda: f"the condition without which Kueue evicts it: {kubectl('describe', 'workloads')}",
+    )
 
     rule = {"name": "first", "datasets": ["first"], "queue": {"name": name, "priorityClass": "urgent"}}
     clusters.offer(EDGE, "first", {"held-2": True}, rules=[rule])

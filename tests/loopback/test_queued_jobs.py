@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 
 from federation.api import queues
-from federation.runtime import jobs, port
+from federation.runtime import jobs, pods, port, queued_jobs
 from tests.fakes import waiting
 from tests.fakes.job_runtime import Place, nexts, place  # noqa: F401
 
@@ -32,6 +32,27 @@ async def test_without_kueue_a_queue_has_no_effect(place: Place) -> None:
     await place.runtime.start(place.workload("client", queue_labels=QUEUE))
     pod = await place.node.run("client")
     assert await nexts(place.runtime, 1) == [port.Started("client", pod)]
+
+
+async def test_an_admitted_reservation_is_ready_without_a_node(place: Place) -> None:
+    """Kueue's waitForPodsReady reads the Job's count of ready pods."""
+
+    async def is_ready() -> bool:
+        return (await place.api.get("Job", "client", place.namespace))["status"].get("ready") == 3
+
+    workload = place.workload("client", queue_labels=QUEUE, reserved_pods=3)
+    held = queued_jobs.held(pods.job(pods.owned(workload, "test"), pods.Platform()), workload.pod)
+    held["metadata"].setdefault("annotations", {})[queued_jobs.SUBMITTED_ANNOTATION] = "true"
+    await place.api.create(held)
+    assert (await until(place.runtime, port.Waiting)).reason == "WaitingForQuota"
+    await suspend(place, is_suspended=False)
+    await until(place.runtime, port.Started)
+    await waiting.until_answer(is_ready)
+    assert not any(
+        pod["spec"].get("nodeName") for pod in (await place.api.list("Pod", place.namespace)).items
+    )
+    await place.runtime.stop("client", 0)
+    assert await place.left() == []
 
 
 async def test_a_job_keeps_waiting_after_a_restart_and_a_preemption_is_no_end(place: Place) -> None:

@@ -87,6 +87,10 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, delete]
+  # Marks the pods that hold the quota of a private data set as ready, so that Kueue does not evict them.
+  - apiGroups: [""]
+    resources: [pods/status]
+    verbs: [patch]
   # Reports the last lines of a client that failed.
   - apiGroups: [""]
     resources: [pods/log]

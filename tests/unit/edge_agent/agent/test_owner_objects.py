@@ -11,6 +11,7 @@ from edge_agent.agent import owner_objects
 from edge_agent.agent.datasets import volumes
 from edge_agent.policy import decision as policy
 from federation.api import approvals, conditions, meta
+from federation.api import policy as policy_api
 
 NOW = dt.datetime(2026, 5, 1, tzinfo=dt.UTC)
 
@@ -274,3 +275,13 @@ def test_a_policys_status_names_the_rule_that_cannot_be_enforced() -> None:
     assert (condition.status, condition.reason) == ("False", "InvalidRule")
     assert "Atlantis/Capital" in condition.message
     assert "rule all cannot be enforced" in condition.message
+
+
+def test_a_policy_says_that_its_queues_do_nothing_without_kueue() -> None:
+    spec = {"rules": [{"name": "gpus", "queue": {"name": "cardiology"}}, {"name": "others"}]}
+    manifest = {"apiVersion": "hanse.dev/v1alpha1", "kind": "EdgePolicy", "metadata": {"name": "p"}}
+    policy = policy_api.EdgePolicy.model_validate(manifest | {"spec": spec})
+    enforced = owner_objects.policy_status(policy, NOW, lacks_kueue=True).conditions[0]
+    assert (enforced.status, enforced.reason) == ("True", "QueueIgnored")
+    assert "the clients of gpus wait for no quota" in enforced.message
+    assert owner_objects.policy_status(policy, NOW).conditions[0].reason == "Valid"
