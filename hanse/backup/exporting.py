@@ -118,5 +118,11 @@ def not_included(archive: archives.Archive) -> list[stores.Key]:
     return sorted(key for key in keys if key.kind != "ConfigMap")
 
 
+def unsuspended(archive: archives.Archive) -> list[Training]:
+    """Return the trainings that can still have rounds at the exported hub."""
+    trainings = map(Training, archive.of_kind(TRAINING))
+    return [training for training in trainings if not (training.has_ended or training.is_suspended)]
+
+
 def title(key: stores.Key) -> str:
     return f"{key.kind} {key.namespace}{key.namespace and '/'}{key.name}"

@@ -6,22 +6,22 @@ A check yields its faults, and last an `ok` that counts only if there was none. 
 from __future__ import annotations
 
 import base64
-import itertools
+import dataclasses
 import json
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Collection
 from datetime import UTC, datetime
-from typing import Any
 
 from cryptography import x509
 
-from federation.api import conditions, crds
-from federation.kube import client, kinds, stores
+from federation.api import conditions
+from federation.kube import errors, kinds, stores
+from federation.runtime import jobs
 from federation.runtime import pods as workload_pods
 from federation.system import version
 from federation.trust import certificates
-from hanse.doctor import findings, probes
+from hanse.doctor import findings, probes, requirements
 from hanse.doctor.installations import Installation
-from hanse.session import pods
+from hanse.session import bundled, pods
 
 Findings = AsyncIterator[findings.Finding]
 Check = Callable[[Installation], Findings]
@@ -39,34 +39,40 @@ async def versions(installation: Installation) -> Findings:
     running = (await probes.program(installation))["version"]
     if running == version.version():
         yield findings.ok(f"Hanse {running} on Kubernetes {kubernetes}")
+    elif requirements.of_earlier_release(running, installation.side.name):
+        yield findings.ok(f"Hanse {running} on Kubernetes {kubernetes}; it can upgrade to {version.VERSION}")
     else:
         yield findings.warning(
             f"the {installation.side.program} is {running}, and this command is {version.version()}",
-            "upgrade the older one; the other checks compare with this command's release",
+            f"to check its resource definitions, permissions and policies, use the command of {running}",
         )
 
 
+async def needs(installation: Installation) -> requirements.Requirements:
+    """Return what the installed release needs. Without a running program, its image's tag names it."""
+    if installation.needs is None:
+        try:
+            installed = (await probes.program(installation))["version"]
+        except (findings.NotChecked, errors.Forbidden):
+            installed = installation.pod_spec["containers"][0]["image"].partition("@")[0].rpartition(":")[2]
+        # (0, 0): the tag is no version
+        if findings.minor_version(installed) in (findings.minor_version(version.VERSION), (0, 0)):
+            installation.needs = installation.side.requirements_in(bundled.ROOT)
+        else:
+            installation.needs = requirements.of_earlier_release(installed, installation.side.name)
+        if installation.needs is None:
+            raise findings.NotChecked(f"this command does not know what Hanse {installed} needs")
+    return installation.needs
+
+
 async def definitions(installation: Installation) -> Findings:
-    for resource in installation.side.resources:
-        released = crds.definition(resource)
-        name = released["metadata"]["name"]
+    for name, fields in (await needs(installation)).fields.items():
         live = await stores.find(installation.api, "CustomResourceDefinition", name)
         if live is None:
             yield findings.failed(f"{name} is not installed", installation.side.repair)
-        elif lacking := sorted(fields_of(released) - fields_of(live)):
+        elif lacking := sorted(set(fields) - requirements.fields_of(live)):
             yield findings.failed(f"{name} lacks {findings.some(lacking)}", installation.side.repair)
-    yield findings.ok("they have all fields of this release")
-
-
-def fields_of(definition: client.Object) -> set[str]:
-    """Return the paths of a CustomResourceDefinition's fields, such as `.spec.dataset`."""
-
-    def paths(schema: Mapping[str, Any], parent: str) -> Iterator[str]:
-        for name, child in schema.get("items", schema).get("properties", {}).items():
-            yield f"{parent}.{name}"
-            yield from paths(child, f"{parent}.{name}")
-
-    return set(paths(definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"], ""))
+    yield findings.ok("they have all fields of the installed release")
 
 
 async def settings(installation: Installation) -> Findings:
@@ -121,22 +127,20 @@ async def permissions(installation: Installation) -> Findings:
     namespace, account = installation.namespace, installation.pod_spec.get("serviceAccountName", "default")
     groups = ("system:authenticated", "system:serviceaccounts", f"system:serviceaccounts:{namespace}")
     lacking = []
-    for role in installation.side.manifests("rbac.yaml", "Role", "ClusterRole"):
-        for rule in role["rules"]:
-            for group, resource, verb, name in itertools.product(
-                rule["apiGroups"], rule["resources"], rule["verbs"], rule.get("resourceNames", [""])
-            ):
-                plural, _, subresource = resource.partition("/")
-                if not await installation.api.may(
-                    verb,
-                    kinds.Kind(group, "*", "", plural),
-                    namespace if role["kind"] == "Role" else "",
-                    name,
-                    subresource=subresource,
-                    user=f"system:serviceaccount:{namespace}:{account}",
-                    groups=groups,
-                ):
-                    lacking.append(f"{verb} {resource}")
+    for permission in (await needs(installation)).permissions:
+        role_kind, verb, qualified, name = permission.split(" ")
+        resource, _, group = qualified.partition(".")
+        plural, _, subresource = resource.partition("/")
+        if not await installation.api.may(
+            verb,
+            kinds.Kind(group, "*", "", plural),
+            namespace if role_kind == "Role" else "",
+            name,
+            subresource=subresource,
+            user=f"system:serviceaccount:{namespace}:{account}",
+            groups=groups,
+        ):
+            lacking.append(f"{verb} {resource}")
     if lacking:
         yield findings.failed(f"{account} may not {findings.some(lacking)}", installation.side.repair)
     yield findings.ok(f"{account} has all that it needs")
@@ -159,7 +163,7 @@ async def images(installation: Installation) -> Findings:
 
 async def network_policies(installation: Installation) -> Findings:
     side = installation.side
-    names = [policy["metadata"]["name"] for policy in side.manifests("networkpolicies.yaml", "NetworkPolicy")]
+    names = (await needs(installation)).network_policies
     if missing := [name for name in names if await installation.find("NetworkPolicy", name) is None]:
         yield findings.failed(f"missing: {findings.some(missing)}", side.repair)
         return
@@ -205,6 +209,25 @@ async def storage(installation: Installation, setting: str, namespace: str | Non
             else "install a storage provisioner",
         )
     yield findings.ok(f"new claims get StorageClass {chosen}")
+
+
+async def queues(installation: Installation, namespaces: Collection[str]) -> Findings:
+    """Check Kueue's queues in the namespaces in which Hanse has Deployments."""
+    workloads = await jobs.kueue_workloads(installation.api)
+    if workloads is None:
+        yield findings.ok("this cluster has no Kueue")
+        return
+    kind = dataclasses.replace(workloads, kind="LocalQueue", plural="localqueues")
+    for namespace in sorted(namespaces):
+        if any(
+            queue["metadata"]["name"] == "default"
+            for queue in (await installation.api.list(kind, namespace)).items
+        ):
+            yield findings.warning(
+                f"LocalQueue {namespace}/default also takes Deployments, and Kueue refuses to update them",
+                "give the queue another name, and use that in the hub's setting kubernetes.queue or in rules",
+            )
+    yield findings.ok("no LocalQueue takes Hanse's Deployments")
 
 
 async def certificate_in(installation: Installation, secret_name: str) -> x509.Certificate | None:

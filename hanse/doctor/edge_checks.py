@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from federation.api import conditions
+from federation.api import conditions, reasons
 from hanse.doctor import common_checks, findings, probes
 from hanse.doctor.common_checks import Findings
 from hanse.doctor.installations import Installation
@@ -78,6 +78,9 @@ async def _offers(edge: Installation) -> Findings:
                     f"{kind} {name} is not ready: {ready['message'] or 'the agent has not read it'}",
                     f"see {edge.kubectl(f'describe {kind.lower()} {name}')}",
                 )
+            elif ready["reason"] == reasons.EdgePolicyReason.QUEUE_IGNORED:
+                fault, _, next_step = ready["message"].partition("; ")
+                yield findings.warning(f"{kind} {name}: {fault}", next_step)
     yield findings.ok("all data sets and policies are ready")
 
 
@@ -94,5 +97,6 @@ CHECKS: dict[str, common_checks.Check] = {
     "gate": _gate,
     "images": common_checks.images,
     "network policies": common_checks.network_policies,
+    "queues": lambda edge: common_checks.queues(edge, [edge.namespace]),
     "offers": _offers,
 }

@@ -36,12 +36,12 @@ async def _services(hub: Installation) -> Findings:
 
 
 async def _admission(hub: Installation) -> Findings:
-    kinds = ("ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding")
-    for key in map(stores.key_of, hub.side.manifests("admission.yaml", *kinds)):
-        live = await stores.find(hub.api, *key)
+    for entry in (await common_checks.needs(hub)).admission:
+        kind, name = entry.split()
+        live = await stores.find(hub.api, kind, name)
         if live is None or "Deny" not in live["spec"].get("validationActions", ["Deny"]):
             fault = "is missing" if live is None else "denies nothing"
-            yield findings.failed(f"{key.kind} {key.name} {fault}", hub.side.repair)
+            yield findings.failed(f"{entry} {fault}", hub.side.repair)
     yield findings.ok("the policies that restrict the coordinator are bound")
 
 
@@ -120,6 +120,13 @@ async def _clusters(hub: Installation) -> Findings:
     yield findings.ok(f"{sum(map(len, by_version.values()))} connected")
 
 
+async def _queues(hub: Installation) -> Findings:
+    services = (await hub.api.list("ModelService")).items
+    namespaces = {hub.namespace, *(service["metadata"]["namespace"] for service in services)}
+    async for finding in common_checks.queues(hub, namespaces):
+        yield finding
+
+
 CHECKS: dict[str, common_checks.Check] = {
     "pods": common_checks.own_pods,
     "versions": common_checks.versions,
@@ -134,5 +141,6 @@ CHECKS: dict[str, common_checks.Check] = {
     "storage": lambda hub: common_checks.storage(hub, "models_class", None),
     "images": common_checks.images,
     "network policies": common_checks.network_policies,
+    "queues": _queues,
     "clusters": _clusters,
 }

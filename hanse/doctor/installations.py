@@ -1,18 +1,17 @@
-"""A hub or an edge as it is installed, beside the manifests of this release."""
+"""A hub or an edge as it is installed."""
 
 from __future__ import annotations
 
 import dataclasses
 import json
+from pathlib import Path
 from typing import Any
-
-import yaml
 
 from federation.api import cluster, dataset, meta, policy, service, training
 from federation.kube import client, errors, stores
-from hanse.doctor import findings
+from hanse.doctor import findings, requirements
 from hanse.edge import edge_manifests
-from hanse.session import bundled, kube_api
+from hanse.session import kube_api
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 
@@ -40,9 +39,10 @@ class Side:
     def deployment(self) -> str:
         return f"hanse-{self.program}"
 
-    def manifests(self, file: str, *kinds: str) -> list[client.Object]:
-        text = bundled.MANIFESTS.joinpath(f"{self.name}/base/{file}").read_text("utf-8")
-        return [manifest for manifest in yaml.safe_load_all(text) if manifest["kind"] in kinds]
+    def requirements_in(self, root: Path) -> requirements.Requirements:
+        """Return what this side needs in the release whose files are in this directory."""
+        names = [f"{resource.INFO.plural}.{meta.GROUP}" for resource in self.resources]
+        return requirements.of_files(root, self.name, names)
 
 
 HUB = Side(
@@ -53,7 +53,7 @@ HUB = Side(
     settings_class="coordinator.hub.config:CoordinatorConfig",
     closed_port=8081,
     resources=(training.FederatedTraining, cluster.EdgeCluster, service.ModelService),
-    repair="apply the hub's manifests or chart of this release",
+    repair="apply the hub's manifests or chart again",
 )
 EDGE = Side(
     name="edge",
@@ -63,7 +63,7 @@ EDGE = Side(
     settings_class="edge_agent.agent.config:AgentConfig",
     closed_port=8444,
     resources=(dataset.EdgeDataset, policy.EdgePolicy),
-    repair="run `hanse join --apply`, or apply the edge's chart of this release",
+    repair="run `hanse join --apply`, or apply the edge's chart again",
 )
 
 
@@ -78,6 +78,8 @@ class Installation:
     timeout_seconds: float
     pod_reports: dict[str, dict[str, Any]] = dataclasses.field(default_factory=dict)
     """What `probes` has seen, so that each runs once."""
+    needs: requirements.Requirements | None = None
+    """What its release needs, once a check has asked."""
 
     @property
     def api(self) -> client.Client:

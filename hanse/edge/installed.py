@@ -28,6 +28,7 @@ class Installed:
 
     settings: its config.json.
     registry: the registry of its images; None if unknown.
+    version: the tag of its image; empty if it has none.
     member_until: when its certificate expires; None if it has not joined.
     lacks_proxy_mount: its Deployment is older than the proxy's Secret.
     """
@@ -36,6 +37,7 @@ class Installed:
     registry: str | None = None
     member_until: dt.datetime | None = None
     lacks_proxy_mount: bool = False
+    version: str = ""
 
     @property
     def hub(self) -> str:
@@ -83,7 +85,13 @@ async def find(api: client.Client, namespace: str) -> Installed:
         ) from error
     agent = await kube_api.absent_is_none(api.get("Deployment", edge_manifests.AGENT, namespace))
     identity = await kube_api.absent_is_none(api.get("Secret", edge_manifests.IDENTITY_SECRET, namespace))
-    return Installed(settings, _registry(agent), _member_until(identity), _lacks_proxy_mount(agent))
+    return Installed(
+        settings,
+        registry=_registry(agent),
+        member_until=_member_until(identity),
+        lacks_proxy_mount=_lacks_proxy_mount(agent),
+        version=_version(agent),
+    )
 
 
 async def is_hub(api: client.Client) -> bool:
@@ -97,6 +105,11 @@ def _registry(agent: client.Object | None) -> str | None:
     image = str(agent["spec"]["template"]["spec"]["containers"][0].get("image") or "")
     place, separator, _ = image.rpartition(_IMAGE)
     return place if separator else None
+
+
+def _version(agent: client.Object | None) -> str:
+    image = "" if agent is None else str(agent["spec"]["template"]["spec"]["containers"][0].get("image"))
+    return image.partition("@")[0].rpartition("/")[2].partition(":")[2]
 
 
 def _lacks_proxy_mount(agent: client.Object | None) -> bool:

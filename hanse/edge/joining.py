@@ -8,6 +8,7 @@ import datetime as dt
 from collections.abc import Mapping
 
 from federation.api import typing_slips
+from federation.system import version
 from federation.wire import proxies
 from hanse.edge import applying, checks, edge_manifests, installed, join_progress
 from hanse.session.errors import Failed, Refused
@@ -46,6 +47,25 @@ class Plan:
         if self.request.only_invitation:
             return self.manifests
         return [*edge_manifests.setup(namespace=self.request.namespace), *self.manifests]
+
+    @property
+    def outcome(self) -> str:
+        """What to tell the owner once the agent is connected."""
+        name, before = self.invitation.cluster, self.installation.version
+        if not self.invitation.is_member:
+            return (
+                f"{name} is connected. If its token did not approve it, the hub's operator does that with "
+                f"`hanse clusters approve {name}`. Next: declare a data set and who may use it (EdgeDataset, "
+                "EdgePolicy)."
+            )
+        if self.request.only_invitation:
+            return f"{name} is connected again."
+        if before in ("", version.VERSION):
+            return f"{name} is connected again, with Hanse {version.VERSION}."
+        return (
+            f"{name} has changed from Hanse {before} to {version.VERSION}, and is connected again. Running "
+            "clients keep their image until their trainings end."
+        )
 
 
 def plan(request: Request, installation: installed.Installed) -> Plan:

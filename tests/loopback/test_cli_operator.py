@@ -22,9 +22,10 @@ from coordinator.hub.enrollment import authority
 from coordinator.hub.planning import runs
 from coordinator.hub.storage import cluster_objects, restored_trainings
 from federation.kube import client, errors, round_history, stores
+from federation.system import version
 from hanse.hub import submission
 from hanse.session.session import Session
-from tests.fakes import controlplane, kubectl, resources
+from tests.fakes import controlplane, earlier_releases, kubectl, resources
 from tests.fakes.resources import claim, namespace
 from tests.fakes.terminal import Terminal
 
@@ -189,6 +190,28 @@ def test_doctor_finds_faults_in_the_objects_of_an_edge(hub: Terminal) -> None:
         assert line in text
 
 
+def test_doctor_compares_an_older_edge_with_its_own_release(hub: Terminal, tmp_path) -> None:
+    old = earlier_releases.checkout(earlier_releases.WITH_GATES, tmp_path, "manifests", "crds")
+    manifests = kubectl.rendered(old / "manifests/edge/base")
+    (deployment,) = (manifest for manifest in manifests if manifest["kind"] == "Deployment")
+    (role,) = (manifest for manifest in manifests if manifest["kind"] == "Role")
+
+    def permissions(tag: str) -> dict[str, str]:
+        deployment["spec"]["template"]["spec"]["containers"][0]["image"] = f"hanse/edge-agent:{tag}"
+        hub.put(namespace("hanse"), *manifests)
+        findings = json.loads(run(hub, "admin", "doctor", "-n", "hanse", "-o", "json", code=1))
+        return next(finding for finding in findings if finding["name"] == "permissions")
+
+    try:
+        assert permissions("0.2.0")["result"] == "ok"
+        assert permissions(version.VERSION)["result"] == "failed"
+        assert permissions("0.1.0")["result"] == "skipped"
+        del role["rules"][1]
+        assert "may not patch edgedatasets/status" in str(permissions("0.2.0"))
+    finally:
+        hub.do(lambda api: api.delete("Deployment", "hanse-agent", "hanse"))
+
+
 @pytest.mark.full
 def test_apply_asks_before_it_creates_a_namespace_but_not_in_scripts(hub: Terminal) -> None:
     apply = ("apply", str(ROOT / "simulations/hospitals"), "--no-watch", "-n")
@@ -233,7 +256,9 @@ def test_a_hub_moves_to_another_api_server(hub: Terminal, tmp_path: pathlib.Path
     passphrase.write_text("short")
     assert "12 to 1024" in run(hub, "operator", "export", *options, code=2)
     passphrase.write_text("salt and herring\n")
-    assert f"copy separately: Secret {TEAM}/weather" in run(hub, "operator", "export", *options)
+    exported = run(hub, "operator", "export", *options)
+    assert f"copy separately: Secret {TEAM}/weather" in exported
+    assert f"still running: {TEAM}/tides." in exported
     assert file.stat().st_mode & 0o077 == 0
     assert "exists" in run(hub, "operator", "export", *options, code=2)
     assert "administrator" in run(hub, "operator", "import", *options, code=2)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from federation.api import sentences
 from federation.system import durable
 from hanse.cli.common import options, output
 from hanse.session import kube_api
@@ -58,7 +59,15 @@ def export(
         partial.write_bytes(content)
     to_copy = [exporting.title(key) for key in exporting.not_included(archive)]
     lines = [f"{file} has {_summary(archive)}", *(f"copy separately: {title}" for title in to_copy)]
-    output.result(form, "\n".join(lines), {"objects": _counts(archive), "notIncluded": to_copy})
+    running = [training.full_name for training in exporting.unsuspended(archive)]
+    document = {"objects": _counts(archive), "notIncluded": to_copy, "running": running}
+    output.result(form, "\n".join(lines), document)
+    if running:
+        output.note(
+            f"still running: {sentences.listed(running, 5)}. That is fine for a backup. To move the hub, "
+            f"run `{session.command('trainings', 'suspend', running[0])}` for each and export again, or the "
+            "copied journals can be damaged or lack rounds"
+        )
 
 
 def import_(

@@ -164,14 +164,11 @@ def join(
             "namespace": namespace,
             "objects": len(plan.all_manifests),
             "connected": True,
+            "previousVersion": plan.installation.version or None,
         }
         output.show(form, result)
         return
-    session.reporter.progress(
-        f"{name} is connected. If its token did not approve it, the hub's operator does that with "
-        f"`hanse clusters approve {name}`. Next: declare a data set and who may use it (EdgeDataset, "
-        "EdgePolicy)."
-    )
+    session.reporter.progress(plan.outcome)
 
 
 def parsed_labels(texts: list[str]) -> Mapping[str, str]:

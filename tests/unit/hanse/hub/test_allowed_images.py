@@ -4,15 +4,23 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from hanse.doctor import installations
+import yaml
+
 from hanse.hub import allowed_images
+from hanse.session import bundled
 from hanse.session.session import Session
 from tests.fakes import api_server
 
 
 async def test_only_an_image_outside_the_hubs_patterns_gets_a_warning(tmp_path: Path) -> None:
-    (deployment,) = installations.HUB.manifests("deployment.yaml", "Deployment")
-    (settings,) = installations.HUB.manifests("configuration.yaml", "ConfigMap")
+    deployment, settings = (
+        next(
+            manifest
+            for manifest in yaml.safe_load_all((bundled.MANIFESTS / "hub/base" / file).read_text())
+            if manifest["kind"] == kind
+        )
+        for file, kind in (("deployment.yaml", "Deployment"), ("configuration.yaml", "ConfigMap"))
+    )
     variables = deployment["spec"]["template"]["spec"]["containers"][0]["env"]
     variables.append({"name": "HANSE_AGGREGATOR_IMAGES", "value": "ours/*"})
     trainings = [
