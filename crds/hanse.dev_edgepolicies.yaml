@@ -389,12 +389,12 @@ spec:
                               || has(self.minimumExamples)
                         nullable: true
                       queue:
-                        description: queue lets Kueue decide when clients run; without Kueue it has no effect. If
-                          several rules with a queue allow a training, the first by the names of policy and rule
-                          applies. A change moves clients when they wait. For a private data set, one Job holds
-                          the quota of all copies with pods that are never scheduled. That does not work with Kueue's
-                          waitForPodsReady, or beside a LocalQueue named default. No default. May change at any
-                          time.
+                        description: queue lets Kueue decide when clients run. Without Kueue they run at once, and
+                          the policy's status says QueueIgnored. If several rules with a queue allow a training,
+                          the first by the names of policy and rule applies. A change moves clients when they wait.
+                          For a private data set, one Job holds the quota of all copies with pods that are never
+                          scheduled. That does not work beside a LocalQueue named default. No default. May change
+                          at any time.
                         properties:
                           name:
                             description: 'name is a LocalQueue in the agent''s namespace. Its ClusterQueue must

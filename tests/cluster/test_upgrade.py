@@ -1,4 +1,4 @@
-"""A hub and two edges of 0.1.0 become this version and go back, while one training runs."""
+"""A hub and two edges of 0.2.0 become this version and go back, while one training runs."""
 
 from __future__ import annotations
 
@@ -26,19 +26,19 @@ pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
 NAME = f"upgrade-{CHECKOUT}"
 EDGES = BY_JOIN, BY_TOOL = ("basel", "ghent")
 """The first one uses `hanse join --apply`, the second one the same tool as the hub."""
-OLD = "0.1.0"
+OLD = "0.2.0"
 TRAINING = "upgraded"
 BUILD = "from {} import images; print(images.ready({}, print)[0])"
 
 
-def python(source: Path, *arguments: str) -> str:
+def python(source: Path, *arguments: str, with_progress: bool = False) -> str:
     """Run Python with the Hanse of this directory."""
     environment = {**os.environ, "PYTHONPATH": str(source)}
     done = subprocess.run(
         [sys.executable, *arguments], cwd=source, env=environment, capture_output=True, text=True
     )
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout + (done.stderr if with_progress else "")
 
 
 def on_edges(action: Callable[[str], object]) -> None:
@@ -49,7 +49,7 @@ def on_edges(action: Callable[[str], object]) -> None:
 
 @pytest.fixture(scope="module")
 def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return earlier_releases.checkout(earlier_releases.WITH_CHARTS, tmp_path_factory.mktemp("old"))
+    return earlier_releases.checkout(earlier_releases.WITH_GATES, tmp_path_factory.mktemp("old"))
 
 
 @pytest.fixture
@@ -106,7 +106,8 @@ class Operators:
     def change(self, cluster: str, version: str) -> None:
         source, (side, namespace) = self._old if version == OLD else ROOT, _place(cluster)
         if cluster == BY_JOIN:
-            self._hanse(source, cluster, "join", "--apply")
+            told = self._hanse(source, cluster, "join", "--apply", with_progress=True)
+            assert version == OLD or f"from Hanse {OLD} to {version}" in told
         elif self._tool == "kubectl":
             for part in ("setup", "lab"):
                 self._clusters.kubectl(
@@ -119,18 +120,18 @@ class Operators:
         self._wait_for(cluster, version)
 
     def change_edges(self, version: str) -> None:
-        """Return when each edge has replaced its client, which gains or loses the gate."""
-
-        def change_edge(edge: str) -> None:
-            self.change(edge, version)
-            eventually(lambda: self._versions(edge, "client") == {version}, f"client {version} on {edge}")
-
-        on_edges(change_edge)
+        on_edges(lambda edge: self.change(edge, version))
         hub = self._clusters.lab.kubeconfig(HUB)
         eventually(
             lambda: hanse("clusters", "list", kubeconfig=hub).count(version) == len(EDGES),
             f"{version} in the list",
         )
+
+    def examine(self, cluster: str) -> None:
+        """The doctor of this version is the check before an upgrade."""
+        findings = json.loads(self._hanse(ROOT, cluster, "doctor", "--cluster", "-o", "json"))
+        results = {finding["name"]: finding["result"] for finding in findings}
+        assert {results[name] for name in ("versions", "definitions", "permissions")} == {"ok"}, findings
 
     def _install(self, cluster: str, *values: str) -> None:
         side, namespace = _place(cluster)
@@ -175,11 +176,10 @@ class Operators:
             container["image"].rpartition(":")[2] for pod in pods for container in pod["spec"]["containers"]
         }
 
-    def _hanse(self, source: Path, cluster: str, *arguments: str) -> str:
+    def _hanse(self, source: Path, cluster: str, *arguments: str, with_progress: bool = False) -> str:
+        command = ("-m", earlier_releases.command_module(source), *arguments)
         kubeconfig = str(self._clusters.lab.kubeconfig(cluster))
-        return python(
-            source, "-m", earlier_releases.command_module(source), *arguments, "--kubeconfig", kubeconfig
-        )
+        return python(source, *command, "--kubeconfig", kubeconfig, with_progress=with_progress)
 
     def _helm(self, cluster: str, *arguments: str) -> None:
         helm.run(*arguments, kubeconfig=self._clusters.lab.kubeconfig(cluster))
@@ -200,6 +200,9 @@ def test_a_training_continues_through_an_upgrade_and_a_rollback(
     test_deaths.train(clusters, "undisturbed", EDGES)
     test_deaths.train(clusters, TRAINING, EDGES, held_count=2)
     reference = test_deaths.outcome(clusters.ended("undisturbed"), EDGES)
+    if tool == "kubectl":
+        operators.examine(HUB)
+        operators.examine(BY_JOIN)
 
     for number, version in enumerate((release.VERSION, OLD), test_deaths.FIRST):
         test_deaths.works_on(client, number, "the round before")

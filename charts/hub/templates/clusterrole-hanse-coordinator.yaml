@@ -68,6 +68,14 @@ rules:
   verbs:
   - list
 - apiGroups:
+  - node.k8s.io
+  resources:
+  - runtimeclasses
+  resourceNames:
+  - kata-qemu-snp
+  verbs:
+  - get
+- apiGroups:
   - apps
   resources:
   - deployments
