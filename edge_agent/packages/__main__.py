@@ -20,7 +20,7 @@ def main() -> int:
     if order.proxy:
         os.environ["HTTPS_PROXY"] = order.proxy
     try:
-        code, reason, message = 0, orders.BUILT, fetching.build(order)
+        code, reason, message = 0, orders.BUILT, " ".join([fetching.build(order), *fetching.left(order)])
     except fetching.NotBuilt as error:
         code, reason, message = orders.TRY_AGAIN if error.may_retry else 1, str(error.reason), str(error)
     order.termination_log.write_text(port.termination_message(reason, message))

@@ -47,6 +47,8 @@ def build(order: orders.Order) -> str:
         assert lock is not None  # the agent has read it
         needed = contents.choose(lock, image.target, image.packages)
         with store.locked():
+            for key, used_at in order.last_uses.items():
+                store.mark_used(key, used_at)
             if store.environment(needed.key) is None:
                 kept = {*order.needed, needed.key, *(blob.sha256 for blob in needed.blobs)}
                 lacking = store.lacking(needed.blobs)
@@ -61,6 +63,11 @@ def build(order: orders.Order) -> str:
         why = "is full; its owner must enlarge it" if durable.is_full(error) else f"fails: {error.strerror}"
         raise NotBuilt(Reason.STORAGE_FULL, f"the edge's claim for packages {why}") from error
     return needed.key
+
+
+def left(order: orders.Order) -> list[str]:
+    """Return the keys of `order.last_uses` whose environments are in the store."""
+    return list(filter(package_store.Store(order.store).has_environment, order.last_uses))
 
 
 async def _fetch(order: orders.Order, store: package_store.Store, blobs: Sequence[locks.Blob]) -> None:

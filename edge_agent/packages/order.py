@@ -1,7 +1,8 @@
 """What the agent tells the pod that builds an environment, and what the pod answers.
 
 The pod writes its progress to its log, in lines that begin with PROGRESS. Its termination message has the
-reason BUILT with the environment's key, or a ClusterReason with a sentence.
+reason BUILT, or a ClusterReason with a sentence. BUILT has the environment's key, and then the keys of
+`Order.last_uses` that the store still has, separated by spaces.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ TRY_AGAIN = 75
 class Order(pydantic.BaseModel):
     """lock: the app's pylock.toml. image: the file that `probe` has written.
     needed, limit_bytes: see `Store.shrink`.
+    last_uses: when environments were last used without such a pod, by key, in Unix seconds.
     address, server_name: of the training's aggregator. proxy: the HTTP proxy to it, with its login.
     """
 
@@ -29,6 +31,7 @@ class Order(pydantic.BaseModel):
     lock: pathlib.Path
     image: pathlib.Path
     needed: tuple[str, ...] = ()
+    last_uses: dict[str, float] = {}
     limit_bytes: int
     credentials: pathlib.Path
     address: str

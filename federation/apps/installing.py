@@ -12,6 +12,7 @@ import contextlib
 import hashlib
 import os
 import pathlib
+import re
 import shutil
 import stat
 import subprocess
@@ -195,8 +196,12 @@ def _add_model(blobs: pathlib.Path, model: locks.Model, cache: pathlib.Path) -> 
 
 
 def _compile(packages: pathlib.Path) -> None:
-    """Compile in a child, whose memory is freed. A module that is not compiled still works."""
-    options = ("-q", "-j", "2", "--invalidation-mode", "unchecked-hash")
+    """Compile in a child, whose memory is freed. A module that is not compiled still works.
+
+    No app imports the tests of a package, which are more than half of the code of pandas and scipy.
+    """
+    tests = f"^{re.escape(str(packages))}/.+/tests/"
+    options = ("-q", "-j", "2", "--invalidation-mode", "unchecked-hash", "-x", tests)
     with contextlib.suppress(subprocess.TimeoutExpired):
         subprocess.run(
             [sys.executable, "-I", "-S", "-m", "compileall", *options, str(packages)],

@@ -102,11 +102,20 @@ class Store:
 
     def environment(self, key: str) -> pathlib.Path | None:
         """Return an environment and mark it as used; None if it is not built."""
-        directory = self._environments / key
-        if not (directory.is_dir() and _record(directory).is_file()):
+        if not self.has_environment(key):
             return None
-        os.utime(_record(directory))
-        return directory
+        os.utime(_record(self._environments / key))
+        return self._environments / key
+
+    def has_environment(self, key: str) -> bool:
+        directory = self._environments / key
+        return directory.is_dir() and _record(directory).is_file()
+
+    def mark_used(self, key: str, used_at: float) -> None:
+        """Record an earlier use of an environment, in Unix seconds, unless the store has seen a later one."""
+        record = _record(self._environments / key)
+        if self.has_environment(key) and record.stat().st_mtime < used_at:
+            os.utime(record, (used_at, used_at))
 
     def build(self, contents: app_contents.Contents) -> pathlib.Path:
         """Return the environment, which is built if it is missing. Raises: InvalidBlob."""

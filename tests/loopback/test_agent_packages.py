@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import pathlib
 import textwrap
+from collections.abc import Callable
 from typing import Any
 
 import pytest
 
+from edge_agent.agent.clients import package_pods
 from edge_agent.packages import order as orders
 from federation.apps import bundle
 from federation.apps import lock as locks
+from federation.kube import errors
 from federation.runtime import port
 from federation.wire import hanse_pb2
 from tests.fakes import kubernetes_edge, wheels
@@ -74,3 +78,30 @@ async def test_a_transfer_ends_when_the_owner_withdraws_permission(
         while (await cluster.api.list("Pod", cluster.namespace, labels=FETCHING)).items:  # noqa: ASYNC110
             await asyncio.sleep(0.1)
         assert await cluster.left() == []
+
+
+async def test_a_later_training_with_the_same_lock_needs_no_pod_until_the_claim_is_another(
+    cluster: Cluster, agent: Agent, assignment: hanse_pb2.Assignment
+) -> None:
+    def next_training(name: str) -> None:
+        assignment.uid = assignment.name = name
+        agent.hub.want(assignment)
+
+    def mounts_it(name: str) -> Callable[[dict[str, Any]], bool]:
+        return lambda pod: name in pod["metadata"]["name"] and KEY in str(pod["spec"]["containers"])
+
+    async with agent.working():
+        agent.hub.want(assignment)
+        first = await cluster.until("Pod", bool, FETCHING)
+        await end(cluster, first, 0, orders.BUILT, KEY)
+        await cluster.pod()
+
+        next_training("second")
+        await cluster.until("Pod", mounts_it("second"), kubernetes_edge.CLIENTS)  # nobody has ended a pod
+
+        claim = ("PersistentVolumeClaim", package_pods.CLAIM, cluster.namespace)
+        await cluster.api.delete(*claim)
+        with contextlib.suppress(errors.NotFound):
+            await cluster.api.patch(*claim, {"metadata": {"finalizers": None}})
+        next_training("third")
+        await cluster.until("Pod", lambda pod: pod["metadata"]["name"] != first["metadata"]["name"], FETCHING)

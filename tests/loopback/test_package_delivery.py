@@ -101,6 +101,7 @@ def test_an_edge_fetches_what_it_lacks_once_and_resumes_after_a_cut(
     assert proxy.cuts == 1 and len(TABLE) < carried < 5_000_000 + len(TABLE)
     assert " of 8.0 MB" in capsys.readouterr().out
     assert fetching.build(order.model_copy(update={"address": "127.0.0.1:1"})) == key
+    assert fetching.left(order.model_copy(update={"last_uses": {key: 1.0, "5c" * 32: 1.0}})) == [key]
 
 
 def test_a_blob_with_another_hash_is_not_unpacked(app: App, federation: fakes.Federation) -> None:

@@ -1,7 +1,8 @@
 """Provides the environments of apps on an edge's claim for packages.
 
 A pod builds each environment (`package_pods`). Only one such pod runs at a time, so that none removes what
-another has just built. A pod that cannot go on ends, and lets the next training have its turn.
+another has just built. A pod that cannot go on ends, and lets the next training have its turn. An
+environment that is known to be complete needs no pod (`known_environments`).
 """
 
 from __future__ import annotations
@@ -11,10 +12,11 @@ import contextlib
 import itertools
 import re
 import secrets
+import time
 from collections.abc import Awaitable, Callable
 
 from edge_agent.agent import backends, kube_objects
-from edge_agent.agent.clients import package_pods, state_claims, workloads
+from edge_agent.agent.clients import known_environments, package_pods, state_claims, workloads
 from edge_agent.packages import order as orders
 from federation.api import meta, reasons
 from federation.kube import client, containers, errors
@@ -33,7 +35,7 @@ START_SECONDS = 300.0
 PROGRESS_SECONDS = 2.0
 FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS = 2.0, 30.0
 
-_KEY = re.compile(r"[0-9a-f]{64}")
+_KEYS = re.compile(r"[0-9a-f]{64}( [0-9a-f]{64})*")
 
 
 class Environments:
@@ -54,6 +56,9 @@ class Environments:
         self._events: asyncio.Queue[port.WorkloadEvent] = asyncio.Queue()
         self._built: dict[str, tuple[tuple[str, str], str]] = {}
         """By uid: the app and the image of an assignment, and the key of their environment."""
+        self._known = known_environments.KnownEnvironments()
+        self._unchecked: set[str] = set()
+        """The uids of the assignments that got their environment without a pod."""
 
     async def run(self) -> None:
         """Follow the pods until cancelled."""
@@ -69,6 +74,7 @@ class Environments:
     def forget(self, uid: str) -> None:
         """The assignment has ended, so its environment may be removed when room is needed."""
         self._built.pop(uid, None)
+        self._unchecked.discard(uid)
 
     async def provide(
         self,
@@ -81,15 +87,18 @@ class Environments:
         Raises: NoEnvironment, port.RuntimeFailure.
         """
         self._is_used.set()
+        if assignment.uid in self._unchecked:  # its client starts again: somebody may have emptied the claim
+            self.forget(assignment.uid)
+            self._known.keep(())
         for failures in itertools.count():
             if self.key_of(assignment):
                 return
             if self._turn.locked() and not failures:
                 report(Reason.FETCHING_PACKAGES, "the packages of another training are fetched first")
             async with self._turn:
-                ended = await self._run_pod(assignment, await prepare(), report)
-                if ended is not None and ended.reason == orders.BUILT and _KEY.fullmatch(ended.message):
-                    self._built[assignment.uid] = ((assignment.app_digest, assignment.image), ended.message)
+                key, ended = await self._find_or_build(assignment, await prepare(), report)
+                if key:
+                    self._built[assignment.uid] = ((assignment.app_digest, assignment.image), key)
                     return
             if ended is not None and ended.exit_code != orders.TRY_AGAIN and not ended.disrupted:
                 raise backends.NoEnvironment(ended.message or _unexplained(ended))
@@ -99,14 +108,40 @@ class Environments:
                 report(reason, f"{ended.message.rstrip('.')}; the edge tries again")
             await asyncio.sleep(backoff.seconds(failures, FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS))
 
-    async def _run_pod(
+    async def _find_or_build(
         self, assignment: assignments.Assignment, prepared: package_pods.Prepared, report: backends.Report
+    ) -> tuple[str, port.Exited | None]:
+        """Return the environment's key, which is empty after a failure, and how a pod has ended."""
+        try:
+            claim = await self._ensure_claim()
+        except errors.KubernetesError as error:
+            raise port.RuntimeUnavailable(f"claim {package_pods.CLAIM}: {error}") from error
+        inputs = known_environments.Inputs.of(claim["metadata"]["uid"], prepared.lock, assignment.image)
+        if key := self._known.use(inputs, time.time()):
+            self._unchecked.add(assignment.uid)
+            return key, None
+        size = int(meta.quantity(claim["spec"]["resources"]["requests"]["storage"]))
+        keys: list[str] = []
+        try:
+            ended = await self._run_pod(assignment, prepared, size, report)
+            if ended is not None and ended.reason == orders.BUILT and _KEYS.fullmatch(ended.message):
+                keys = ended.message.split()
+                self._known.add(inputs, keys[0], time.time())
+        finally:
+            self._known.keep(keys)  # a pod that has failed may have removed any of them
+        return keys[0] if keys else "", ended
+
+    async def _run_pod(
+        self,
+        assignment: assignments.Assignment,
+        prepared: package_pods.Prepared,
+        claim_bytes: int,
+        report: backends.Report,
     ) -> port.Exited | None:
         """Return how the pod ended; None if it did not start in time."""
         for earlier in await self._runtime.list():  # of an earlier agent
             await self._runtime.stop(earlier.name, 0.0)
         try:
-            size = await self._claim_bytes()
             jobs = await self._api.list(
                 "Job", self._settings.namespace, labels=kube_objects.selector(workloads.LABELS)
             )
@@ -115,7 +150,13 @@ class Environments:
         needed = package_pods.mounted_keys(jobs.items) | {key for _, key in self._built.values()}
         name = f"packages-{secrets.token_hex(5)}"
         workload = package_pods.workload(
-            name, assignment, prepared, self._settings, needed=needed, limit_bytes=size // 2
+            name,
+            assignment,
+            prepared,
+            self._settings,
+            needed=needed,
+            last_uses=self._known.last_uses(),
+            limit_bytes=claim_bytes // 2,
         )
         report(Reason.FETCHING_PACKAGES, "checking which of the app's packages and files the edge lacks")
         try:
@@ -155,8 +196,8 @@ class Environments:
                     return line.removeprefix(orders.PROGRESS)
         return ""
 
-    async def _claim_bytes(self) -> int:
-        """Return the size of the claim, which is created if it is missing. Raises: KubernetesError."""
+    async def _ensure_claim(self) -> client.Object:
+        """Return the claim, which is created if it is missing. Raises: KubernetesError."""
         namespace = self._settings.namespace
         try:
             claim = await self._api.get("PersistentVolumeClaim", package_pods.CLAIM, namespace)
@@ -165,7 +206,7 @@ class Environments:
             claim = await self._api.create(
                 kube_objects.claim(metadata, self._claim.size, self._claim.storage_class)
             )
-        return int(meta.quantity(claim["spec"]["resources"]["requests"]["storage"]))
+        return claim
 
 
 def _unexplained(ended: port.Exited) -> str:

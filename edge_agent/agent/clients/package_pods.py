@@ -53,9 +53,10 @@ def workload(
     settings: workloads.Settings,
     *,
     needed: Iterable[str],
+    last_uses: Mapping[str, float],
     limit_bytes: int,
 ) -> port.Workload:
-    """needed: the keys of the environments that must stay."""
+    """needed: the keys of the environments that must stay. last_uses: see `Order`."""
     directory = pathlib.Path(workloads.CONFIG_DIRECTORY)
     # As the gate, the pod connects only to the host with which the edge has joined, whatever the hub names.
     hub_host, number = addresses.split(settings.hub_address)
@@ -66,6 +67,7 @@ def workload(
         lock=directory / locks.FILE,
         image=_IMAGE,
         needed=tuple(sorted(needed)),
+        last_uses=dict(last_uses),
         limit_bytes=limit_bytes,
         credentials=pathlib.Path(workloads.CREDENTIALS),
         address=addresses.join(hub_host, number),

@@ -36,7 +36,9 @@ SETTINGS = workloads.Settings(
 
 def fetching_pod(settings: workloads.Settings = SETTINGS, proxy: str = "") -> port.Workload:
     prepared = package_pods.Prepared(b"lock", {"tls.key": b"key"}, ["192.0.2.1:3128"], proxy)
-    return package_pods.workload("packages-1", ASSIGNMENT, prepared, settings, needed=(), limit_bytes=1)
+    return package_pods.workload(
+        "packages-1", ASSIGNMENT, prepared, settings, needed=(), last_uses={}, limit_bytes=1
+    )
 
 
 def test_the_image_that_a_training_chose_gets_neither_the_claim_nor_credentials() -> None:
