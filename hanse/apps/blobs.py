@@ -13,7 +13,7 @@ from pathlib import Path
 from federation.api import sentences
 from federation.apps import bundle
 from federation.apps import lock as locks
-from hanse.apps import cache, hugging_face, needs, resolver
+from hanse.apps import cache, hugging_face, needs, resolver, source_packages
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 
@@ -22,6 +22,8 @@ PROGRESS_SECONDS = 5.0
 
 def fetch(session: Session, app: Path, blobs: Sequence[locks.Blob]) -> Path:
     """Make sure that the cache has these blobs of the app's lock. Return its directory of blobs.
+
+    Code of a package runs only if a wheel that Hanse builds is among the blobs (`resolver.is_built`).
 
     Raises: Refused, Failed.
     """
@@ -64,12 +66,20 @@ def _fetch_wheels(
     session: Session, source: resolver.Resolver, lock: locks.Lock, wheels: Sequence[locks.Blob]
 ) -> None:
     offered: dict[str, resolver.Wheel] = {}
+    built = resolver.built_packages(lock)
+    wanted = {package.name for package in lock.packages if set(package.wheels) & set(wheels)}
+    source.from_source.update(built & wanted)
+    if source.from_source:
+        session.note(about_building(sorted(source.from_source)))
+    without = built - source.from_source
     for machine in lock.machines:
         packages = [package for package in lock.packages if machine in package.machines]
         locked = {wheel.name for package in packages for wheel in package.wheels}
         if any(wheel.name in locked and wheel.name not in offered for wheel in wheels):
             pinned = [(package.name, package.version) for package in packages]
-            offered |= {wheel.name: wheel for wheel in source.resolve(machine, pinned=pinned)}
+            also = [pin for pin in pinned if pin[0] not in without] if without else []
+            resolved = source.resolve(machine, pinned=pinned, without=without, also=also)
+            offered |= {wheel.name: wheel for wheel in resolved}
     if absent := [wheel.name for wheel in wheels if wheel.name not in offered]:
         raise Refused(
             f"the index lacks {sentences.listed(absent, 3)} of the app's lock; name the index that has it in "
@@ -78,14 +88,19 @@ def _fetch_wheels(
     download(session, source, [(offered[wheel.name], wheel) for wheel in wheels])
 
 
+def about_building(packages: Sequence[str]) -> str:
+    return (
+        f"building a wheel of {sentences.listed(packages)} from source, because the index has none; that "
+        "runs the package's code on this machine"
+    )
+
+
 def download(
     session: Session, source: resolver.Resolver, wheels: Sequence[tuple[resolver.Wheel, locks.Blob]]
 ) -> None:
     """Store each offered wheel as its blob. Raises: Refused, Failed, OSError."""
     if not wheels:
         return
-    from hanse.apps import wheel_downloads  # commands that fetch nothing do not wait for its library
-
     total, done, shown_at = sum(blob.size for _, blob in wheels), 0, time.monotonic()
     session.note(
         f"fetching {sentences.listed([wheel.package for wheel, _ in wheels], 3)}: {sentences.size(total)}"
@@ -102,8 +117,13 @@ def download(
 
     for wheel, blob in wheels:
         try:
-            cache.store(blob.name, counted(wheel_downloads.chunks(source, wheel)), blob)
+            cache.store(blob.name, counted(_chunks(source, wheel)), blob)
         except cache.OtherContent as error:
+            if wheel.archive:
+                raise Refused(
+                    f"{wheel.archive} gives another wheel on this machine than the app's lock says; if you "
+                    "trust the archive, run `hanse app lock`"
+                ) from error
             raise Refused(f"{error}; if you trust the index's new file, run `hanse app lock`") from error
 
 
@@ -111,7 +131,14 @@ def describe(source: resolver.Resolver, wheel: resolver.Wheel) -> locks.Blob:
     """Return a wheel's hash and size. It is fetched only if the index does not tell them."""
     from hanse.apps import wheel_downloads  # commands that fetch nothing do not wait for its library
 
-    size = wheel_downloads.size(source, wheel) if wheel.sha256 else None
+    size = wheel_downloads.size(source, wheel) if wheel.sha256 and not wheel.archive else None
     if size is not None:
         return locks.Blob(wheel.name, wheel.sha256, size)
-    return cache.store(wheel.name, wheel_downloads.chunks(source, wheel))
+    return cache.store(wheel.name, _chunks(source, wheel))
+
+
+def _chunks(source: resolver.Resolver, wheel: resolver.Wheel) -> Iterator[bytes]:
+    from hanse.apps import wheel_downloads  # commands that fetch nothing do not wait for its library
+
+    chunks = wheel_downloads.chunks(source, wheel)
+    return iter([source_packages.build(source, wheel, chunks)]) if wheel.archive else chunks

@@ -41,7 +41,8 @@ def of_app(session: Session, app: Path | None) -> Iterator[Path | None]:
         return
     target, present = contents.Target.here(), this_machine().packages
     if lock.packages and not contents.fits(lock, target):
-        other = _OtherMachine(session, resolver.Resolver(app, needs.read(app)), lock, target)
+        source = resolver.Resolver(app, needs.read(app), resolver.built_packages(lock))
+        other = _OtherMachine(session, source, lock, target)
         packages, fetch_wheels = contents.lacking(other.packages(), target, present), other.fetch
     else:
         packages, fetch_wheels = contents.choose(lock, target, present).packages, None
@@ -135,6 +136,8 @@ class _OtherMachine:
             blobs.download(self.session, self.source, [(offered[p.name], p.wheels[0]) for p in missing])
 
     def _offered(self, decided: list[locks.Package] | None = None) -> Mapping[str, resolver.Wheel]:
+        if self.source.from_source:
+            self.session.note(blobs.about_building(sorted(self.source.from_source)))
         first = [package for package in self.lock.packages if self.lock.machines[0] in package.machines]
         # A build such as 2.8.0+cpu exists only for some systems.
         pinned = [(package.name, package.version.partition("+")[0]) for package in (*first, *(decided or ()))]

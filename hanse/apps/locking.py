@@ -7,6 +7,7 @@ keeps its digest.
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import hashlib
 import os
@@ -25,6 +26,7 @@ AUTOMATIC = "HANSE_AUTO_LOCK"
 """With the value 0, only `hanse app lock` writes a lock."""
 
 _GPU_PACKAGES = ("nvidia-", "cuda-", "triton")
+_LARGE_BYTES = 500 * 10**6
 
 
 @dataclasses.dataclass(frozen=True)
@@ -183,6 +185,13 @@ def summary(lock: locks.Lock) -> str:
             f", of which {sentences.size(of_gpus)} serve only GPUs (without a GPU, depend on xgboost-cpu, or "
             "take torch from its index for CPUs)"
         )
+    first, *others = lock.machines
+    of_first = dataclasses.replace(lock, packages=contents.choose(lock, target, {}).packages).blobs
+    if (of_others := sum(blob.size for blob in {*lock.blobs} - {*of_first})) > _LARGE_BYTES:
+        text += (
+            f"; the hub also stores {sentences.size(of_others)} for {sentences.listed(others)} (if no "
+            f'cluster has that processor, add machines = ["{first}"] to [tool.hanse])'
+        )
     return text
 
 
@@ -214,25 +223,22 @@ def _packages(
     if others := needs.other_versions(source.needs.provided, stock_images.packages()):
         session.note(f"an app cannot replace Flower, so it gets {', '.join(others)}")
     if not source.needs.requirements:
-        return locks.MACHINES, ()
+        return source.needs.machines, ()
     preferred = [
         source.needs.uv_versions,
         [(package.name, package.version) for package in (earlier.packages if earlier else ())],
         list(stock_images.packages(*stock_images.PARTS).items()),
     ]
-    chosen: dict[str, list[resolver.Wheel]] = {}
-    failures: dict[str, resolver.Unresolvable] = {}
-    for machine in locks.MACHINES:
-        try:
-            offered = source.resolve(machine, preferred=_first_of_each(preferred))
-            chosen[machine] = best_wheels(offered, contents.Target.of_image(machine))
-        except resolver.Unresolvable as error:
-            failures[machine] = error
-        else:
-            preferred.insert(1, [(wheel.package, wheel.version) for wheel in chosen[machine]])
+    chosen, failures = _for_each_machine(source, preferred)
+    building = dataclasses.replace(source, on_source=lambda name: session.note(blobs.about_building([name])))
+    if not chosen:  # a package with wheels for only one processor is not pure Python, and is never built
+        with contextlib.suppress(resolver.Unresolvable):
+            building.resolve(source.needs.machines[0], preferred=_first_of_each(preferred))
+        if source.from_source:  # both resolvers share it
+            chosen, failures = _for_each_machine(source, preferred)
     for machine, failure in failures.items():
         if not chosen:
-            raise source.causes(machine, failure)
+            raise building.causes(machine, failure)
         session.note(f"the app is not locked for {machine}, so it cannot run on such machines: {failure}")
     packages = _merged(source, chosen)
     of_uv = source.needs.uv_versions
@@ -246,6 +252,24 @@ def _packages(
             "Hanse, its images or pyproject.toml"
         )
     return tuple(chosen), packages
+
+
+def _for_each_machine(
+    source: resolver.Resolver, preferences: Sequence[Sequence[tuple[str, str]]]
+) -> tuple[dict[str, list[resolver.Wheel]], dict[str, resolver.Unresolvable]]:
+    """Return the wheels of each processor that has all, and why the others have not."""
+    preferred = list(preferences)
+    chosen: dict[str, list[resolver.Wheel]] = {}
+    failures: dict[str, resolver.Unresolvable] = {}
+    for machine in source.needs.machines:
+        try:
+            offered = source.resolve(machine, preferred=_first_of_each(preferred))
+            chosen[machine] = best_wheels(offered, contents.Target.of_image(machine))
+        except resolver.Unresolvable as error:
+            failures[machine] = error
+        else:
+            preferred.insert(1, [(wheel.package, wheel.version) for wheel in chosen[machine]])
+    return chosen, failures
 
 
 def _first_of_each(preferences: Sequence[Sequence[tuple[str, str]]]) -> list[tuple[str, str]]:

@@ -1,7 +1,7 @@
 """Asks uv which wheels an app needs on one machine, and where they are.
 
-uv reads the app's own `pyproject.toml`, so its indexes and sources count. It builds nothing, so no code of a
-package runs.
+uv reads the app's own `pyproject.toml`, so its indexes and sources count. No code of a package runs, except
+that of the packages in `Resolver.from_source`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import sys
 import tomllib
 import urllib.parse
 import urllib.request
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +31,14 @@ from hanse.session.errors import Failed, Refused
 
 LIMIT_SECONDS = 600.0
 
+BUILD_TAG = "0hanse"
+"""In the name of a wheel that `source_packages` has built. No index has such a wheel."""
+
+WITHOUT_WHEEL = (
+    "allow a version that has wheels, or build a wheel for Linux and name its path in [tool.uv.sources], or "
+    "put the package into an image"
+)
+
 Versions = Iterable[tuple[str, str]]
 
 
@@ -44,7 +52,11 @@ class Unresolvable(Refused):
 
 @dataclasses.dataclass(frozen=True)
 class Wheel:
-    """A wheel on an index or on this machine. An index need not tell its hash and size."""
+    """A wheel on an index or on this machine. An index need not tell its hash and size.
+
+    archive: the name of a source archive, if the wheel must be built from one. The source, the hash and the
+        size are then those of the archive.
+    """
 
     package: str
     version: str
@@ -52,12 +64,35 @@ class Wheel:
     source: str | Path
     sha256: str = ""
     size: int | None = None
+    archive: str = ""
+
+
+def is_built(wheel: locks.Blob) -> bool:
+    """Whether Hanse builds this wheel from a source archive."""
+    return wheel.name.split("-")[2:3] == [BUILD_TAG]
+
+
+def built_packages(lock: locks.Lock) -> set[str]:
+    return {package.name for package in lock.packages if any(map(is_built, package.wheels))}
+
+
+def not_built(package: str, output: str) -> Unresolvable:
+    lines = [line for line in output.partition("hint:")[0].splitlines() if line.strip()]
+    why = _one_line(lines[-1]) if lines else "uv gave no reason"
+    return Unresolvable(f"{package} has no wheel, and its source cannot be built ({why}); {WITHOUT_WHEEL}")
 
 
 @dataclasses.dataclass(frozen=True)
 class Resolver:
+    """from_source: the packages that are taken as source archives. uv runs their code to read their metadata.
+
+    on_source: if given, `resolve` adds each package without a wheel to `from_source`, and tells it here.
+    """
+
     app: Path
     needs: needs.Needs
+    from_source: set[str] = dataclasses.field(default_factory=set)
+    on_source: Callable[[str], None] | None = None
 
     @functools.cached_property
     def environment(self) -> Mapping[str, str]:
@@ -74,12 +109,13 @@ class Resolver:
         preferred: Versions = (),
         pinned: Versions = (),
         without: Collection[str] = (),
+        also: Versions = (),
     ) -> list[Wheel]:
         """Return all wheels of the app's packages that may fit a machine.
 
         machine: a processor of the images; None for this machine and its Python.
         preferred: versions to take if they satisfy everything. pinned: versions to take in any case.
-        without: packages to ignore, with what only they need.
+        without: packages to ignore, with what only they need. also: further packages.
 
         Raises: Unresolvable; Failed if an index does not answer.
         """
@@ -90,14 +126,24 @@ class Resolver:
             output.write_text(tomli_w.dumps({"lock-version": "1.0", "created-by": "uv", "packages": rows}))
             (place / "constraints.txt").write_text("\n".join(pins or self._ranges))
             (place / "excludes.txt").write_text("\n".join([*locks.NEVER_LOCKED, *without]))
-            self._run(
+            (place / "also.txt").write_text("\n".join(f"{name}=={version}" for name, version in also))
+            self._compile(
+                str(place / "also.txt"),
                 *("--output-file", str(output), "--constraints", str(place / "constraints.txt")),
                 *("--excludes", str(place / "excludes.txt"), *_target_options(machine)),
             )
             packages = tomllib.loads(output.read_text(encoding="utf-8")).get("packages", [])
-            if sources := [row["name"] for row in packages if not _files(row)]:
+            if sources := [row["name"] for row in packages if not self._files(row)]:
                 raise Unresolvable(*(f"{name} is source code and no wheel; {_BUILD_IT}" for name in sources))
-            return [_wheel(row, file, place) for row in packages for file in _files(row)]
+            return [_wheel(row, file, place) for row in packages for file in self._files(row)]
+
+    def _files(self, package: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+        files = [
+            *package.get("wheels", ()),
+            *(package[key] for key in ("archive", "sdist") if key in package),
+        ]
+        wants_wheels = package["name"] not in self.from_source
+        return [file for file in files if _name(file).endswith(".whl") == wants_wheels]
 
     def causes(self, machine: str, error: Unresolvable) -> Unresolvable:
         """Return the error with every dependency that fails alone, because uv stops at the first."""
@@ -114,16 +160,15 @@ class Resolver:
             problems = [problem for each in threads.map(problems_of, sorted(names)) for problem in each]
         return Unresolvable(*dict.fromkeys(problems)) if problems else error
 
-    def _run(self, *options: str) -> None:
-        command = [
-            *(uv_program(), "pip", "compile", config.PROJECT_FILE, "--quiet", "--color", "never"),
-            *("--only-binary", ":all:", "--no-python-downloads", "--python", sys.executable, *options),
-        ]
+    def run_uv(
+        self, *arguments: str, variables: Mapping[str, str] | None = None
+    ) -> subprocess.CompletedProcess[str]:
+        """Run uv with the app's indexes. Raises: Refused, Failed."""
         try:
-            done = subprocess.run(
-                command,
+            return subprocess.run(
+                [uv_program(), *arguments, "--quiet", "--color", "never", "--no-python-downloads"],
                 cwd=self.app,
-                env={**self.environment, "UV_NO_WRAP": "1"},
+                env={**self.environment, "UV_NO_WRAP": "1", **(variables or {})},
                 stdin=subprocess.DEVNULL,
                 capture_output=True,
                 text=True,
@@ -133,8 +178,23 @@ class Resolver:
             raise Failed(
                 f"uv has not resolved the app's packages in {LIMIT_SECONDS:g} s; try again"
             ) from None
+
+    def _compile(self, *options: str) -> None:
+        from_source = sorted(self.from_source)
+        done = self.run_uv(
+            *("pip", "compile", config.PROJECT_FILE, *options, "--python", sys.executable),
+            *("--only-binary", ":all:", *(f"--no-binary={name}" for name in from_source)),
+        )
         if done.returncode == 0:
-            return
+            return None
+        without_wheel = _WITHOUT_WHEEL.search(done.stderr)
+        if without_wheel and self.on_source is not None and without_wheel[1] not in from_source:
+            if without_wheel[1] not in self.from_source:
+                self.from_source.add(without_wheel[1])
+                self.on_source(without_wheel[1])
+            return self._compile(*options)
+        if (failed := _NOT_BUILT.search(done.stderr)) and failed[1] in from_source:
+            raise not_built(failed[1], done.stderr)
         if "No solution found" in done.stderr:
             raise Unresolvable(_problem(done.stderr))
         raise Failed(
@@ -143,6 +203,8 @@ class Resolver:
         )
 
 
+_WITHOUT_WHEEL = re.compile(r"Wheels are required for `([^`]+)`")
+_NOT_BUILT = re.compile(r"Failed to (?:download and )?build `([\w.-]+)")
 _BUILD_IT = "build a wheel with `uv build --wheel`, and name its path in [tool.uv.sources]"
 
 
@@ -164,8 +226,8 @@ def _target_options(machine: str | None) -> tuple[str, ...]:
 
 
 def _problem(output: str) -> str:
-    if without_wheel := re.search(r"Wheels are required for `([^`]+)`", output):
-        return f"{without_wheel[1]} has no wheel in the allowed versions; allow others, or {_BUILD_IT}"
+    if without_wheel := _WITHOUT_WHEEL.search(output):
+        return f"{without_wheel[1]} has no wheel in the allowed versions; {WITHOUT_WHEEL}"
     cause, *hints = output.partition("cause:")[2].split("hint:") if "cause:" in output else [output]
     text = _one_line(cause)
     if re.search(r"not found in the (package registry|provided package locations|cache)", text):
@@ -184,11 +246,6 @@ def _one_line(output: str) -> str:
     return sentences.bounded(" ".join(output.replace("error: ", "").split()), 600).rstrip(".")
 
 
-def _files(package: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    files = [*package.get("wheels", ()), *([package["archive"]] if "archive" in package else ())]
-    return [file for file in files if _name(file).endswith(".whl")]
-
-
 def _name(file: Mapping[str, Any]) -> str:
     path = file.get("path") or urllib.parse.unquote(urllib.parse.urlsplit(file["url"]).path)
     return str(file.get("name") or Path(path).name)
@@ -199,4 +256,8 @@ def _wheel(package: Mapping[str, Any], file: Mapping[str, Any], beside: Path) ->
     if isinstance(source, str) and source.startswith("file:"):
         source = Path(urllib.request.url2pathname(urllib.parse.urlsplit(source).path))
     sha256 = file.get("hashes", {}).get("sha256", "").lower()
-    return Wheel(package["name"], package["version"], _name(file), source, sha256, file.get("size"))
+    name, archive = _name(file), ""
+    if not name.endswith(".whl"):
+        stem = f"{package['name'].replace('-', '_')}-{package['version']}"
+        name, archive = f"{stem}-{BUILD_TAG}-py3-none-any.whl", Path(name).name
+    return Wheel(package["name"], package["version"], name, source, sha256, file.get("size"), archive)

@@ -23,7 +23,7 @@ from federation.apps import lock as locks
 from federation.kube import client
 from federation.system import scratch
 from federation.wire import assignments
-from hanse.apps import blobs, cache, packing, signature_files
+from hanse.apps import blobs, cache, packing, resolver, signature_files
 from hanse.edge import edge_manifests, installed, package_lists
 from hanse.session import kube_api
 from hanse.session.errors import Refused
@@ -257,7 +257,9 @@ def _brought(session: Session, trial: _Trial, fetches_licences: bool) -> dict[st
     if fetches_licences:
         if trial.directory is None:
             raise Refused("licences are fetched only for an app's directory; name it in spec.app.source.path")
-        blobs.fetch(session, trial.directory, [package.wheels[0] for package in trial.lock.packages])
+        wheels = [package.wheels[0] for package in trial.lock.packages]
+        # To build a wheel runs code, which the owner has not approved yet.
+        blobs.fetch(session, trial.directory, [wheel for wheel in wheels if not resolver.is_built(wheel)])
     return package_lists.of_lock(trial.lock, cache.root() / "blobs")
 
 

@@ -31,6 +31,11 @@ class Index:
         name, content = wheels.wheel(*arguments, **options)
         self.files[name] = content
 
+    def add_source(self, *arguments: Any, **options: Any) -> None:
+        """Add a source archive: see `wheels.source_archive`."""
+        name, content = wheels.source_archive(*arguments, **options)
+        self.files[name] = content
+
     def variables(self, cache: Path) -> dict[str, str]:
         """Return the variables with which Hanse and uv know only this index, and have empty caches."""
         return {

@@ -5,10 +5,12 @@ from __future__ import annotations
 import dataclasses
 import json
 import os
+import platform
 import re
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 from typer import testing
@@ -147,6 +149,61 @@ def test_a_wheel_beside_the_app_is_a_source(tmp_path: Path, session: Session) ->
     shutil.rmtree(cache.root())
     with environments.of_app(session, app) as directory:
         assert installed_in(directory) == {"ours": "1.0"}
+
+
+def test_an_app_can_leave_a_processor_out(tmp_path: Path, session: Session) -> None:
+    app = write_app(tmp_path, "curves")
+    locking.write(session, app)
+    write_app(tmp_path, "curves", more='[tool.hanse]\nmachines = ["aarch64"]')
+    locking.ensure(session, app, IMAGES)
+    assert locking.check(app).machines == ("aarch64",)
+    with pytest.raises(Refused, match='must list "x86_64" or "aarch64", or both'):
+        locking.write(session, write_app(tmp_path, "curves", more='[tool.hanse]\nmachines = ["arm"]'))
+
+
+def test_a_source_package_is_built_and_another_machine_builds_the_same_wheel(
+    tmp_path: Path,
+    session: Session,
+    notes: Notes,
+    index: package_index.Index,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    index.add_source("ancient", requires=["curves"])
+    index.add("modern", requires=["ancient"])
+    app = write_app(tmp_path, "modern")
+    lock = locking.write(session, app)
+    assert lock.machines == locks.MACHINES
+    assert notes.text.count("building a wheel of ancient from source") == 1
+
+    shutil.rmtree(tmp_path / "cache")
+    monkeypatch.setenv("BUILD_LOG", str(tmp_path / "built"))
+    blobs.fetch(session, app, [blob for blob in lock.blobs if not resolver.is_built(blob)])
+    assert not (tmp_path / "built").exists(), "an owner who fetches the other wheels runs no code"
+    with environments.of_app(session, app) as directory:
+        assert installed_in(directory) == {"ancient": "1.0", "curves": "1.0", "modern": "1.0"}
+    assert (tmp_path / "built").exists()
+
+    shutil.rmtree(tmp_path / "cache")
+    index.add_source("ancient", files={"ancient.py": "changed = True"}, requires=["curves"])
+    with pytest.raises(Refused, match="gives another wheel on this machine"):
+        blobs.fetch(session, app, lock.blobs)
+
+
+@pytest.mark.parametrize(
+    ("options", "want"),
+    [
+        ({"more": {"src/fast.c": ""}}, r"is not pure Python \(fast.c\)"),
+        ({"files": {"ancient/fast.so": ""}}, r"is not pure Python \(ancient/fast.so\)"),
+        ({"tag": f"py3-none-linux_{platform.machine()}"}, "is not pure Python"),
+        ({"more": {"backend.py": "raise SystemExit('no compiler')"}}, r"cannot be built \(no compiler\)"),
+    ],
+)
+def test_other_source_packages_are_refused(
+    tmp_path: Path, session: Session, index: package_index.Index, options: dict[str, Any], want: str
+) -> None:
+    index.add_source("ancient", **options)
+    with pytest.raises(Refused, match=f"^ancient .*{want}.*into an image$"):
+        locking.write(session, write_app(tmp_path, "ancient"))
 
 
 def test_an_app_that_lacks_nothing_keeps_its_digest(tmp_path: Path, session: Session, notes: Notes) -> None:
