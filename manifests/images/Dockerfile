@@ -122,7 +122,7 @@ COPY --from=source /hanse /usr/local/lib/python3.11/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "coordinator.aggregator"]
 
-# Pretrained models belong into the directory that HF_HUB_CACHE names: see simulations/clinic-lora/Dockerfile.
+# Pretrained models belong into the directory that HF_HUB_CACHE names, unless the app declares them.
 FROM runtime AS client-transformers
 ENV HF_HUB_CACHE=/usr/share/huggingface/hub
 COPY --from=packages-torch /packages-torch /usr/local/lib/python3.11/site-packages

@@ -3,22 +3,24 @@
 from __future__ import annotations
 
 import json
+import shutil
 from pathlib import Path
 
 import pytest
 
+from hanse.apps import locking
 from tests.process import running
 
 pytestmark = [pytest.mark.torch, pytest.mark.process]
 
 
-def test_three_clinics_adapt_a_language_model(tmp_path: Path) -> None:
-    """The first run on a machine downloads the base model, which has 90 MB."""
+def test_three_clinics_adapt_a_language_model(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The first run on a machine downloads the base model, which has 90 MB. The app itself is offline."""
     pytest.importorskip("peft", reason="run `make test-torch`, which installs it")
+    monkeypatch.setenv(locking.AUTOMATIC, "1")
+    clinic = shutil.copytree(running.ROOT / "simulations/clinic-lora", tmp_path / "clinic-lora")
     settings = ("--set", "spec.app.runConfig.num-server-rounds=2", "--timeout", "86400", "-o", "json")
-    run = running.Run(
-        tmp_path, "simulate", running.ROOT / "simulations/clinic-lora", *settings, as_installed=True
-    )
+    run = running.Run(tmp_path, "simulate", clinic, "--offline", *settings, as_installed=True)
     try:
         assert run.wait() == 0, run.diagnostics()
     finally:

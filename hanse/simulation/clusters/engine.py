@@ -131,7 +131,7 @@ class Simulation:
     def _images(self) -> tuple[Path, Images]:
         additional = objects.images_for(self._plan)
         models: list[Path] = []
-        if additional == images.WITH_TRANSFORMERS:
+        if additional == images.WITH_TRANSFORMERS and not objects.brings_models(self._plan):
             models = objects.models_for(self._plan, os.environ)
             if not models:
                 self._view.note(

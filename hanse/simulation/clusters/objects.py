@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from federation.apps import bundle, config
+from federation.apps import lock as locks
 from federation.apps.errors import AppError
 from hanse.apps import on_clusters, packing, server_data, signature_files
 from hanse.lab.images import targets
@@ -46,6 +47,12 @@ def images_for(scenario: Scenario) -> tuple[str, ...]:
         str(dependency).strip() for dependency in project.get("project", {}).get("dependencies", [])
     ]
     return next((names for package, names in _NEEDED if any(map(package.match, dependencies))), ())
+
+
+def brings_models(scenario: Scenario) -> bool:
+    """Whether the app's lock has pretrained models. Raises: AppError, OSError."""
+    lock = None if scenario.app_directory is None else locks.of_directory(scenario.app_directory)
+    return lock is not None and bool(lock.models)
 
 
 def models_for(scenario: Scenario, variables: Mapping[str, str]) -> list[Path]:

@@ -43,7 +43,7 @@ def test_the_packed_app_has_all_its_modules() -> None:
     """The data stay at the clinics, and the base model is not packed."""
     packed = bundle.pack(CLINIC / "app")
     modules = {f"clinic/{name}.py" for name in ("__init__", "client_app", "data", "model", "server_app")}
-    assert set(bundle.read(packed.data)) == {"pyproject.toml", *modules}
+    assert set(bundle.read(packed.data)) - {bundle.LOCK_FILE} == {"pyproject.toml", *modules}
     assert packed.left_out == ()
     assert config.load(CLINIC / "app").client_app == "clinic.client_app:app"
 

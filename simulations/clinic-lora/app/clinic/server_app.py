@@ -14,7 +14,7 @@ def main(grid: Grid, context: Context) -> None:
     """Average the clinics' adapters, weighted by their notes."""
     first = model.new(context.run_config)
     first.peft_config["default"].save_pretrained(".")  # adapter_config.json, which is stored with the model
-    FedAvg(fraction_train=1.0, fraction_evaluate=1.0).start(
+    FedAvg(min_train_nodes=1, min_evaluate_nodes=1, min_available_nodes=1).start(
         grid=grid,
         initial_arrays=ArrayRecord(model.trained(first)),
         num_rounds=int(context.run_config["num-server-rounds"]),
