@@ -13,6 +13,7 @@ import importlib.resources
 import re
 import tomllib
 from collections.abc import Mapping
+from typing import Any
 
 from Crypto.Util import asn1
 from cryptography import exceptions, x509
@@ -189,11 +190,9 @@ def _load(certificate: bytes) -> _ChipCertificate:
     """AMD gives every chip the serial number 0. RFC 5280 forbids that, and cryptography will refuse it."""
     if pem := re.search(rb"-----BEGIN CERTIFICATE-----([^-]*)-----END", certificate):
         certificate = base64.b64decode(pem[1])
-    whole = asn1.DerSequence().decode(certificate, nr_elements=3)
+    whole: Any = asn1.DerSequence().decode(certificate, nr_elements=3)
     signed = whole[0]
-    if not isinstance(signed, bytes):
-        raise TypeError("the certificate begins with a number")
-    content = asn1.DerSequence().decode(signed)
+    content: Any = asn1.DerSequence().decode(signed)
     content[1] = 1  # the serial number follows the version
     whole[0] = content.encode()
     return _ChipCertificate(x509.load_der_x509_certificate(whole.encode()), signed)

@@ -21,7 +21,7 @@ from federation.models.training_view import Training
 from federation.system import version
 from hanse.backup import archives, contents, exporting
 from hanse.backup.exporting import CLUSTER, TRAINING
-from hanse.doctor import common_checks, findings
+from hanse.doctor import findings, requirements
 from hanse.session import kube_api, pods
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
@@ -80,7 +80,7 @@ async def _check_hub(api: client.Client, archive: archives.Archive, authority: s
     if not await api.may("patch", TRAINING, subresource="status"):
         raise Refused("you may not write statuses; ask the cluster's administrator to run this")
     definition = await api.get("CustomResourceDefinition", "federatedtrainings.hanse.dev")
-    if f".status.{runs.ORIGINAL_UID}" not in common_checks.fields_of(definition):
+    if f".status.{runs.ORIGINAL_UID}" not in requirements.fields_of(definition):
         raise Refused(f"this hub is too old to import; upgrade it to {version.version()} first")
     secret = await stores.find(api, *authority) or {}
     if secret.get("data", {}).get("tls.key") not in (None, archive.authority["tls.key"]):
