@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
-from federation.system import durable, operating_system
+from federation.system import durable
 from federation.trust import certificates, keys
 
 KEY_NAME: Final = "tls.key"
@@ -69,6 +69,18 @@ class Material:
             raise CredentialsUnusable(str(error)) from error
 
 
+_is_durable = True
+
+
+def stop_syncing() -> None:
+    """Let this process write credentials without waiting for the disk, which takes five syncs each time.
+
+    It is for a process whose credentials nobody reads after a power failure.
+    """
+    global _is_durable
+    _is_durable = False
+
+
 def write(path: Path, material: Material) -> None:
     """Replace the current version atomically. The directory gets mode 0700, the files 0600.
 
@@ -85,7 +97,7 @@ def write(path: Path, material: Material) -> None:
         try:
             for name, content in material.files.items():
                 _write_private(fresh / name, content)
-            durable.sync(fresh)
+            _sync(*fresh.iterdir(), fresh)
             fresh.rename(version)
         except OSError:
             # remove the partial version, for example from a full disk
@@ -96,7 +108,7 @@ def write(path: Path, material: Material) -> None:
     for name in (KEY_NAME, CHAIN_NAME, BUNDLE_NAME):
         if not (path / name).is_symlink():
             _link(path / name, f"{_LINK}/{name}")
-    durable.sync(path)
+    _sync(path)
     for left in path.glob("..*"):
         if left.is_dir() and not left.is_symlink() and left not in (version, before):
             shutil.rmtree(left, ignore_errors=True)
@@ -144,8 +156,12 @@ def _write_private(path: Path, content: bytes) -> None:
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     with os.fdopen(descriptor, "wb") as file:
         file.write(content)
-        file.flush()
-        operating_system.sync(file.fileno())
+
+
+def _sync(*paths: Path) -> None:
+    """All files are written before the first is synced, so that the file system can commit them together."""
+    for path in paths if _is_durable else ():
+        durable.sync(path)
 
 
 def _link(link: Path, target: str) -> None:

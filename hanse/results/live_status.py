@@ -21,7 +21,7 @@ FILE = "status.json"
 INTERVAL_SECONDS = 0.25
 """The shortest time between two writes."""
 
-SHARE_OF_TIME = 0.05
+SHARE_OF_TIME = 0.02
 """Writing takes at most this share of the time, also for a thousand clusters."""
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import errno
 import itertools
 import stat
+import subprocess
+import sys
 import threading
 from pathlib import Path
 
@@ -37,6 +39,31 @@ def test_reads_what_was_written(tmp_path: Path, versions: list[directory.Materia
     assert stored.exists()
     assert stored.identity() == ZURICH
     assert stored.expires_at() == stored.summary().not_after
+
+
+@pytest.mark.linux
+def test_all_files_are_written_before_the_first_sync(
+    tmp_path: Path, versions: list[directory.Material], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    files_at_sync = []
+    system_calls.before(
+        monkeypatch, "fsync", lambda _: files_at_sync.append(len([*tmp_path.glob("..*/*.*")]))
+    )
+    directory.write(tmp_path, versions[0])
+    assert files_at_sync[:4] == [3, 3, 3, 3]  # the three files, and their directory
+
+
+def test_a_process_can_write_without_syncs(tmp_path: Path, versions: list[directory.Material]) -> None:
+    program = f"""
+import os, pathlib
+from federation.trust import directory
+directory.stop_syncing()
+os.fsync = None
+directory.write(pathlib.Path({str(tmp_path / "copy")!r}), directory.read(pathlib.Path({str(tmp_path)!r})))
+"""
+    directory.write(tmp_path, versions[0])
+    subprocess.run([sys.executable, "-c", program], check=True)
+    assert directory.read(tmp_path / "copy") == versions[0]
 
 
 def test_only_the_owner_can_read(tmp_path: Path, versions: list[directory.Material]) -> None:
