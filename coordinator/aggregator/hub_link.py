@@ -31,9 +31,9 @@ log = logs.get_logger(__name__)
 REPORT_INTERVAL_SECONDS = 0.25
 """The shortest time between two reports. Users cannot read faster, and the hub needs 10 ms for each."""
 
-SECONDS_PER_CLUSTER = 0.001
+SECONDS_PER_CLUSTER = 0.005
 """The hub plans and writes the status of every cluster after a report. With a thousand clusters there is one
-report per second.
+report in five seconds, and the hub's work for each cluster is the same as with fifty.
 """
 
 FIRST_RETRY_SECONDS = 0.2

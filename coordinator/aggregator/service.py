@@ -52,6 +52,7 @@ QUIET_SECONDS, PING_ANSWER_SECONDS = 20, 10
 WINDOWS_BYTES = 8 * 1024 * 1024
 """How many bytes a few clients together may send ahead. By default, gRPC increases each client's window to
 many megabytes. A window takes memory only while the aggregator reads more slowly than its client sends.
+Many clients stay far below their windows, unless they are too old to pace (federation/wire/pacing.py).
 """
 
 WIDEST_WINDOW_BYTES = 4 * 1024 * 1024
@@ -68,6 +69,15 @@ memory grows with the number of clients. An idle connection needs 0.1 MB.
 
 SHORTEST_CHUNK_BYTES = 64 * 1024
 """Used from 32 clients on. Chunks of 32 KiB would take a third longer than these and save 4 MB."""
+
+
+MOST_CLUSTERS_WITHOUT_WAIT, WAIT_SECONDS_PER_CLUSTER = 16, 0.05
+"""With more clusters, a short confirmation waits about as long as a round of a small model takes."""
+
+
+def short_wait_seconds(clusters: int) -> float:
+    """Return how long the confirmation of a short transfer may wait; see federation/wire/confirmations.py."""
+    return WAIT_SECONDS_PER_CLUSTER * clusters if clusters > MOST_CLUSTERS_WITHOUT_WAIT else 0.0
 
 
 def chunk_bytes(clusters: int) -> int:
@@ -221,6 +231,7 @@ class Service:
             journal=self._journal,
             message_limits=wire_limits.MessageLimits(message_bytes=spec.communication.maximum_message_bytes),
             chunk_bytes=chunk_bytes(config.expected_clusters),
+            short_wait_seconds=short_wait_seconds(config.expected_clusters),
             certified_since=config.certified_since,
             settings=traffic_settings(spec.communication, config.listen_address, config.advertised_host),
             guest=self._guest,

@@ -25,12 +25,14 @@ from federation.telemetry import logs
 from federation.trust import calls, credentials, directory
 from federation.wire import (
     codec,
+    confirmations,
     denials,
     differences,
     encoders,
     exchange_call,
     frames,
     outbox,
+    pacing,
     protocol,
     texts,
     transfers,
@@ -82,6 +84,7 @@ class _Arriving:
     received: dict[bytes, bytes] = field(default_factory=dict)
     cached: dict[bytes, bytes] = field(default_factory=dict)
     needs_held: bool = False
+    total_bytes: int = 0
     reported_at: float = 0.0
 
 
@@ -136,6 +139,7 @@ class ExchangeLink:
         self._frame_queue = outbox.FrameQueue(self._outbox, lambda begin: pb.ClientFrame(begin=begin))
         self._loop = loop or asyncio.new_event_loop()
         self._wake = asyncio.Event()
+        self._confirmations = confirmations.Confirmations(self._frame_queue, self._wake.set)
         self._failure: pb.ClientFailure | None = None
         self._retry_seconds = FIRST_RETRY_SECONDS
         self._sessions: asyncio.Task[End] | None = None
@@ -280,7 +284,9 @@ class ExchangeLink:
             warm=True,
             knows_differences=True,
             reports_positions=True,
+            can_pace=True,
         )
+        greeted_at = self._loop.time()
         await call.write([pb.ClientFrame(hello=hello)])
         opening = await call.read()
         if opening is grpc.aio.EOF:
@@ -295,7 +301,9 @@ class ExchangeLink:
         receiving = first.welcome.receiving if first.welcome.HasField("receiving") else None
         self.encoding, self._reports_positions = first.welcome.encoding, first.welcome.wants_positions
         waiting = self._outbox.waiting
-        self._outbox.link_up(receiving, chunk_bytes=first.welcome.chunk_bytes)
+        pace = pacing.agreed(first.welcome, greeted_at, self._loop.time)
+        self._outbox.link_up(receiving, chunk_bytes=first.welcome.chunk_bytes, pace=pace)
+        self._confirmations.short_wait_seconds = first.welcome.short_wait_seconds
         # its confirmation was lost with an earlier connection
         for transfer_id in sorted(waiting - self._outbox.waiting):
             self._on_confirmed(transfer_id)
@@ -342,8 +350,12 @@ class ExchangeLink:
                 self.encoding = frame.encoding
             case "begin":
                 self._arriving.needs_held = frame.begin.needs_held
+                self._arriving.total_bytes = frame.begin.total_bytes
                 self._arriving.reported_at = self._loop.time()
                 self._act(self._incoming.begin(frame.begin))
+            case "arrived":
+                self._outbox.arrived(frame.arrived)
+                self._wake.set()
             case "received":
                 if self._outbox.received(frame.received):
                     failpoints.reach("client.reply-confirmed")
@@ -416,9 +428,4 @@ class ExchangeLink:
 
     def _confirm(self, transfer_id: str) -> None:
         received = pb.TransferReceived(transfer_id=transfer_id)
-        self._frame_queue.defer(pb.ClientFrame(received=received))
-        self._loop.call_later(outbox.DEFER_SECONDS, self._send_confirmations)
-
-    def _send_confirmations(self) -> None:
-        if self._frame_queue.due():
-            self._wake.set()
+        self._confirmations.add(pb.ClientFrame(received=received), self._arriving.total_bytes)

@@ -11,6 +11,8 @@ and after it receives a model. Without glibc this module does nothing.
 
 from __future__ import annotations
 
+import gc
+
 from federation.system import operating_system
 
 MAPPED_BLOCK_BYTES = 16 * 1024 * 1024
@@ -29,6 +31,9 @@ ARENAS = 1
 freed. Rounds take as long as with two (1 and 100 MB).
 """
 
+YOUNG_OBJECTS, YOUNG_OBJECTS_PER_CLUSTER = 700, 100
+"""After this many new objects, Python's garbage collector runs. The first number is Python's default."""
+
 _M_TRIM_THRESHOLD = -1
 _M_MMAP_THRESHOLD = -3
 _M_ARENA_MAX = -8
@@ -46,6 +51,15 @@ def return_large_blocks(arenas: int | None = ARENAS, kept_free_bytes: int = KEPT
     if arenas is not None:
         settings.append((_M_ARENA_MAX, arenas))
     return all([mallopt(name, value) for name, value in settings])
+
+
+def collect_for(clusters: int) -> None:
+    """Let the objects of one message to each cluster die before the garbage collector visits them.
+
+    Otherwise they count as old. Each cluster then causes more collections of all objects, and makes each one
+    longer, so the cost of a round grows with the square of the clusters.
+    """
+    gc.set_threshold(max(YOUNG_OBJECTS, YOUNG_OBJECTS_PER_CLUSTER * clusters))
 
 
 def return_free_pages() -> bool:

@@ -715,7 +715,7 @@ class ClientFrame(_message.Message):
     def __init__(self, hello: _Optional[_Union[ClientHello, _Mapping]] = ..., begin: _Optional[_Union[TransferBegin, _Mapping]] = ..., chunk: _Optional[_Union[TransferChunk, _Mapping]] = ..., received: _Optional[_Union[TransferReceived, _Mapping]] = ..., failure: _Optional[_Union[ClientFailure, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., arrived: _Optional[_Union[TransferPosition, _Mapping]] = ...) -> None: ...
 
 class AggregatorFrame(_message.Message):
-    __slots__ = ("welcome", "begin", "chunk", "received", "goodbye", "withdrawn", "encoding")
+    __slots__ = ("welcome", "begin", "chunk", "received", "goodbye", "withdrawn", "encoding", "arrived")
     WELCOME_FIELD_NUMBER: _ClassVar[int]
     BEGIN_FIELD_NUMBER: _ClassVar[int]
     CHUNK_FIELD_NUMBER: _ClassVar[int]
@@ -723,6 +723,7 @@ class AggregatorFrame(_message.Message):
     GOODBYE_FIELD_NUMBER: _ClassVar[int]
     WITHDRAWN_FIELD_NUMBER: _ClassVar[int]
     ENCODING_FIELD_NUMBER: _ClassVar[int]
+    ARRIVED_FIELD_NUMBER: _ClassVar[int]
     welcome: ClientWelcome
     begin: TransferBegin
     chunk: TransferChunk
@@ -730,26 +731,29 @@ class AggregatorFrame(_message.Message):
     goodbye: Goodbye
     withdrawn: MessageWithdrawn
     encoding: ReplyEncoding
-    def __init__(self, welcome: _Optional[_Union[ClientWelcome, _Mapping]] = ..., begin: _Optional[_Union[TransferBegin, _Mapping]] = ..., chunk: _Optional[_Union[TransferChunk, _Mapping]] = ..., received: _Optional[_Union[TransferReceived, _Mapping]] = ..., goodbye: _Optional[_Union[Goodbye, _Mapping]] = ..., withdrawn: _Optional[_Union[MessageWithdrawn, _Mapping]] = ..., encoding: _Optional[_Union[ReplyEncoding, _Mapping]] = ...) -> None: ...
+    arrived: TransferPosition
+    def __init__(self, welcome: _Optional[_Union[ClientWelcome, _Mapping]] = ..., begin: _Optional[_Union[TransferBegin, _Mapping]] = ..., chunk: _Optional[_Union[TransferChunk, _Mapping]] = ..., received: _Optional[_Union[TransferReceived, _Mapping]] = ..., goodbye: _Optional[_Union[Goodbye, _Mapping]] = ..., withdrawn: _Optional[_Union[MessageWithdrawn, _Mapping]] = ..., encoding: _Optional[_Union[ReplyEncoding, _Mapping]] = ..., arrived: _Optional[_Union[TransferPosition, _Mapping]] = ...) -> None: ...
 
 class ClientHello(_message.Message):
-    __slots__ = ("protocol", "held", "receiving", "warm", "knows_differences", "reports_positions")
+    __slots__ = ("protocol", "held", "receiving", "warm", "knows_differences", "reports_positions", "can_pace")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     HELD_FIELD_NUMBER: _ClassVar[int]
     RECEIVING_FIELD_NUMBER: _ClassVar[int]
     WARM_FIELD_NUMBER: _ClassVar[int]
     KNOWS_DIFFERENCES_FIELD_NUMBER: _ClassVar[int]
     REPORTS_POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    CAN_PACE_FIELD_NUMBER: _ClassVar[int]
     protocol: ProtocolRange
     held: _containers.RepeatedScalarFieldContainer[bytes]
     receiving: TransferPosition
     warm: bool
     knows_differences: bool
     reports_positions: bool
-    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., held: _Optional[_Iterable[bytes]] = ..., receiving: _Optional[_Union[TransferPosition, _Mapping]] = ..., warm: _Optional[bool] = ..., knows_differences: _Optional[bool] = ..., reports_positions: _Optional[bool] = ...) -> None: ...
+    can_pace: bool
+    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., held: _Optional[_Iterable[bytes]] = ..., receiving: _Optional[_Union[TransferPosition, _Mapping]] = ..., warm: _Optional[bool] = ..., knows_differences: _Optional[bool] = ..., reports_positions: _Optional[bool] = ..., can_pace: _Optional[bool] = ...) -> None: ...
 
 class ClientWelcome(_message.Message):
-    __slots__ = ("protocol", "node_id", "run_id", "receiving", "chunk_bytes", "encoding", "wants_positions")
+    __slots__ = ("protocol", "node_id", "run_id", "receiving", "chunk_bytes", "encoding", "wants_positions", "paces", "short_wait_seconds")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     RUN_ID_FIELD_NUMBER: _ClassVar[int]
@@ -757,6 +761,8 @@ class ClientWelcome(_message.Message):
     CHUNK_BYTES_FIELD_NUMBER: _ClassVar[int]
     ENCODING_FIELD_NUMBER: _ClassVar[int]
     WANTS_POSITIONS_FIELD_NUMBER: _ClassVar[int]
+    PACES_FIELD_NUMBER: _ClassVar[int]
+    SHORT_WAIT_SECONDS_FIELD_NUMBER: _ClassVar[int]
     protocol: int
     node_id: int
     run_id: int
@@ -764,7 +770,9 @@ class ClientWelcome(_message.Message):
     chunk_bytes: int
     encoding: ReplyEncoding
     wants_positions: bool
-    def __init__(self, protocol: _Optional[int] = ..., node_id: _Optional[int] = ..., run_id: _Optional[int] = ..., receiving: _Optional[_Union[TransferPosition, _Mapping]] = ..., chunk_bytes: _Optional[int] = ..., encoding: _Optional[_Union[ReplyEncoding, _Mapping]] = ..., wants_positions: _Optional[bool] = ...) -> None: ...
+    paces: bool
+    short_wait_seconds: float
+    def __init__(self, protocol: _Optional[int] = ..., node_id: _Optional[int] = ..., run_id: _Optional[int] = ..., receiving: _Optional[_Union[TransferPosition, _Mapping]] = ..., chunk_bytes: _Optional[int] = ..., encoding: _Optional[_Union[ReplyEncoding, _Mapping]] = ..., wants_positions: _Optional[bool] = ..., paces: _Optional[bool] = ..., short_wait_seconds: _Optional[float] = ...) -> None: ...
 
 class ReplyEncoding(_message.Message):
     __slots__ = ("differences", "rounded")

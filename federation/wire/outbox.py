@@ -24,7 +24,7 @@ import itertools
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Generic, TypeVar
 
-from federation.wire import codec, frames, limits, texts, transfers
+from federation.wire import codec, frames, limits, pacing, texts, transfers
 from federation.wire import hanse_pb2 as pb
 
 Frame = pb.TransferBegin | frames.Chunk
@@ -99,6 +99,7 @@ class Outbox:
         self._cached: frozenset[bytes] = frozenset()
         self._receiving: pb.TransferPosition | None = None
         self._chunk_bytes = 0
+        self._pace: pacing.Pace | None = None
         self._linked = False
 
     @property
@@ -142,6 +143,11 @@ class Outbox:
             self._remember(frame.transfer_id)
         return waited
 
+    def arrived(self, position: pb.TransferPosition) -> None:
+        """Process the receiver's report. Afterwards there may be more to send."""
+        if self._pace is not None:
+            self._pace.arrived(position)
+
     def _forget(self, message_id: str) -> None:
         self._waiting.pop(message_id, None)
         self._begun.pop(message_id, None)
@@ -170,15 +176,20 @@ class Outbox:
             self._dropped_id = message_id
 
     def link_up(
-        self, receiving: pb.TransferPosition | None, cached: Iterable[bytes] = (), chunk_bytes: int = 0
+        self,
+        receiving: pb.TransferPosition | None,
+        cached: Iterable[bytes] = (),
+        chunk_bytes: int = 0,
+        pace: pacing.Pace | None = None,
     ) -> None:
         """Start a new connection with what the receiver announced. If `receiving` is empty, it has received
         nothing.
 
         chunk_bytes: the longest chunk for this connection; 0 for any.
+        pace: holds chunks back until the receiver reports earlier ones with `arrived`.
         """
         self._linked = True
-        self._chunk_bytes = chunk_bytes
+        self._chunk_bytes, self._pace = chunk_bytes, pace
         self._cached = frozenset(cached)
         self._receiving = receiving if receiving is not None and receiving.transfer_id else None
         self._frames = None
@@ -207,7 +218,11 @@ class Outbox:
                         return None
                     self._abandon(transfer)
                     continue
+                if self._pace is not None and not self._pace.has_room:
+                    return None
                 frame = next(self._frames, None)
+                if self._pace is not None and isinstance(frame, frames.Chunk):
+                    self._pace.sent(frame)
                 if frame is None or (isinstance(frame, frames.Chunk) and frame.end == transfer.total_bytes):
                     self._sent()
                 if frame is not None:
@@ -248,6 +263,8 @@ class Outbox:
         self._begun[message_id] = transfer
         self._offered.add(message_id)
         self._fresh = False
+        if self._pace is not None:
+            self._pace.begin(message_id)
         encoders = self._encoders(message, self._cached)
         begin = transfer.begin(receiving)
         begin.needs_held = self._needs_held = self._receiver_holds and bool(encoders)
@@ -289,12 +306,16 @@ class FrameQueue(Generic[_Frame]):
         """Whether a frame is queued that is not part of a message transfer."""
         return bool(self._urgent or self._deferred)
 
+    @property
+    def has_deferred(self) -> bool:
+        return bool(self._deferred)
+
     def send(self, frame: _Frame) -> None:
         """Send a frame as soon as possible, before the rest of a message that is being sent."""
         self._urgent.append(texts.fitted(frame, SMALL_BYTES))
 
     def defer(self, frame: _Frame) -> None:
-        """Send a frame together with the next ones. Call `due` after DEFER_SECONDS."""
+        """Send a frame together with the next ones. `confirmations` decides when to call `due`."""
         self._deferred.append(frame)
 
     def due(self) -> bool:

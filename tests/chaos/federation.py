@@ -88,7 +88,7 @@ class RunProcesses:
         self._plan = plan
         self._hosts = hosts
         self.checkouts: dict[str, Path] = {}
-        """Another version for the coordinator or an edge. It needs a federation without a fork server."""
+        """Another version for the coordinator or an edge."""
         # What spoils an interpreter does so as it starts, and a fork is one that has started.
         self._fork_server = "" if self._needs_sitecustomize else fork_server
         self._scenario = scenario.write(places, plan.shape)
@@ -207,7 +207,7 @@ class RunProcesses:
             self._places.logs,
             read_stdout=is_hub,
             extra=extra,
-            server=self._fork_server,
+            server="" if name in self.checkouts else self._fork_server,
         )
         self._tasks.append(asyncio.create_task(self._watch_hub() if is_hub else self._watch_agent(name)))
 

@@ -332,6 +332,7 @@ class Federation:
             journal=self.journal,
             message_limits=self._message_limits,
             chunk_bytes=self._chunk_bytes,
+            short_wait_seconds=service.short_wait_seconds(self._clusters),
             certified_since=self._certified_since,
             settings=traffic.Settings(self._encoding, self._is_rounded),
             guest=self.guest,

@@ -15,13 +15,15 @@ pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
 PLAN = faults.Plan(1, faults.Shape(edges=2, rounds=3, model_bytes=3_000_000), ())
 
 
-async def train(root: Path, checkouts: dict[str, Path]) -> tuple[str, int]:
+async def train(
+    root: Path, checkouts: dict[str, Path], plan: faults.Plan = PLAN, fork_server: str = ""
+) -> tuple[str, int]:
     """Return the model's digest and the number of gates."""
     await asyncio.to_thread(root.mkdir)
     places = scenario.Places(root)
-    run = federation.RunProcesses(places, PLAN, federation.Hosts.of(0), "")
+    run = federation.RunProcesses(places, plan, federation.Hosts.of(0), fork_server)
     run.checkouts = checkouts
-    injection.Injector(places, PLAN, run).prepare()
+    injection.Injector(places, plan, run).prepare()
     try:
         await run.start()
         await run.ended()
@@ -45,3 +47,14 @@ async def test_a_mixed_federation_gives_the_released_model(
     assert gates == 2 * old_gates
     assert await train(tmp_path / "old-hub", {"coordinator": old}) == (model, 2)
     assert await train(tmp_path / "old-edge", {"edge-1": old}) == (model, 1 + old_gates)
+
+
+@pytest.mark.timeout(900)
+async def test_a_release_that_does_not_pace_uploads_trains_among_many_edges(
+    tmp_path: Path, fork_server: str
+) -> None:
+    """From eight edges on, today's aggregator asks them to pace."""
+    old = earlier_releases.checkout(earlier_releases.WITH_GATES, tmp_path)
+    plan = faults.Plan(1, faults.Shape(edges=8, rounds=2, model_bytes=2_000_000), ())
+    with_old_edge = await train(tmp_path / "old-edge", {"edge-1": old}, plan, fork_server)
+    assert await train(tmp_path / "old-hub", {"coordinator": old}, plan, fork_server) == with_old_edge

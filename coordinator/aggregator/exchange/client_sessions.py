@@ -18,7 +18,7 @@ from coordinator.aggregator.journal import partial_replies, segments
 from coordinator.aggregator.updates import incoming
 from federation.system import tasks
 from federation.telemetry import logs
-from federation.wire import codec, differences, frames, outbox, transfers
+from federation.wire import codec, confirmations, differences, frames, outbox, pacing, transfers
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
 
@@ -151,7 +151,11 @@ class Session:
         write: Callable[[Sequence[frames.Outgoing]], Any],
         driver: driver_module.Driver,
         traffic: traffic_module.Traffic,
+        *,
+        paces: bool,
+        short_wait_seconds: float,
     ) -> None:
+        """paces, short_wait_seconds: see ClientWelcome."""
         self._client = client
         self._write = write
         self._driver = driver
@@ -160,6 +164,12 @@ class Session:
         self._ended = asyncio.Event()
         self._frame_queue = outbox.FrameQueue(client.outbox, lambda begin: pb.AggregatorFrame(begin=begin))
         self._wake = asyncio.Event()
+        self._confirmations = confirmations.Confirmations(self._frame_queue, self._wake.set)
+        self._confirmations.short_wait_seconds = short_wait_seconds
+        self._arrivals = pacing.Arrivals(client.chunk_bytes) if paces else None
+        self._arrived: pb.TransferPosition | None = None
+        """The next report. Only the latest waits, because a client may never read them."""
+        self._reply_bytes = 0
         self._terminating = False
         self.open = True
 
@@ -173,6 +183,8 @@ class Session:
             chunk_bytes=self._client.chunk_bytes,
             encoding=self._encoding,
             wants_positions=True,
+            paces=self._arrivals is not None,
+            short_wait_seconds=self._confirmations.short_wait_seconds,
         )
         if (part := self._client.incoming.part) is not None:
             welcome.receiving.preamble = part.head[: codec.PREAMBLE_BYTES]
@@ -202,11 +214,17 @@ class Session:
         received = pb.TransferReceived(transfer_id=outbox.reply_id(message_id))
         self.traffic.reply_confirmed(received.transfer_id)
         self.announce_encoding()
-        self._frame_queue.defer(pb.AggregatorFrame(received=received))
-        asyncio.get_running_loop().call_later(outbox.DEFER_SECONDS, self._send_confirmations)
+        self._confirmations.add(pb.AggregatorFrame(received=received), self._reply_bytes)
 
-    def _send_confirmations(self) -> None:
-        if self._frame_queue.due():
+    def receiving(self, frame: pb.TransferBegin | frames.Chunk) -> None:
+        """Note a frame of a reply. A refused reply counts too, because its sender waits for the reports."""
+        self.traffic.receiving(frame)
+        if not isinstance(frame, frames.Chunk):
+            self._reply_bytes = frame.total_bytes
+            if self._arrivals is not None:
+                self._arrivals.begin(frame.transfer_id)
+        elif self._arrivals is not None and (position := self._arrivals.count(frame)) is not None:
+            self._arrived = position
             self._wake.set()
 
     def withdraw(self, message_id: str) -> None:
@@ -245,6 +263,9 @@ class Session:
         while (self.open or self._frame_queue) and not reader.done():
             self._wake.clear()
             is_active = self.open and not self._terminating
+            if self._arrived is not None and is_active:
+                self._frame_queue.send(pb.AggregatorFrame(arrived=self._arrived))
+                self._arrived = None
             together = self._frame_queue.next(messages=is_active)
             if together:
                 self.traffic.sending(together)

@@ -28,7 +28,7 @@ from coordinator.aggregator.updates import checks, drift, incoming, verification
 from federation.api import reasons
 from federation.flower import host
 from federation.flower import messages as flower_messages
-from federation.system import failpoints
+from federation.system import allocator, failpoints
 from federation.telemetry import logs
 from federation.trust import certificates, interceptors
 from federation.trust import identity as identities
@@ -53,6 +53,9 @@ HELD_MODEL_BYTES = 16 * 1024 * 1024
 then, so it is determined at once.
 """
 
+LONGEST_PACED_CHUNK_BYTES = 256 * 1024
+"""With longer chunks there are fewer than eight clients, whose windows together are small enough."""
+
 HELLO_SECONDS = 10.0
 """How long a client may take to send its hello. Clients send it as soon as the stream is open."""
 
@@ -71,6 +74,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         journal: database.Journal,
         message_limits: wire_limits.MessageLimits,
         chunk_bytes: int = wire_limits.CHUNK_BYTES,
+        short_wait_seconds: float = 0.0,
         certified_since: float = 0.0,
         settings: traffic.Settings | None = None,
         guest: guests.Guest | None = None,
@@ -80,6 +84,7 @@ class Exchange(pb_grpc.ExchangeServicer):
 
         node_of: returns the node id of a cluster.
         chunk_bytes: the longest chunk in both directions.
+        short_wait_seconds: how long the confirmation of a short message or reply may wait.
         certified_since: clients with older certificates (Unix seconds) are denied.
         settings: how arrays travel; None: plain and exact.
         blobs: the app's wheels and files; None if edges need none.
@@ -95,6 +100,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         self._room = journal.disk_space
         self._limits = message_limits
         self._chunk_bytes = chunk_bytes
+        self._short_wait_seconds = short_wait_seconds
         self._certified_since = certified_since
         self._clients: dict[str, client_sessions.Client] = {}
         self._settings = settings or traffic.Settings()
@@ -123,6 +129,7 @@ class Exchange(pb_grpc.ExchangeServicer):
     def expect(self, clusters: Iterable[str]) -> None:
         """Set which clusters may open a session. Before the first call all may."""
         self._expected = frozenset(clusters)
+        allocator.collect_for(len(self._expected))
 
     def _admit(self, identity: identities.ClientIdentity, context: Any) -> None:
         """Raises: Denied unless the caller takes part in this training."""
@@ -186,7 +193,14 @@ class Exchange(pb_grpc.ExchangeServicer):
         client = self._client(identity.cluster)
         # First take over partly received replies: a restarted client gets its message again.
         self._feed(client, list)
-        session = client_sessions.Session(client, context.write, self._driver, self._traffic[client.cluster])
+        session = client_sessions.Session(
+            client,
+            context.write,
+            self._driver,
+            self._traffic[client.cluster],
+            paces=first.hello.can_pace and self._chunk_bytes <= LONGEST_PACED_CHUNK_BYTES,
+            short_wait_seconds=self._short_wait_seconds,
+        )
         session.traffic.link_up(first.hello)
         client.replace(session, first.hello)
         self._driver.connected(client.node, session)
@@ -269,7 +283,7 @@ class Exchange(pb_grpc.ExchangeServicer):
                 return
             if isinstance(frame, frames.Chunk):
                 self._progress.transferred(client.cluster, received=len(frame.data))
-                session.traffic.receiving(frame)
+                session.receiving(frame)
                 self._feed(client, functools.partial(client.incoming.chunk, frame))
                 if client.incoming.arrived_bytes >= client.keep_at:
                     self._keep_part(client)
@@ -282,7 +296,7 @@ class Exchange(pb_grpc.ExchangeServicer):
                     client.keep_at = client_sessions.KEPT_EACH_BYTES
                     answered = outbox.answered_by(client.transfer_id) or ""
                     client.request = self._driver.outgoing(answered, client.node)
-                    session.traffic.receiving(frame.begin)
+                    session.receiving(frame.begin)
                     failpoints.reach("aggregator.reply-begins")
                     self._feed(client, functools.partial(client.incoming.begin, frame.begin))
                 case "arrived":

@@ -24,7 +24,7 @@ from federation.api import cluster as cluster_api
 from federation.api import reasons
 from federation.kube import errors, events, object_watch, stores
 from federation.runtime import port as runtimes
-from federation.system import failpoints
+from federation.system import allocator, failpoints
 from federation.telemetry import logs
 from federation.trust import authorisation
 from federation.wire import assignments, denials
@@ -38,7 +38,7 @@ BURST_SECONDS = 0.02
 plans per second.
 """
 
-REST_FACTOR, REST_SECONDS_PER_CLUSTER = 8.0, 0.0015
+REST_FACTOR, REST_SECONDS_PER_CLUSTER = 8.0, 0.003
 """The next plans wait this many times as long as the last took, up to a limit by the number of clusters.
 Otherwise a thousand clusters that start a training keep the hub planning instead of serving them.
 """
@@ -253,6 +253,7 @@ class Controller:
                 reached = recheck_at or 0.0
             self._dirty.clear()
             if not self._unlisted_kinds:
+                allocator.collect_for(len(self._clusters))
                 began = loop.time()
                 recheck_at = await self.reconcile(reached)
                 took_seconds = loop.time() - began

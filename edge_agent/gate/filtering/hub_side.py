@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable
 from typing import NoReturn
 
@@ -15,7 +16,7 @@ from edge_agent.gate.filtering import spool as spools
 from federation.system import backoff, tasks
 from federation.telemetry import logs
 from federation.trust import calls
-from federation.wire import codec, frames, limits, outbox, protocol
+from federation.wire import codec, frames, limits, outbox, pacing, protocol
 from federation.wire import hanse_pb2 as pb
 
 _log = logs.get_logger(__name__)
@@ -54,6 +55,7 @@ class HubSide:
         self._failures = 0
         self._reports_positions = False
         self._arriving_id = ""
+        self._greeted_at = 0.0
 
     def send(self, reply: codec.OutgoingMessage) -> None:
         self._outbox.put(reply)
@@ -81,8 +83,10 @@ class HubSide:
             receiving=await waiting.in_thread(self._inbox.link_up),
             warm=True,
             reports_positions=True,
+            can_pace=True,
         )
         self._greet(hello)
+        self._greeted_at = time.monotonic()
         await call.write(frames.serialise(pb.ClientFrame(hello=hello)))
         await tasks.together(self._read(call), self._write(call))
 
@@ -105,6 +109,9 @@ class HubSide:
                         await self._welcomed(frame.welcome)
                     case "begin":
                         await self._receive(frame.begin)
+                    case "arrived":
+                        self._outbox.arrived(frame.arrived)
+                        self._wake.set()
                     case "received":
                         self._outbox.received(frame.received)
                         await self._settle(outbox.answered_by(frame.received.transfer_id) or "")
@@ -117,7 +124,8 @@ class HubSide:
     async def _welcomed(self, welcome: pb.ClientWelcome) -> None:
         self._reports_positions = welcome.wants_positions
         unconfirmed = self._outbox.waiting
-        self._outbox.link_up(welcome.receiving, chunk_bytes=welcome.chunk_bytes)
+        pace = pacing.agreed(welcome, self._greeted_at, time.monotonic)
+        self._outbox.link_up(welcome.receiving, chunk_bytes=welcome.chunk_bytes, pace=pace)
         self._wake.set()
         for transfer_id in unconfirmed - self._outbox.waiting:  # its confirmation was lost with a connection
             await self._settle(outbox.answered_by(transfer_id) or "")

@@ -6,8 +6,8 @@ import argparse
 import asyncio
 import pathlib
 
-from federation.system import hardening, lifeline
-from federation.trust import tls
+from federation.system import allocator, hardening, lifeline
+from federation.trust import directory, tls
 from hanse.simulation.pool import agents, config, edge_logs
 
 
@@ -16,6 +16,8 @@ def main() -> None:
     parser.add_argument("--config", type=pathlib.Path, required=True, help="a JSON file, see PoolConfig")
     settings = config.PoolConfig.model_validate_json(parser.parse_args().config.read_bytes())
     edge_logs.configure("edge-agent")
+    allocator.collect_for(len(settings.edges))
+    directory.stop_syncing()  # the edges of a resumed simulation join again, with new keys
     tls.require()
     hardening.restrict_process()
     asyncio.run(agents.run(settings))

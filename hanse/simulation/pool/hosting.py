@@ -270,6 +270,7 @@ class Host:
                 _log.exception("client failed")
             self._notify(config.Notice(number=order.number, exit_code=1))
             return
+        allocator.collect_for(len(self._clients))
         await self._step(hosted, _Step.IMPORT)
         exit_code = 1
         if not hosted.needs_process and not hosted.is_over:
