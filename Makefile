@@ -78,8 +78,8 @@ pictures: simulate  ## take the manual's picture of hanse ui again
 promises:  ## list what Hanse promises its users, and the tests that show it
 	@$(PYTHON) tools/promises.py
 
-bench:  ## measure Hanse and stock Flower side by side, and write docs/reference/benchmarks.md
-	@$(ENVIRONMENT) .venv-bench bench dev torch
+bench:  ## measure Hanse, stock Flower and NVFLARE side by side, and write docs/reference/benchmarks.md
+	@$(ENVIRONMENT) .venv-bench bench dev torch nvflare
 	.venv-bench/bin/python -m tests.bench $(ARGS)
 
 chaos:  ## run small federations with random faults (ARGS='--seed 17 --runs 1'; 500 runs)

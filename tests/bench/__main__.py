@@ -25,12 +25,16 @@ from tests.bench import (
     rounds,
     runner,
     slow_lines,
+    start,
 )
+from tests.bench.realistic import comparison
 
 PAGE = hanse.ROOT / "docs" / "reference" / "benchmarks.md"
 RESULTS = hanse.ROOT / "bench-results"
 
 PARTS = (
+    comparison.PART,
+    start.PART,
     rounds.PART,
     reconnect.PART,
     memory.PART,

@@ -15,22 +15,27 @@ _START_SECONDS = 60.0
 
 
 def no_op(
-    directory: Path, *, program: str, model_bytes: int, rounds: int, timeout_seconds: float
+    directory: Path,
+    *,
+    program: str,
+    model_bytes: int,
+    rounds: int,
+    timeout_seconds: float,
+    has_relays: bool = False,
 ) -> list[dict[str, float]]:
     """Run the module `program` as a server and as CLIENTS clients, with mutual TLS.
 
+    has_relays: each client connects through a process of its own, as through a gate.
     Raises: BenchError.
     """
     directory.mkdir(parents=True)
     authority = credentials.Authority()
     authority.server(directory / "server", channel.SERVER_NAME)
-    port_file = directory / "port"
-    config = {
+    config: dict[str, object] = {
         "clients": CLIENTS,
         "rounds": rounds,
         "model_bytes": model_bytes,
         "credentials": str(directory / "server"),
-        "port_file": str(port_file),
     }
     environment = dict(os.environ, PYTHONPATH=os.pathsep.join((str(ROOT), os.environ.get("PYTHONPATH", ""))))
     with processes.Group(directory, environment) as group:
@@ -40,20 +45,27 @@ def no_op(
             file.write_text(json.dumps(settings), encoding="utf-8")
             group.start(name, [sys.executable, "-m", program, role, str(file)])
 
-        start("server", "server", config)
-        group.wait_until(
-            lambda: port_file.exists() and bool(port_file.read_text()), "the channel", _START_SECONDS
-        )
-        address = f"127.0.0.1:{port_file.read_text(encoding='ascii')}"
+        def listening(name: str, role: str, settings: dict[str, object]) -> str:
+            """Start a server or a relay, and return its address."""
+            port_file = directory / f"{name}.port"
+            start(name, role, settings | {"port_file": str(port_file)})
+            group.wait_until(lambda: port_file.exists() and bool(port_file.read_text()), name, _START_SECONDS)
+            return f"127.0.0.1:{port_file.read_text(encoding='ascii')}"
+
+        server_address = listening("server", "server", config)
         names = [f"client-{index}" for index in range(1, CLIENTS + 1)]
         for name in names:
             authority.client(directory / name, name)
+            address = server_address
+            if has_relays:
+                upstream = {"address": server_address, "upstream_credentials": str(directory / name)}
+                address = listening(f"{name}-relay", "relay", config | upstream)
             start(name, "client", config | {"credentials": str(directory / name), "address": address})
         group.wait_until(
             lambda: len(_lines(group.said("server"))) >= rounds,
             "the channel's rounds",
             timeout_seconds,
-            may_end=("server", *names),
+            may_end=("server", *names, *(f"{name}-relay" for name in names)),
         )
         return _lines(group.said("server"))
 

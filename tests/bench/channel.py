@@ -6,11 +6,14 @@ are raw bytes of one MiB: no protobuf, no checksum, no disk.
 
     python -m tests.bench.channel server CONFIG.json     prints a line of JSON for each round
     python -m tests.bench.channel client CONFIG.json
+    python -m tests.bench.channel relay CONFIG.json      does the least that a gate must do
 """
 
 from __future__ import annotations
 
 import asyncio
+import functools
+import hashlib
 import json
 import sys
 import time
@@ -18,6 +21,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
+from federation.system import allocator
 from federation.trust import credentials
 from federation.wire import limits
 
@@ -33,7 +37,8 @@ OPTIONS = (
 SERVER_NAME = "channel.bench.local"
 ACKNOWLEDGED = b"\x01"
 
-NewServer = Callable[[int, int, int], Callable[[AsyncIterator[bytes], Any], Awaitable[None]]]
+Handler = Callable[[AsyncIterator[bytes], Any], Awaitable[None]]
+NewServer = Callable[[int, int, int], Handler]
 """Takes clients, rounds and model bytes. Returns the handler of each client's call."""
 Client = Callable[[AsyncIterator[bytes], Any, int, int], Awaitable[None]]
 """Takes the server's frames, the call, rounds and model bytes."""
@@ -81,14 +86,13 @@ async def _client(stream: AsyncIterator[bytes], call: Any, rounds: int, model_by
         await call.write(ACKNOWLEDGED)
 
 
-async def _serve(config: dict[str, Any], new_server: NewServer) -> None:
-    """Serve until every client has finished its rounds."""
+async def _serve(config: dict[str, Any], handle_call: Handler, calls: int) -> None:
+    """Serve until this number of calls have ended."""
     server = grpc.aio.server(options=OPTIONS)
-    hold_rounds = new_server(config["clients"], config["rounds"], config["model_bytes"])
-    finished = asyncio.Barrier(config["clients"] + 1)
+    finished = asyncio.Barrier(calls + 1)
 
     async def session(requests: AsyncIterator[bytes], context: Any) -> None:
-        await hold_rounds(aiter(requests), context)
+        await handle_call(aiter(requests), context)
         await finished.wait()
 
     handler = grpc.stream_stream_rpc_method_handler(session)
@@ -117,9 +121,36 @@ async def _take_part(config: dict[str, Any], client: Client) -> None:
             pass
 
 
+async def _relay(config: dict[str, Any], requests: AsyncIterator[bytes], context: Any) -> None:
+    """End one TLS connection and begin another. Hash what leaves, as an audit log needs it."""
+    own = credentials.CredentialDirectory(Path(config["upstream_credentials"]))
+    async with own.channel(config["address"], SERVER_NAME, OPTIONS) as channel:
+        call = channel.stream_stream(METHOD)(wait_for_ready=True)
+
+        async def pass_up() -> None:
+            digest = hashlib.sha256()
+            async for frame in requests:
+                digest.update(frame)
+                await call.write(frame)
+            await call.done_writing()
+
+        async def pass_down() -> None:
+            while (frame := await call.read()) is not grpc.aio.EOF:
+                await context.write(frame)
+
+        await asyncio.gather(pass_up(), pass_down())
+
+
 def main(new_server: NewServer, client: Client) -> None:
-    config = json.loads(Path(sys.argv[2]).read_text(encoding="utf-8"))
-    asyncio.run(_serve(config, new_server) if sys.argv[1] == "server" else _take_part(config, client))
+    role, config = sys.argv[1], json.loads(Path(sys.argv[2]).read_text(encoding="utf-8"))
+    allocator.return_large_blocks()  # as Hanse's processes do; the default would make a floor too slow
+    if role == "server":
+        handler = new_server(config["clients"], config["rounds"], config["model_bytes"])
+        asyncio.run(_serve(config, handler, config["clients"]))
+    elif role == "relay":
+        asyncio.run(_serve(config, functools.partial(_relay, config), 1))
+    else:
+        asyncio.run(_take_part(config, client))
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@
 
 A round moves two models for each client, as in Hanse. The client copies, changes and serialises its arrays.
 Each side hashes once what it makes or receives. The server writes updates to files, checks them, and averages
-them from there. There is no journal, fsync, gate or Flower.
+them from there. There is no journal, fsync or Flower. `channel` has the relay that stands for a gate.
 """
 
 from __future__ import annotations

@@ -6,6 +6,8 @@ enrollment and mutual TLS. The app measures the time of rounds, and the kernel t
 
 from __future__ import annotations
 
+import compileall
+import contextlib
 import dataclasses
 import datetime as dt
 import json
@@ -13,12 +15,14 @@ import os
 import shutil
 import subprocess
 import sys
+import tempfile
 import time
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 from federation.system import forkserver
-from tests.fakes import written
+from tests.fakes import earlier_releases, written
 
 ROOT = Path(__file__).resolve().parents[2]
 APP = Path(__file__).resolve().parent / "app"
@@ -32,6 +36,35 @@ ARRAYS = 10
 
 class BenchError(Exception):
     """A measurement could not be taken; the message says which and why."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Source:
+    """A version of Hanse. All versions run with the packages of this interpreter."""
+
+    name: str
+    directory: Path
+
+    def command(self, *arguments: str) -> list[str]:
+        return [sys.executable, "-P", "-m", earlier_releases.command_module(self.directory), *arguments]
+
+    @property
+    def environment(self) -> dict[str, str]:
+        places = filter(None, (str(self.directory), os.environ.get("PYTHONPATH")))
+        return {**os.environ, "PYTHONPATH": os.pathsep.join(places)}
+
+
+CURRENT = Source("this version", ROOT)
+
+
+@contextlib.contextmanager
+def released() -> Iterator[Source]:
+    """Yield release 0.2.0 from git's history, compiled as an installation is."""
+    with tempfile.TemporaryDirectory(prefix="hanse-bench-") as directory:
+        checkout = earlier_releases.checkout(earlier_releases.WITH_GATES, Path(directory))
+        for package in ("coordinator", "edge_agent", "federation", "simulations"):
+            compileall.compile_dir(checkout / package, quiet=2)
+        yield Source("0.2.0", checkout)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -99,40 +132,46 @@ def _gate_seconds(logs: Path, clients: int) -> float:
     return sum(seconds)
 
 
-def hospitals(directory: Path, *, timeout_seconds: float = 120.0) -> Run:
-    """Run simulations/hospitals as it is; its rounds are timed together, by the aggregator's log.
+def hospitals(directory: Path, *, source: Source = CURRENT, rounds: int = 20) -> Run:
+    """Run a version's simulations/hospitals. Its rounds are timed together, by the aggregator's log.
 
     Raises: BenchError.
     """
-    began = time.time()
-    report = simulate(HOSPITALS, directory / "run", timeout_seconds)
-    log = (directory / "run" / "logs" / "aggregator.log").read_text(encoding="utf-8")
-    timestamps = {line["event"]: line["timestamp"] for line in map(json.loads, log.splitlines())}
-    try:
-        started, ended = (
-            dt.datetime.fromisoformat(timestamps[event]).timestamp()
-            for event in ("server app starts", "training finished")
-        )
-    except KeyError as error:
-        raise BenchError(f"the aggregator's log does not say {error}") from None
+    began, results = time.time(), directory / "run"
+    setting = f"spec.app.runConfig.num-server-rounds={rounds}"
+    example = source.directory / HOSPITALS.relative_to(ROOT)
+    report = simulate(example, results, 120, "--set", setting, source=source)
+    started, ended = (logged_at(results, event) for event in ("server app starts", "training finished"))
     return Run([], started - began, ended - started, report["peakMemoryBytes"])
 
 
+def logged_at(results: Path, event: str) -> float:
+    """Return when a run's aggregator has logged an event, in Unix seconds. Raises: BenchError."""
+    log = (results / "logs" / "aggregator.log").read_text(encoding="utf-8")
+    for line in map(json.loads, log.splitlines()):
+        if line["event"] == event:
+            return dt.datetime.fromisoformat(line["timestamp"]).timestamp()
+    raise BenchError(f"the aggregator's log does not say {event!r}")
+
+
+def no_op_config(timings: Path, *, model_bytes: int, rounds: int) -> dict[str, object]:
+    """Return the run config with which APP moves a model of `model_bytes` to and fro."""
+    arrays = {"array-count": ARRAYS, "array-bytes": model_bytes // ARRAYS}
+    return {"num-server-rounds": rounds, **arrays, "timings-file": str(timings)}
+
+
 def write_scenario(directory: Path, timings: Path, *, clients: int, model_bytes: int, rounds: int) -> None:
-    """Write the manifests of a federation that moves a model of `model_bytes` to and fro."""
+    """Write the manifests of a federation that runs APP."""
+    write_federation(directory, APP, no_op_config(timings, model_bytes=model_bytes, rounds=rounds), clients)
+
+
+def write_federation(directory: Path, app: Path, run_config: Mapping[str, object], clients: int) -> None:
+    """Write the manifests of a federation whose edges have no data."""
     names = [f"edge-{number:02d}" for number in range(1, clients + 1)]
     directory.mkdir(parents=True)
-    shutil.copytree(APP, directory / "app", ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copytree(app, directory / "app", ignore=shutil.ignore_patterns("__pycache__"))
     training = {
-        "app": {
-            "source": {"path": "app"},
-            "runConfig": {
-                "num-server-rounds": rounds,
-                "array-count": ARRAYS,
-                "array-bytes": model_bytes // ARRAYS,
-                "timings-file": str(timings),
-            },
-        },
+        "app": {"source": {"path": "app"}, "runConfig": dict(run_config)},
         "dataset": "nothing",
         "clusters": {"minimum": clients},
         "round": {"deadlineSeconds": 600},
@@ -164,14 +203,18 @@ def write_scenario(directory: Path, timings: Path, *, clients: int, model_bytes:
 
 
 def simulate(
-    scenario: Path, results: Path, timeout_seconds: float, *arguments: str, without: str = ""
+    scenario: Path,
+    results: Path,
+    timeout_seconds: float,
+    *arguments: str,
+    without: str = "",
+    source: Source = CURRENT,
 ) -> dict[str, Any]:
-    command = [sys.executable, "-m", "hanse.cli.main", "simulate", str(scenario), *arguments]
+    command = source.command("simulate", str(scenario), *arguments)
     options = ["--keep", str(results), "--timeout", f"{timeout_seconds:g}", "-o", "json"]
-    environment = dict(os.environ)
+    environment = source.environment
     if without:
-        paths = (str(Path(__file__).resolve().parent / without), os.environ.get("PYTHONPATH", ""))
-        environment["PYTHONPATH"] = os.pathsep.join(path for path in paths if path)
+        environment["PYTHONPATH"] += f"{os.pathsep}{Path(__file__).resolve().parent / without}"
         environment[forkserver.VARIABLE] = "none"  # forks do not run this directory's sitecustomize
     ended = subprocess.run(
         [*command, *options], cwd=ROOT, env=environment, capture_output=True, text=True, check=False

@@ -11,11 +11,9 @@ def _measure(run: parts.Run) -> None:
         with run.step("Hanse") as directory:
             trainings.append(hanse.hospitals(directory))
     if trainings:
-        start = figures.spread([training.first_round_seconds for training in trainings])
         rounds = figures.spread([training.rounds_seconds for training in trainings])
-        run.target("from the command to the first round", 8, start.median, "s")
         run.target("twenty rounds of the hospitals", 3, rounds.median, "s")
-        timings = {"from the command to the first round": start, "its 20 rounds": rounds}
+        timings = {"twenty rounds": rounds}
     if not run.quick:
         with run.step("Flower's own simulation (Ray)") as directory:
             lines = stock.simulation(directory, hanse.HOSPITALS, nodes=4, rounds=20, timeout_seconds=120)

@@ -9,7 +9,7 @@ import platform
 import re
 from pathlib import Path
 
-PACKAGES = ("flwr", "grpcio", "numpy", "protobuf", "ray")
+PACKAGES = ("flwr", "grpcio", "numpy", "protobuf", "ray", "torch", "nvflare")
 
 
 def describe(now: dt.datetime) -> dict[str, str]:
@@ -42,6 +42,11 @@ def memory_bytes(pid: int | None = None) -> int:
     """What a process has in memory now; by default this one."""
     kilobytes = _first(Path(f"/proc/{pid or 'self'}/status"), r"^VmRSS:\s+(\d+) kB$")
     return int(kilobytes or 0) * 1024
+
+
+def proportional_bytes(pid: int) -> int:
+    """A process's memory, with a share of each page that others have too; 0 if it has ended."""
+    return int(_first(Path(f"/proc/{pid}/smaps_rollup"), r"^Pss:\s+(\d+) kB$") or 0) * 1024
 
 
 def available_bytes() -> int | None:

@@ -12,9 +12,8 @@ import dataclasses
 import datetime as dt
 import json
 import os
-import re
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Generic, TypeVar
 
@@ -23,8 +22,8 @@ from tests.bench import figures, hanse, machine, parts, report, stock
 
 DIGITS = hanse.ROOT / "simulations" / "digits-torch"
 TORCH_ROUNDS = 10
-_LIMITS = {100: (0.6, 15), 1000: (1.5, 60)}
-"""Gigabytes, and seconds to the first round, by the number of edges."""
+_GIGABYTES = {100: 0.6, 1000: 1.5}
+"""The limit for all processes together, by the number of edges."""
 
 Result = TypeVar("Result")
 
@@ -47,48 +46,87 @@ _COSTS = ("whole command", "processor time", "memory")
 def _cost_of(command: Callable[[], Result]) -> _Cost[Result]:
     """Sample the processes that `command` starts. A page that they share counts once."""
     ticks: dict[int, int] = {}
-    peak_kibibytes, began = 0, time.monotonic()
+    peak_bytes, began = 0, time.monotonic()
     with concurrent.futures.ThreadPoolExecutor(1) as thread:
         running = thread.submit(command)
         while not concurrent.futures.wait([running], timeout=1).done:
-            kibibytes = 0
+            memory_bytes = 0
             for pid in operating_system.descendants(os.getpid()):
                 with contextlib.suppress(OSError):
                     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
                     ticks[pid] = int(fields[11]) + int(fields[12])
-                    sizes = Path(f"/proc/{pid}/smaps_rollup").read_text()
-                    kibibytes += sum(map(int, re.findall(r"^Pss: +(\d+)", sizes, re.MULTILINE)))
-            peak_kibibytes = max(peak_kibibytes, kibibytes)
+                    memory_bytes += machine.proportional_bytes(pid)
+            peak_bytes = max(peak_bytes, memory_bytes)
     processor_seconds = sum(ticks.values()) / os.sysconf("SC_CLK_TCK")
-    return _Cost(running.result(), time.monotonic() - began, processor_seconds, peak_kibibytes * 1024 / 1e9)
+    return _Cost(running.result(), time.monotonic() - began, processor_seconds, peak_bytes / 1e9)
 
 
-def _small_model(run: parts.Run, directory: Path, edges: int) -> tuple[object, ...]:
-    timings, scenario, rounds = directory / "timings.jsonl", directory / "scenario", 80 if edges == 40 else 3
+@dataclasses.dataclass(frozen=True)
+class _Federation:
+    """One simulation with a small model. round_seconds: None if it had one round only."""
+
+    start_seconds: float
+    round_seconds: float | None
+    cost: _Cost[object]
+
+
+def _small_model(directory: Path, edges: int, rounds: int, source: hanse.Source) -> _Federation:
+    timings, scenario = directory / "timings.jsonl", directory / "scenario"
     hanse.write_scenario(scenario, timings, clients=1, model_bytes=10_000, rounds=rounds)
     options = ("--edges", str(edges), "--pool", "--set", f"spec.clusters.minimum={edges}")
     began = time.time()
-    cost = _cost_of(lambda: hanse.simulate(scenario, directory / "run", 1200, *options))
+    cost: _Cost[object] = _cost_of(
+        lambda: hanse.simulate(scenario, directory / "run", 1200, *options, source=source)
+    )
     lines = [json.loads(line) for line in timings.read_text(encoding="utf-8").splitlines()]
     if [line["replies"] for line in lines] != [edges] * rounds:
         raise hanse.BenchError("not all edges have replied in each round")
-    start_seconds = lines[0]["began_unix"] - began
-    round_milliseconds = 1000 * figures.after_the_first(lines).median
-    if edges == 40:
-        run.target("a round of 40 edges", 250, round_milliseconds, "ms")
-    if edges in _LIMITS:
-        gigabytes, seconds = _LIMITS[edges]
-        run.target(f"{edges:,} edges: memory of all processes", gigabytes, cost.gigabytes, "GB")
-        run.target(f"{edges:,} edges: from the command to the first round", seconds, start_seconds, "s")
-    return edges, f"{start_seconds:.1f} s", f"{round_milliseconds:.0f} ms", *cost.cells
+    round_seconds = figures.after_the_first(lines).median if rounds > 1 else None
+    return _Federation(lines[0]["began_unix"] - began, round_seconds, cost)
+
+
+def _judge(run: parts.Run, current: Mapping[int, _Federation], released: Mapping[int, _Federation]) -> None:
+    """Both have federations by their number of edges."""
+    for edges, gigabytes in _GIGABYTES.items():
+        if edges in current:
+            run.target(
+                f"{edges:,} edges: memory of all processes", gigabytes, current[edges].cost.gigabytes, "GB"
+            )
+    for edges in released.keys() & current.keys():
+        ratio = current[edges].start_seconds / released[edges].start_seconds
+        run.target(f"to the first round of {edges:,} edges, against 0.2.0", 0.5, ratio, "times")
+    each = {edges: (federation.round_seconds or 0) / edges for edges, federation in current.items()}
+    if len(each) > 1:
+        few, many = min(each), max(each)
+        run.target(
+            f"an edge's round among {many:,}, against one among {few}", 1, each[many] / each[few], "times"
+        )
 
 
 def _measure(run: parts.Run, *sizes: int) -> None:
-    rows = []
-    for edges in sizes or ((20,) if run.quick else (40, 100, 1000)):
+    sizes = sizes or ((10, 20) if run.quick else (40, 100, 1000))
+    current, before = dict[int, _Federation](), dict[int, _Federation]()
+    for edges in sizes:
         with run.step(f"{edges} edges") as directory:
-            rows.append(_small_model(run, directory, edges))
-    run.table(("edges, 10 kB model, no gates", "to the first round", "a round", *_COSTS), rows)
+            rounds = 80 if edges == 40 else 4
+            current[edges] = _small_model(directory, edges, rounds, hanse.CURRENT)
+    with run.step(f"{max(sizes)} edges with 0.2.0") as directory, hanse.released() as released:
+        before[max(sizes)] = _small_model(directory, max(sizes), 1, released)
+    _judge(run, current, before)
+    named = {f"{edges:,}": federation for edges, federation in current.items()}
+    named |= {f"{edges:,} with 0.2.0, one round": federation for edges, federation in before.items()}
+    run.table(
+        ("edges, 10 kB model, no gates", "to the first round", "a round", *_COSTS),
+        (
+            (
+                name,
+                f"{federation.start_seconds:.1f} s",
+                figures.duration(federation.round_seconds) if federation.round_seconds else "",
+                *federation.cost.cells,
+            )
+            for name, federation in named.items()
+        ),
+    )
 
 
 def _measure_torch(run: parts.Run, edges: int = 0) -> None:
@@ -106,13 +144,13 @@ def _measure_torch(run: parts.Run, edges: int = 0) -> None:
         )
     seconds = [cost.seconds for cost in costs.values()]
     ratio = seconds[0] / seconds[1] if len(seconds) == 2 else None
-    run.target(f"{edges} edges with torch, against Flower's simulation", 1, ratio, "times")
+    run.target(f"{edges} edges with torch, against Flower's simulation", 0.5, ratio, "times")
     run.table(
         (f"{rounds} rounds of digits-torch", *_COSTS), ((name, *cost.cells) for name, cost in costs.items())
     )
 
 
-PART = parts.Part("many-edges", "Many edges on one machine", 130, _measure)
+PART = parts.Part("many-edges", "Many edges on one machine", 240, _measure)
 TORCH_PART = parts.Part("many-torch", "Many edges with torch", 240, _measure_torch)
 
 

@@ -12,6 +12,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
+from federation.system import operating_system
 from tests.bench.hanse import BenchError
 
 _GRACE_SECONDS = 5.0
@@ -23,14 +24,20 @@ class Group:
 
     def __init__(self, directory: Path, environment: Mapping[str, str]) -> None:
         """Logs go to `directory`, one for each process."""
-        self._directory = directory
+        self.directory = directory
         self._environment = dict(environment)
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        self._completed: set[str] = set()
 
     def __enter__(self) -> Group:
         return self
 
     def __exit__(self, *_: object) -> None:
+        descendants = []
+        for process in self._processes.values():
+            for pid in operating_system.descendants(process.pid) if process.poll() is None else ():
+                with contextlib.suppress(ProcessLookupError):
+                    descendants.append(operating_system.process_descriptor(pid))
         for sign in (signal.SIGTERM, signal.SIGKILL):
             for process in self._processes.values():
                 with contextlib.suppress(ProcessLookupError):
@@ -39,23 +46,40 @@ class Group:
             for process in self._processes.values():
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     process.wait(max(0.0, deadline - time.monotonic()))
+        for descriptor in descendants:  # some systems give their workers a session of their own
+            with contextlib.suppress(ProcessLookupError):
+                signal.pidfd_send_signal(descriptor, signal.SIGKILL)
+            os.close(descriptor)
+        for process in self._processes.values():
+            assert process.stdin is not None
+            process.stdin.close()
 
-    def start(self, name: str, command: Sequence[str]) -> None:
+    def start(self, name: str, command: Sequence[str], variables: Mapping[str, str] | None = None) -> None:
         """Start a process; what it says goes to NAME.log."""
-        with (self._directory / f"{name}.log").open("ab") as log:
+        with (self.directory / f"{name}.log").open("ab") as log:
             self._processes[name] = subprocess.Popen(
                 command,
-                cwd=self._directory,
-                env=self._environment,
-                stdin=subprocess.DEVNULL,
+                cwd=self.directory,
+                env={**self._environment, **(variables or {})},
+                stdin=subprocess.PIPE,  # Hanse's processes end when it closes
                 stdout=log,
                 stderr=log,
                 start_new_session=True,
             )
 
+    def complete(self, name: str, command: Sequence[str], timeout_seconds: float) -> None:
+        """Run a process to its end. Raises: BenchError."""
+        self.start(name, command)
+        process = self._processes[name]
+        self.wait_until(lambda: process.poll() == 0, name, timeout_seconds, may_end=(name,))
+        self._completed.add(name)
+
+    def pid(self, name: str) -> int:
+        return self._processes[name].pid
+
     def said(self, name: str) -> str:
         """Return the output of a process until now."""
-        return (self._directory / f"{name}.log").read_text(encoding="utf-8", errors="replace")
+        return (self.directory / f"{name}.log").read_text(encoding="utf-8", errors="replace")
 
     def wait_until(
         self,
@@ -73,7 +97,11 @@ class Group:
         while not condition():
             for name, process in self._processes.items():
                 code = process.poll()
-                if code is not None and (code or name not in may_end) and not condition():
+                if (
+                    code is not None
+                    and (code or name not in {*may_end, *self._completed})
+                    and not condition()
+                ):
                     last = self.said(name).strip().splitlines()[-1:] or [""]
                     raise BenchError(f"{awaited}: {name} ended with {code}: {last[0]}")
             if time.monotonic() > deadline:

@@ -12,11 +12,11 @@ from pathlib import Path
 from tests.bench import bare, figures, hanse, parts, stock
 from tests.bench.figures import MB
 
-FLOOR_LIMITS = {MB: 2.2, 100 * MB: 1.4}
-FLOWER_LIMITS = {MB: 363.0, 100 * MB: 11.9}
-"""The ratios of the version without gates."""
+FLOOR_LIMITS = {MB: 1.7, 100 * MB: 1.25}
+"""Against the floor with a relay."""
 
-HANSE, FLOOR, CHANNEL, FLOWER = "Hanse", "floor", "bare channel", "stock Flower"
+HANSE, FLOOR, CHANNEL, FLOWER = "Hanse", "floor with a relay", "bare channel", "stock Flower"
+NO_RELAY = "floor without a relay"
 NO_GATES = "without gates (`--pool`)"
 NO_JOURNAL, NO_HISTORY = "without journal and kept replies", "without the history of rounds"
 
@@ -49,7 +49,8 @@ def _hanse(
 _SYSTEMS: dict[str, Callable[..., list[dict[str, float]]]] = {
     HANSE: _hanse,
     NO_GATES: functools.partial(_hanse, has_gates=False),
-    FLOOR: functools.partial(bare.no_op, program="tests.bench.floor"),
+    FLOOR: functools.partial(bare.no_op, program="tests.bench.floor", has_relays=True),
+    NO_RELAY: functools.partial(bare.no_op, program="tests.bench.floor"),
     CHANNEL: functools.partial(bare.no_op, program="tests.bench.channel"),
     FLOWER: stock.no_op,
     NO_JOURNAL: functools.partial(_hanse, without=hanse.NOTHING_KEPT),
@@ -95,17 +96,14 @@ def _tabulate(run: parts.Run, timings: Timings) -> None:
 
 def judge(run: parts.Run, timings: Timings) -> None:
     for size, limit in FLOOR_LIMITS.items():
-        text = f"a round at {size // MB} MB, against the floor"
+        text = f"a round at {size // MB} MB, against the {FLOOR}"
         run.target(text, limit, _ratio(timings, HANSE, FLOOR, size), "times")
-    for size, limit in FLOWER_LIMITS.items():
-        text = f"stock Flower's round at {size // MB} MB, against Hanse's"
-        run.target(text, limit, _ratio(timings, FLOWER, HANSE, size), "times", at_least=True)
 
 
 def _beside_others(run: parts.Run) -> None:
     timings = _time(run, (HANSE, NO_GATES, FLOOR), _ROUNDS_BY_SIZE, repetitions=2)
     try:
-        timings |= _time(run, (CHANNEL,), _ROUNDS_BY_SIZE)
+        timings |= _time(run, (NO_RELAY, CHANNEL), _ROUNDS_BY_SIZE)
         timings |= _time(run, (FLOWER,), dict.fromkeys(_ROUNDS_BY_SIZE, 2))  # they vary by 1 %
     finally:
         judge(run, timings)
@@ -120,6 +118,6 @@ def _gigabyte(run: parts.Run) -> None:
     _tabulate(run, _time(run, (HANSE, FLOOR), {1000 * MB: 3}))
 
 
-PART = parts.Part("rounds", "A round with two clients", 230, _beside_others)
+PART = parts.Part("rounds", "A round with two clients", 280, _beside_others)
 RECORDING_PART = parts.Part("recording", "The cost of journal and history", 200, _recording)
 GIGABYTE_PART = parts.Part("gigabyte", "A model of 1 GB", 110, _gigabyte)

@@ -15,13 +15,15 @@ import socket
 import ssl
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from tests.bench import credentials, processes
-from tests.bench.hanse import APP, ARRAYS, BenchError
+from tests.bench.hanse import APP, BenchError, no_op_config
 
 START_SECONDS = 90.0
+SERVER, SUBMISSION = "server", "run"
+"""The names of the processes of flower-superlink and `flwr run`."""
 
 
 def no_op(
@@ -32,42 +34,54 @@ def no_op(
     A run that is not done in time gives the rounds that it has done, at least two.
     Raises: BenchError.
     """
-    directory.mkdir(parents=True)
-    credentials.Authority().loopback_files(directory)
-    home, timings = directory / "home", directory / "timings.jsonl"
-    home.mkdir()
-    port = _free_port()
-    authority = str(directory / "ca.crt")
-    home.joinpath("config.toml").write_text(
-        f'[superlink]\ndefault = "bench"\n\n[superlink.bench]\naddress = "localhost:{port}"\n'
-        f"root-certificates = {json.dumps(authority)}\n",
-        encoding="utf-8",
-    )
-    shutil.copytree(APP, directory / "app", ignore=shutil.ignore_patterns("__pycache__"))
-    tls = ["--ssl-ca-certfile", authority, "--ssl-certfile", str(directory / "tls.crt")]
-    tls += ["--ssl-keyfile", str(directory / "tls.key"), "--host", "127.0.0.1"]
+    (directory / "home").mkdir(parents=True)
+    timings = directory / "timings.jsonl"
 
     def done() -> bool:
         return timings.exists() and len(_lines(timings)) >= rounds
 
-    with processes.Group(directory, environment(home)) as group:
-        superlink = [_tool("flower-superlink"), "--port", str(port), *tls]
-        group.start("superlink", [*superlink, "--disable-runtime-dependency-installation"])
-        group.wait_until(lambda: _listens(port, authority), "flower-superlink", START_SECONDS)
-        for number in (1, 2):
-            link = ["--superlink", f"localhost:{port}", "--root-certificates", authority]
-            group.start(
-                f"supernode-{number}", [_tool("flower-supernode"), *link, "--port", str(_free_port()), *tls]
-            )
-        config = f"num-server-rounds={rounds} array-count={ARRAYS} array-bytes={model_bytes // ARRAYS}"
-        run = [_tool("flwr"), "run", str(directory / "app"), "bench", "--stream", "--run-config"]
-        group.start("run", [*run, f"{config} timings-file={json.dumps(str(timings))}"])
+    with processes.Group(directory, environment(directory / "home")) as group:
+        deploy(group, APP, no_op_config(timings, model_bytes=model_bytes, rounds=rounds))
         try:
-            group.wait_until(done, "stock Flower's rounds", timeout_seconds, may_end=("run",))
+            group.wait_until(done, "stock Flower's rounds", timeout_seconds, may_end=(SUBMISSION,))
         except BenchError:
             if not timings.exists() or len(_lines(timings)) < 2:
                 raise
     return [line for line in _lines(timings) if line["replies"] == 2]
+
+
+def deploy(
+    group: processes.Group,
+    app: Path,
+    run_config: Mapping[str, object],
+    through: Callable[[int], int] = lambda port: port,
+) -> None:
+    """Start the server and two nodes, and submit an app. The group's home is `home` in its directory.
+
+    through: takes the server's port, and returns the port to which one node connects. Raises: BenchError.
+    """
+    directory, port = group.directory, free_port()
+    credentials.Authority().loopback_files(directory)
+    authority = str(directory / "ca.crt")
+    (directory / "home" / "config.toml").write_text(
+        f'[superlink]\ndefault = "bench"\n\n[superlink.bench]\naddress = "localhost:{port}"\n'
+        f"root-certificates = {json.dumps(authority)}\n",
+        encoding="utf-8",
+    )
+    shutil.copytree(app, directory / "app", ignore=shutil.ignore_patterns("__pycache__"))
+    tls = ["--ssl-ca-certfile", authority, "--ssl-certfile", str(directory / "tls.crt")]
+    tls += ["--ssl-keyfile", str(directory / "tls.key"), "--host", "127.0.0.1"]
+    superlink = [tool("flower-superlink"), "--port", str(port), *tls]
+    group.start(SERVER, [*superlink, "--disable-runtime-dependency-installation"])
+    group.wait_until(lambda: _listens(port, authority), "flower-superlink", START_SECONDS)
+    for number in (1, 2):
+        link = ["--superlink", f"localhost:{through(port)}", "--root-certificates", authority]
+        group.start(
+            f"supernode-{number}", [tool("flower-supernode"), *link, "--port", str(free_port()), *tls]
+        )
+    config = " ".join(f"{name}={json.dumps(value)}" for name, value in run_config.items())
+    run = [tool("flwr"), "run", str(directory / "app"), "bench", "--stream", "--run-config", config]
+    group.start(SUBMISSION, run)
 
 
 def simulation(
@@ -133,14 +147,14 @@ def _lines(path: Path) -> list[dict[str, float]]:
     return [json.loads(line) for line in path.read_text(encoding="utf-8").splitlines() if line.endswith("}")]
 
 
-def _tool(name: str) -> str:
+def tool(name: str) -> str:
     path = Path(sys.executable).with_name(name)
     if not path.exists():
-        raise BenchError(f"{name} is not installed beside {sys.executable}; install flwr")
+        raise BenchError(f"{name} is not installed beside {sys.executable}; run `make bench`")
     return str(path)
 
 
-def _free_port() -> int:
+def free_port() -> int:
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         port: int = probe.getsockname()[1]

@@ -57,6 +57,9 @@ class Proxy:
         """The speed of each direction of new connections; 0 for any."""
         self.latency_seconds = 0.0
         """How long data travel on a connection with a speed."""
+        self.is_one_line = False
+        """Whether all connections share the speed."""
+        self._free_at = {"upward": 0.0, "downward": 0.0}
         self._hold_at: dict[str, float] = {"upward": math.inf, "downward": math.inf}
         self.carried = {"upward": 0, "downward": 0}
         """Bytes that passed, of all connections together."""
@@ -161,7 +164,8 @@ class Proxy:
     async def _pump(
         self, connection: _Connection, source: asyncio.StreamReader, sink: asyncio.StreamWriter, name: str
     ) -> None:
-        loop, speed, free_at = asyncio.get_running_loop(), self.bytes_per_second, 0.0
+        loop, speed = asyncio.get_running_loop(), self.bytes_per_second
+        line = self._free_at if self.is_one_line else {name: 0.0}
         with contextlib.suppress(OSError):
             while data := await source.read(_READ_BYTES):
                 if self.delay_seconds:
@@ -179,7 +183,7 @@ class Proxy:
                     break
                 self.carried[name] += len(data)
                 if speed:
-                    free_at = max(free_at, loop.time()) + len(data) / speed
+                    free_at = line[name] = max(line[name], loop.time()) + len(data) / speed
                     loop.call_at(free_at + self.latency_seconds, _deliver, sink, data)
                     await asyncio.sleep(free_at - loop.time() - _QUEUE_SECONDS)
                 else:

@@ -7,6 +7,7 @@ import pytest
 
 from tests.bench import figures, memory, parts, report, rounds, runner
 from tests.bench.figures import MB
+from tests.bench.realistic import comparison
 
 
 def verdicts(run: parts.Run) -> dict[str, str]:
@@ -16,9 +17,8 @@ def verdicts(run: parts.Run) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("size", "baseline", "fast", "slow", "text"),
     [
-        (MB, rounds.FLOOR, 2.1, 2.3, "a round at 1 MB, against the floor"),
-        (100 * MB, rounds.FLOOR, 1.3, 1.5, "a round at 100 MB, against the floor"),
-        (100 * MB, rounds.FLOWER, 0.08, 0.09, "stock Flower's round at 100 MB, against Hanse's"),
+        (MB, rounds.FLOOR, 1.6, 1.8, "a round at 1 MB, against the floor with a relay"),
+        (100 * MB, rounds.FLOOR, 1.2, 1.3, "a round at 100 MB, against the floor with a relay"),
     ],
 )
 def test_a_slow_round_misses_its_target(
@@ -36,6 +36,21 @@ def test_the_highest_peak_decides_about_memory() -> None:
     run = parts.Run()
     memory.judge(run, {(MB, 2): 130 * MB, (100 * MB, 2): 270 * MB, (100 * MB, 8): 279 * MB}, {})
     assert verdicts(run)["the aggregator's memory for a model of 100 MB"] == "not met"
+
+
+def test_a_realistic_round_follows_the_slower_site() -> None:
+    """In the second round, the other site is the slower one. The lines need 2 s and a round trip."""
+    times = ((1, 0, 28), (1, 1, 30), (2, 33, 64), (2, 34, 62))
+    trainings = [{"round": number, "began": began, "ended": ended} for number, began, ended in times]
+    samples = [
+        comparison.Sample(at, down * MB, up * MB)
+        for at, down, up in ((0.5, 50, 0), (1.1, 90, 0), (33.1, 110, 20), (34.1, 120, 20))
+    ]
+
+    measured = comparison.round_of(trainings, samples)
+
+    assert measured == comparison.Round(seconds=34, other_seconds=3, down_bytes=15 * MB, up_bytes=10 * MB)
+    assert measured.own_seconds == pytest.approx(0.98)
 
 
 def test_what_was_not_measured_is_not_called_met() -> None:

@@ -1,0 +1,1 @@
+"""A Flower app that trains a ResNet-18. NVFLARE runs the same `task`."""

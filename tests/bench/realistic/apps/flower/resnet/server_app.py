@@ -1,0 +1,16 @@
+"""FedAvg without evaluation, because NVFLARE's FedAvg has none."""
+
+from flwr.app import ArrayRecord, Context
+from flwr.serverapp import Grid, ServerApp
+from flwr.serverapp.strategy import FedAvg
+
+from resnet import task
+
+app = ServerApp()
+
+
+@app.main()
+def main(grid: Grid, context: Context) -> None:
+    config = context.run_config
+    arrays = ArrayRecord(task.ResNet(config["width"]).state_dict())
+    FedAvg(fraction_evaluate=0.0).start(grid, arrays, num_rounds=config["num-server-rounds"])

@@ -1,0 +1,124 @@
+"""Runs the same training on each system, and compares what is not training.
+
+The sites record when their training begins and ends, so no system's own clock is needed. A round lasts from
+the end of the slower site's training to that in the next round. The first round is left out, because it
+includes the start of processes.
+"""
+
+from __future__ import annotations
+
+import bisect
+import dataclasses
+import itertools
+import json
+import statistics
+import time
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+
+from federation.system import library_settings, operating_system
+from tests.bench import figures, machine, parts, processes, stock
+from tests.bench.figures import MB
+from tests.bench.realistic import lines, systems
+
+HANSE = "Hanse"
+_SYSTEMS: Mapping[str, Callable[[processes.Group, systems.Workload, lines.Lines], None]] = {
+    HANSE: systems.start_hanse,
+    "stock Flower": systems.start_flower,
+    "NVFLARE": systems.start_nvflare,
+}
+_MEMORY_SECONDS = 0.5
+_TIMEOUT_SECONDS = 600.0
+
+
+@dataclasses.dataclass(frozen=True)
+class Sample:
+    """The bytes that all lines had carried at a time, in Unix seconds."""
+
+    at: float
+    down_bytes: int
+    up_bytes: int
+
+
+@dataclasses.dataclass(frozen=True)
+class Round:
+    """The medians of a system's rounds. The bytes are those of one site."""
+
+    seconds: float
+    other_seconds: float
+    """All but the training of the slower site."""
+    down_bytes: float
+    up_bytes: float
+
+    @property
+    def own_seconds(self) -> float:
+        """What neither the training nor the line needs."""
+        line_seconds = (self.down_bytes + self.up_bytes) / lines.BYTES_PER_SECOND + lines.ROUND_TRIP_SECONDS
+        return self.other_seconds - line_seconds
+
+
+def round_of(trainings: Sequence[Mapping[str, float]], samples: Sequence[Sample]) -> Round:
+    """trainings: the lines of `task.train`, of at least two whole rounds."""
+    in_order = sorted(trainings, key=lambda training: training["ended"])
+    slowest = list({training["round"]: training for training in in_order}.values())
+    # While the last site to begin trains, no model is on a line.
+    begins = {
+        training["round"]: training["began"] for training in sorted(trainings, key=lambda t: t["began"])
+    }
+    carried = [samples[bisect.bisect(samples, at, key=lambda sample: sample.at)] for at in begins.values()]
+    pairs, carried_pairs = list(itertools.pairwise(slowest)), list(itertools.pairwise(carried))
+    sites = len(trainings) / len(slowest)
+    return Round(
+        statistics.median(later["ended"] - earlier["ended"] for earlier, later in pairs),
+        statistics.median(later["began"] - earlier["ended"] for earlier, later in pairs),
+        statistics.median(later.down_bytes - earlier.down_bytes for earlier, later in carried_pairs) / sites,
+        statistics.median(later.up_bytes - earlier.up_bytes for earlier, later in carried_pairs) / sites,
+    )
+
+
+def _train(system: str, directory: Path, *, quick: bool) -> tuple[Round, int]:
+    """Return the round, and the peak memory of the server's processes in bytes. Raises: BenchError."""
+    (directory / "home").mkdir(parents=True)
+    rounds, width, steps = (2, 8, 4) if quick else (4, 64, 12)
+    workload = systems.Workload(rounds, width, steps, directory / "timings.jsonl")
+    workload.timings.touch()
+    environment = {**stock.environment(directory / "home"), **library_settings.thread_limits(1, {})}
+    samples: list[Sample] = []
+    memory: dict[float, int] = {}
+    with lines.Lines() as network, processes.Group(directory, environment) as group:
+        _SYSTEMS[system](group, workload, network)
+
+        def has_ended() -> bool:
+            ended = workload.timings.read_bytes().count(b"\n") == rounds * len(systems.SITES)
+            samples.append(Sample(time.time(), *network.carried_bytes))
+            if (slot := time.monotonic() // _MEMORY_SECONDS) not in memory:
+                server = group.pid(systems.SERVER)
+                pids = {server, *operating_system.descendants(server)}
+                memory[slot] = sum(map(machine.proportional_bytes, pids))
+            return ended
+
+        group.wait_until(
+            has_ended, f"the rounds of {system}", _TIMEOUT_SECONDS, may_end=(systems.SUBMISSION,)
+        )
+    trainings = list(map(json.loads, workload.timings.read_text(encoding="utf-8").splitlines()))
+    return round_of(trainings, samples), max(memory.values())
+
+
+def _measure(run: parts.Run) -> None:
+    rows, share = [], None
+    for system in _SYSTEMS:
+        with run.step(system) as directory:
+            measured, memory_bytes = _train(system, directory, quick=run.quick)
+            seconds = (measured.seconds, measured.other_seconds, measured.own_seconds)
+            sizes = (measured.down_bytes, measured.up_bytes, memory_bytes)
+            rows.append((system, *map(figures.duration, seconds), *(f"{size / MB:.1f} MB" for size in sizes)))
+            if system == HANSE:
+                share = 100 * measured.own_seconds / measured.seconds
+    run.target("Hanse's own share of the round", 1, share, "%")
+    times = ("a round", "not training", "neither training nor line")
+    run.table(
+        ("45 MB, 100 Mbit/s, 20 ms", *times, "down, each site", "up, each site", "server's memory"), rows
+    )
+
+
+PART = parts.Part("realistic", "A ResNet-18 at two sites", 600, _measure)
