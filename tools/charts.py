@@ -53,6 +53,7 @@ def files(name: str, chart: dict[str, Any]) -> Iterator[tuple[str, str]]:
     """Yield the paths and texts of a chart's files."""
     images = yaml.safe_load((ROOT / "manifests/release/kustomization.yaml").read_text())["images"]
     manifests = (*rendered(f"{name}/setup"), *rendered(f"{name}/base"))
+    manifests += (*rendered("hub/creators"),) if name == "hub" else ()
     (deployment,) = (manifest for manifest in manifests if manifest["kind"] == "Deployment")
     schema = chart_values.schema(name, images[0]["newName"].rpartition("/")[0], deployment)
     about = {
@@ -185,11 +186,16 @@ def _fields(expression: str, indent: int) -> str:
     return f"{{{{- with {expression} }}}}{{{{ toYaml . | nindent {indent} }}}}{{{{- end }}}}"
 
 
+_HAS_MUTATING_POLICIES = (
+    '.Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy"'
+)
 _CONDITIONS = {
     # With one pod, the budget would block every drain.
     ("PodDisruptionBudget", ""): "gt (int .Values.replicas) 1",
     ("Namespace", ""): ".Values.namespace.create",
     ("CustomResourceDefinition", ""): ".Values.crds.enabled",
+    ("MutatingAdmissionPolicy", ""): _HAS_MUTATING_POLICIES,
+    ("MutatingAdmissionPolicyBinding", ""): _HAS_MUTATING_POLICIES,
     # Kubernetes makes it with the namespace, and Helm refuses to install what exists.
     ("ServiceAccount", "default"): 'not (lookup "v1" "ServiceAccount" "hanse" "default")',
 }

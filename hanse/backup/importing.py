@@ -16,6 +16,7 @@ from coordinator.hub import config
 from coordinator.hub.planning import runs, snapshot
 from coordinator.hub.storage import cluster_objects, restored_trainings
 from federation.api import cluster
+from federation.api.training import CREATOR_ANNOTATION
 from federation.kube import client, errors, stores
 from federation.models.training_view import Training
 from federation.system import version
@@ -206,6 +207,8 @@ def _manifest(
         metadata["namespace"] = hub_namespace
     elif exported["kind"] == "Namespace":
         metadata.pop("annotations", None)  # they are the old cluster's, such as OpenShift's range of users
+    elif exported["kind"] == TRAINING:  # otherwise the hub could record the operator as its creator
+        metadata["annotations"] = {CREATOR_ANNOTATION: ""} | metadata.get("annotations", {})
     for reference in before.get("ownerReferences", ()):
         if reference["uid"] in owners:
             metadata["ownerReferences"] = [restored_trainings.owner_reference(owners[reference["uid"]])]

@@ -62,23 +62,27 @@ async def apply_as_user(session: Session, manifest: client.Object, *, dry_run: b
         return
     metadata = manifest["metadata"]
 
-    async def apply(creator: str) -> None:
+    async def apply(creator: str) -> client.Object:
         annotations = {**(metadata.get("annotations") or {}), CREATOR_ANNOTATION: creator}
         marked = manifest | {"metadata": metadata | {"annotations": annotations}}
-        await session.api.apply(marked if creator else manifest, dry_run=dry_run)
+        return await session.api.apply(marked if creator else manifest, dry_run=dry_run)
 
     user = creator = await users.own_name(session.api)
     with contextlib.suppress(errors.NotFound, errors.Forbidden):
         live = await session.api.get(KIND, metadata["name"], metadata.get("namespace") or "")
-        creator = (live["metadata"].get("annotations") or {}).get(CREATOR_ANNOTATION, "")
+        creator = _creator_of(live)
     try:
-        await apply(creator)
+        applied = await apply(creator)
     except errors.Forbidden as error:
         if creator in ("", user) or CREATOR_ANNOTATION not in str(error):
             raise
-        await apply(user)
-        if not dry_run:
-            session.note(f"you changed what {metadata['name']} runs, so you replace {creator} as its creator")
+        applied = await apply(user)
+    if creator and _creator_of(applied) != creator and not dry_run:
+        session.note(f"you changed what {metadata['name']} runs, so you replace {creator} as its creator")
+
+
+def _creator_of(training: client.Object) -> str:
+    return str((training["metadata"].get("annotations") or {}).get(CREATOR_ANNOTATION, ""))
 
 
 async def _apply(session: Session, manifest: client.Object, *, dry_run: bool = False) -> None:

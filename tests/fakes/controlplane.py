@@ -66,6 +66,12 @@ def programs() -> Mapping[str, pathlib.Path]:
     return paths
 
 
+def minor() -> int:
+    """Return the minor version of the API server that `start` runs, such as 34."""
+    printed = subprocess.check_output([programs()["kube-apiserver"], "--version"], text=True)
+    return int(printed.split(".")[1])
+
+
 def missing() -> str:
     """Return a sentence that says what is missing to start one; empty if nothing is."""
     lacking = sorted({"etcd", "kube-apiserver", "kube-controller-manager"} - programs().keys())
@@ -131,7 +137,11 @@ def through(kubeconfig: pathlib.Path, address: str) -> pathlib.Path:
 
 
 def start(
-    *, controllers: bool = True, crds: bool = True, users: Mapping[str, Sequence[str]] | None = None
+    *,
+    controllers: bool = True,
+    crds: bool = True,
+    users: Mapping[str, Sequence[str]] | None = None,
+    flags: Sequence[str] = (),
 ) -> ControlPlane:
     """Start an API server, with the controllers that Jobs, namespaces and garbage collection need.
 
@@ -139,13 +149,19 @@ def start(
     controllers: without them it is up sooner, and Jobs make no pods, and owned objects stay.
     crds: put Hanse's own kinds in.
     users: further users by name with their groups (`{"edge": ["system:authenticated"]}`).
+    flags: further ones of the API server.
     """
     paths = programs()
     directory = pathlib.Path(tempfile.mkdtemp(prefix="hanse-controlplane-"))
     plane = ControlPlane(directory, "", directory / "admin.kubeconfig", [])
     try:
         _start(
-            plane, paths, {"admin": ["system:masters"], **(users or {})}, controllers=controllers, crds=crds
+            plane,
+            paths,
+            {"admin": ["system:masters"], **(users or {})},
+            controllers=controllers,
+            crds=crds,
+            flags=flags,
         )
     except BaseException:
         plane.stop()
@@ -160,6 +176,7 @@ def _start(
     *,
     controllers: bool,
     crds: bool,
+    flags: Sequence[str],
 ) -> None:
     directory = plane.directory
     client_port, peer_port, secure_port, unused = free_ports(4)
@@ -194,7 +211,7 @@ def _start(
         "--service-account-issuer=https://kubernetes.default.svc", f"--service-account-key-file={key}",
         f"--service-account-signing-key-file={key}", "--service-cluster-ip-range=10.96.0.0/16",
         "--watch-cache=true", "--allow-privileged", "-v=0",  # as kubeadm has it
-        *([] if controllers else ["--disable-admission-plugins=ServiceAccount"]),
+        *([] if controllers else ["--disable-admission-plugins=ServiceAccount"]), *flags,
     )  # fmt: skip
     _until_ready(plane, tokens["admin"])
     if crds:  # before the garbage collector starts, which looks for new kinds only every 30 s

@@ -20,7 +20,8 @@ WHERE = {"hub": "hanse-system", "edge": "hanse"}
 @pytest.mark.parametrize("side", WHERE)
 def test_helm_renders_what_is_compared_with_the_manifests(side: str) -> None:
     """tests/unit/manifests/test_charts.py has no Helm and replaces the expressions itself."""
-    text = helm.run("template", "hanse", str(CHARTS / side), "--set", "namespace.create=true")
+    newest = ("--api-versions", "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy")
+    text = helm.run("template", "hanse", str(CHARTS / side), "--set", "namespace.create=true", *newest)
     rendered = by_hand.by_name([manifest for manifest in fast_yaml.load_all(text) if manifest])
     want = by_hand.by_name(list(filter(None, fast_yaml.load_all(by_hand.by_hand(CHARTS / side)))))
     assert rendered == want

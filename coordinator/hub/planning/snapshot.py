@@ -267,6 +267,13 @@ def is_over(status: Mapping[str, Any]) -> bool:
     )
 
 
+def _creator(metadata: Mapping[str, Any], spec: training_api.FederatedTrainingSpec) -> str:
+    """Without a digest, another user could replace the app in its ConfigMap, and run it under this name."""
+    if spec.app.source.config_map is not None and not spec.app.digest:
+        return ""
+    return str((metadata.get("annotations") or {}).get(training_api.CREATOR_ANNOTATION, ""))
+
+
 def training_of(resource: Mapping[str, Any], app: App | Problem) -> Training:
     """Read a FederatedTraining resource. An invalid value in its spec counts as a problem of its app."""
     metadata = resource["metadata"]
@@ -289,7 +296,7 @@ def training_of(resource: Mapping[str, Any], app: App | Problem) -> Training:
         created_at=moment(created) if created else 0.0,
         object_uid=metadata.get("objectUid") or metadata["uid"],
         evaluates=evaluated_model(resource),
-        creator=(metadata.get("annotations") or {}).get(training_api.CREATOR_ANNOTATION, ""),
+        creator=_creator(metadata, spec),
         queue_labels=queues.labels_in(metadata.get("labels")),
     )
 

@@ -53,6 +53,7 @@ def by_hand(chart: pathlib.Path) -> str:
 @pytest.mark.parametrize("side", ["hub", "edge"])
 def test_a_chart_makes_the_objects_of_the_manifests(side: str) -> None:
     """Namespace and definitions, which `helm uninstall` keeps, and the installation itself."""
-    rendered = [kubectl.rendered(ROOT / "manifests" / side / part) for part in ("setup", "base")]
+    parts = ("setup", "base", "creators") if side == "hub" else ("setup", "base")
+    rendered = [kubectl.rendered(ROOT / "manifests" / side / part) for part in parts]
     want = by_name([manifest for part in rendered for manifest in part])
     assert by_name(list(filter(None, fast_yaml.load_all(by_hand(ROOT / "charts" / side))))) == want

@@ -99,7 +99,7 @@ def test_every_object_has_a_home() -> None:
     """Every namespaced object has a namespace, so the user's current namespace does not matter."""
     cluster_wide = {
         "Namespace", "ClusterRole", "ClusterRoleBinding", "ValidatingAdmissionPolicy",
-        "ValidatingAdmissionPolicyBinding",
+        "ValidatingAdmissionPolicyBinding", "MutatingAdmissionPolicy", "MutatingAdmissionPolicyBinding",
     }  # fmt: skip
     for file in FILES:
         for manifest in objects(file):
