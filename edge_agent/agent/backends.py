@@ -12,7 +12,7 @@ import functools
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from edge_agent.agent import gate_access, owner_files
+from edge_agent.agent import gate_access, owner_files, owner_report
 from edge_agent.agent.clients import app_bundles, workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.parts import division
@@ -58,8 +58,8 @@ class Backend(abc.ABC):
     """The image of clients whose training names none. Empty where clients need no image."""
     servers: model_servers.ModelServers | None = None
     """Runs model servers; None where there can be none."""
-    reviewed_apps: owner_apps.ReviewedApps | None = None
-    """Keeps apps for the owner's review; None where the owner has them anyway."""
+    reviewed_apps: owner_apps.ReviewedApps | owner_report.Writer | None = None
+    """Keeps apps for the owner's review; None where no one reviews them."""
     is_simulated = False
     """Whether the user of the hub also owns the data."""
     has_audit_log = True

@@ -127,6 +127,8 @@ class AgentConfig(pydantic.BaseModel):
     """The log file of clients that are processes; empty: one for each in the state directory."""
     gate_log: pathlib.Path | None = None
     """The log file of a gate that is a process; empty: one in the state directory."""
+    owner_report: pathlib.Path | None = None
+    """Without Kubernetes: the file that says what waits and runs, for `hanse ui`; empty: none."""
     keeps_earlier_clients: bool = False
     """Whether the state of an earlier agent's client processes stays until the hub assigns their training."""
     is_simulated: bool = False

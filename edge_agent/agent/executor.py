@@ -199,7 +199,6 @@ class Agent:
         if (reviewed_apps := self._backend.reviewed_apps) is not None:
             digests = (request.terms.app_digest for requests in waiting.values() for request in requests)
             reviewed_apps.want(list(filter(None, digests)), rules.approved_apps(self._declared.policies))
-        await self._backend.show_use(in_use, waiting)
         self._backend.show_budgets(
             {
                 offer.name: self._admission.status(offer.protection, self._supervisor.sentence(offer.name))
@@ -207,6 +206,7 @@ class Agent:
                 if offer.protection is not None
             }
         )
+        await self._backend.show_use(in_use, waiting)
 
     def _approval_requests(self) -> dict[str, list[approvals.ApprovalRequest]]:
         """Return what waits for the owner, by the name of the policy that asks."""

@@ -8,9 +8,10 @@ from __future__ import annotations
 import asyncio
 
 from edge_agent.agent import config as configs
-from edge_agent.agent import gate_process, membership, owner_files, process_backend
+from edge_agent.agent import gate_process, membership, owner_files, owner_report, process_backend
 from edge_agent.agent.clients import workloads
 from edge_agent.gate import config as gate_config
+from federation.audit import files as audit_files
 from federation.runtime import processes
 from federation.system import tasks
 
@@ -42,6 +43,11 @@ async def _run(config: configs.AgentConfig, gate_address: str, stop: asyncio.Eve
     await asyncio.to_thread(processes.make_private_directory, paths.state_directory)
     runtime = processes.Processes(paths.logs, log_file=config.client_log)
     directory = owner_files.Directory(config.resource_directory)
+    places = owner_report.Report(
+        resource_directory=config.resource_directory.absolute(),
+        apps_directory=paths.state_directory / "reviews",
+        audit_directory=paths.gate_state / audit_files.DIRECTORY,
+    )
     backend = process_backend.ProcessBackend(
         cluster=config.cluster,
         paths=paths,
@@ -52,6 +58,7 @@ async def _run(config: configs.AgentConfig, gate_address: str, stop: asyncio.Eve
         gate_address=gate_address,
         keeps_earlier_clients=config.keeps_earlier_clients,
         is_simulated=config.is_simulated,
+        report=owner_report.Writer(config.owner_report, places) if config.owner_report else None,
     )
     gate = await asyncio.to_thread(prepare_gate, config, backend, gate_address)
     gate_log = config.gate_log or paths.logs / "gate.log"

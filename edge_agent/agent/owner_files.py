@@ -24,11 +24,13 @@ class Resources:
     """The owner's data sets and policies at one moment.
 
     config_maps: the data of those that policies refer to, by name.
+    datasets: the manifests behind the offers, if they are files.
     """
 
     offers: tuple[offers.Offer, ...] = ()
     policies: tuple[policy.EdgePolicy, ...] = ()
     config_maps: Mapping[str, Mapping[str, str]] = dataclasses.field(default_factory=dict)
+    datasets: tuple[dataset.EdgeDataset, ...] = ()
 
 
 class Directory:
@@ -97,4 +99,5 @@ def resources_of(objects: Sequence[object]) -> Resources:
             for config_map in config_maps
             if config_map.name in policy.CONFIG_MAPS
         },
+        tuple(datasets),
     )

@@ -148,7 +148,10 @@ def dataset_status(
         *([] if connected is None else [connected]),
         *common,
     ]
-    return datasets.EdgeDatasetStatus.model_validate(_status(dataset, current, now))
+    trainings = sorted({name[:317] for name in used_by})[: datasets.MOST_LISTED_TRAININGS] if in_use else None
+    return datasets.EdgeDatasetStatus.model_validate(
+        _status(dataset, current, now) | {"trainings": trainings}
+    )
 
 
 def policy_status(

@@ -9,9 +9,9 @@ import os
 import pathlib
 import secrets
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 
-from edge_agent.agent import backends, owner_files
+from edge_agent.agent import backends, owner_files, owner_report
 from edge_agent.agent.clients import app_bundles, workloads
 from edge_agent.agent.copies import copy_workloads
 from edge_agent.agent.datasets import offers
@@ -19,6 +19,7 @@ from edge_agent.client import config as client_config
 from edge_agent.gate import passes
 from edge_agent.parts import division
 from edge_agent.policy import decision
+from federation.api import approvals, dataset_privacy
 from federation.runtime import port, processes
 from federation.wire import assignments
 
@@ -36,6 +37,7 @@ class ProcessBackend(backends.Backend):
         gate_address: str,
         keeps_earlier_clients: bool = False,
         is_simulated: bool = False,
+        report: owner_report.Writer | None = None,
     ) -> None:
         """`log_path` returns the log file of a workload."""
         self._cluster = cluster
@@ -47,6 +49,7 @@ class ProcessBackend(backends.Backend):
         self._log_level = log_level
         self._gate_address = gate_address
         self._keeps_earlier_clients = keeps_earlier_clients
+        self.reviewed_apps = self._report = report
         self._tails: dict[str, LogTail] = {}
         self.bundle_store = app_bundles.Unpacked(paths.bundles)  # clients read them from the agent's disk
 
@@ -106,6 +109,16 @@ class ProcessBackend(backends.Backend):
             node_config=offers.node_config(offer, self.paths.data / client.name / str(copy)),
             pass_files=self.gate.issue_pass(assignment, copy).files,
         )
+
+    def show_budgets(self, statuses: Mapping[str, dataset_privacy.PrivacyStatus]) -> None:
+        if self._report is not None:
+            self._report.budgets = statuses
+
+    async def show_use(
+        self, in_use: Mapping[str, Sequence[str]], waiting: Mapping[str, Sequence[approvals.ApprovalRequest]]
+    ) -> None:
+        if self._report is not None:
+            await self._report.write(await self.declared(), in_use, waiting)
 
     def follow_log(self, name: str) -> None:
         """Follow the log from its current end."""

@@ -188,6 +188,9 @@ class EdgeDatasetSpec(Model):
     )
 
 
+MOST_LISTED_TRAININGS = 1000
+
+
 class EdgeDatasetStatus(Model):
     """The state of the data set. Only the edge agent writes it."""
 
@@ -197,6 +200,11 @@ class EdgeDatasetStatus(Model):
     ] = None
     privacy: Annotated[
         dataset_privacy.PrivacyStatus | None, Doc("is the budget of a private data set.", Change.BY_AGENT)
+    ] = None
+    trainings: Annotated[
+        Annotated[tuple[Annotated[str, Field(max_length=317)], ...], Field(max_length=MOST_LISTED_TRAININGS)]
+        | None,
+        meta.a_set("are the trainings that use the data set now, as NAMESPACE/NAME.", Change.BY_AGENT),
     ] = None
     conditions: Annotated[meta.Conditions, meta.AGENT_CONDITIONS] = ()
 

@@ -128,6 +128,16 @@ class Client:
             return False
         return True
 
+    async def served_kinds(self, api_version: str) -> set[str]:
+        """Return the kinds that the server has in a named API group. Every user may ask this."""
+        try:
+            listing = await self._call(
+                "GET", f"/apis/{api_version}", action=f"discover {api_version}", verb="discover"
+            )
+        except errors.NotFound:
+            return set()
+        return {resource_type.kind for resource_type in kinds.from_discovery(api_version, listing)}
+
     async def kind(self, kind: str | kinds.Kind, api_version: str = "") -> kinds.Kind:
         """Return a kind's API path and scope. If the table lacks it, the server is asked. Raises:
         NotFound.

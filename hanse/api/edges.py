@@ -11,6 +11,7 @@ from federation.audit import events
 from hanse.api import calls
 from hanse.api.tables import Table
 from hanse.edge import (
+    access,
     approvals,
     audit_logs,
     audit_reports,
@@ -20,6 +21,7 @@ from hanse.edge import (
     joining,
     leaving,
     policy_trials,
+    stops,
     uploads,
 )
 from hanse.session import kube_api, time_spans
@@ -102,7 +104,7 @@ class Edge:
     def waiting(self) -> Table:
         """Return a row for each `training` that waits for your approval, with its `policy` and `terms`."""
         with calls.session(self._cluster) as session:
-            return Table(session.run(approvals.waiting, self._namespace))
+            return Table(access.run(session, self._namespace, approvals.waiting))
 
     def review(self, training: str, *, request: str = "", save: calls.PathLike | None = None) -> Table:
         """Return what a training (NAMESPACE/NAME) asks for: a row for each `request` under this name.
@@ -126,27 +128,36 @@ class Edge:
             asked = self._reviews(session, training, request)
             if asked[0].request is None:
                 session.note(asked[0].gaps[0])
-            session.run(approvals.approve, self._namespace, asked, valid_seconds=calls.seconds(valid_for))
+            access.run(
+                session, self._namespace, approvals.approve, asked, valid_seconds=calls.seconds(valid_for)
+            )
 
     def reject(self, training: str, reason: str, *, request: str = "") -> None:
         """Reject a training that waits. The data scientist reads the reason in its status."""
         with calls.session(self._cluster) as session:
-            session.run(approvals.reject, self._namespace, self._reviews(session, training, request), reason)
+            access.run(
+                session, self._namespace, approvals.reject, self._reviews(session, training, request), reason
+            )
 
     def withdraw(self, training: str) -> None:
         """Remove a training's approvals and rejections. Its client ends, and it waits again."""
         with calls.session(self._cluster) as session:
             kube_api.namespaced(training)
-            session.run(approvals.withdraw, self._namespace, training)
+            access.run(session, self._namespace, approvals.withdraw, training)
 
     def decided(self) -> Table:
         """Return a row for each approval and rejection, with its `result`, `terms`, `by` and `at`."""
         with calls.session(self._cluster) as session:
-            return Table(session.run(approvals.decided, self._namespace))
+            return Table(access.run(session, self._namespace, approvals.decided))
+
+    def stop(self, training: str, *, undo: bool = False) -> None:
+        """Deny a training (NAMESPACE/NAME), so that its client ends. undo: let your rules decide again."""
+        with calls.session(self._cluster) as session:
+            access.run(session, self._namespace, stops.lift if undo else stops.stop, training)
 
     def _reviews(self, session: Session, training: str, request: str) -> list[approvals.Review]:
         kube_api.namespaced(training)
-        return session.run(approvals.reviews, self._namespace, training, request)
+        return access.run(session, self._namespace, approvals.reviews, training, request)
 
     def test_policy(
         self,
@@ -179,7 +190,7 @@ class Edge:
     def budgets(self) -> Table:
         """Return a row for each private data set, with the epsilon that it has spent and has left."""
         with calls.session(self._cluster) as session:
-            return Table(session.run(budgets.listed, self._namespace))
+            return Table(access.run(session, self._namespace, budgets.listed))
 
     def audit(
         self,

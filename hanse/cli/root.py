@@ -104,7 +104,7 @@ COMMANDS = {
     "models": Entry(
         "model.models:app", "Fetch, list, describe and compare models. `hanse models TRAINING` fetches."
     ),
-    "policy": Entry("edge.policies:app", "An edge's rules: try them on a training."),
+    "policy": Entry("edge.policies:app", "An edge's rules: try them on a training, or stop one."),
     "audit": Entry("edge.audit:app", "What left an edge, and what its policy decided."),
     "gate": Entry("edge.gate:app", "Your edge's gate, through which all replies leave."),
     "datasets": Entry(

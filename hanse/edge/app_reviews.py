@@ -5,7 +5,9 @@ from __future__ import annotations
 import base64
 import dataclasses
 import difflib
+import io
 import itertools
+import tokenize
 from collections.abc import Iterator, Mapping
 
 from federation.api import approvals, sentences
@@ -23,6 +25,10 @@ class App:
 
     archive: bytes
     files: Mapping[str, bytes]
+
+    def in_other_encodings(self) -> list[str]:
+        """Return the Python files that are not read as UTF-8. In UTF-7, a comment can contain code."""
+        return [path for path, code in self.files.items() if path.endswith(".py") and not _is_utf_8(code)]
 
     def packages(self) -> list[str]:
         """Return what the app's lock brings to the edge: packages, files and models."""
@@ -47,10 +53,23 @@ async def stored(api: client.Client, namespace: str, digest: str) -> App | None:
         if (part := await kube_api.absent_is_none(api.get("ConfigMap", name, namespace))) is None:
             break
         archive += base64.b64decode((part.get("binaryData") or {}).get(approvals.APP_KEY, ""))
+    return of_archive(archive, digest)
+
+
+def of_archive(archive: bytes, digest: str) -> App | None:
+    """Return None if the archive has another digest. Raises: federation.apps.errors.AppError."""
     if bundle.digest(archive) != digest:
         return None
     files = bundle.read(archive)
     return App(archive, {path: files[path] for path in sorted(files) if path != bundle.MANIFEST_FILE})
+
+
+def _is_utf_8(code: bytes) -> bool:
+    first_lines = b"\n".join(code.splitlines()[:2])
+    try:
+        return tokenize.detect_encoding(io.BytesIO(first_lines).readline)[0] in ("utf-8", "utf-8-sig", "utf8")
+    except SyntaxError:
+        return False
 
 
 def visible(text: str) -> str:
@@ -66,22 +85,28 @@ def visible(text: str) -> str:
 
 def difference(before: App, after: App) -> Iterator[str]:
     """Yield the lines of a unified diff of all files."""
+    for path, hunks in changed_files(before, after):
+        yield visible(f"--- approved/{path}" if path in before.files else "--- /dev/null")
+        yield visible(f"+++ asked/{path}" if path in after.files else "+++ /dev/null")
+        yield from hunks
+
+
+def changed_files(before: App, after: App) -> Iterator[tuple[str, list[str]]]:
+    """Yield the path and the hunks of each file that differs."""
     for path in sorted({*before.files, *after.files}):
         old, new = before.files.get(path), after.files.get(path)
         if old == new:
             continue
-        yield visible("--- /dev/null" if old is None else f"--- approved/{path}")
-        yield visible("+++ /dev/null" if new is None else f"+++ asked/{path}")
-        old_lines, new_lines = _lines(old), _lines(new)
+        old_lines, new_lines = lines(old), lines(new)
         if max(len(old_lines), len(new_lines)) > MAXIMUM_COMPARED_LINES:
-            yield f"@@ not compared, because it has more than {MAXIMUM_COMPARED_LINES:,} lines @@"
+            yield path, [f"@@ not compared, because it has more than {MAXIMUM_COMPARED_LINES:,} lines @@"]
         elif old_lines == new_lines:
-            yield "@@ it is empty, or only its line breaks differ @@"
+            yield path, ["@@ it is empty, or only its line breaks differ @@"]
         else:
             hunks = difflib.unified_diff(old_lines, new_lines, lineterm="")
-            yield from map(visible, itertools.islice(hunks, 2, None))
+            yield path, list(map(visible, itertools.islice(hunks, 2, None)))
 
 
-def _lines(content: bytes | None) -> list[str]:
+def lines(content: bytes | None) -> list[str]:
     # bytes.splitlines ends a line where Python does, also at a carriage return inside a comment.
     return [line.decode(errors="backslashreplace") for line in (content or b"").splitlines()]

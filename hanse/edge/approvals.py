@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import datetime as dt
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -18,14 +18,10 @@ from federation.api.policy import APPROVAL_ANNOTATION
 from federation.apps import bundle
 from federation.apps import errors as app_errors
 from federation.kube import client, errors
-from hanse.edge import app_reviews
-from hanse.session import users
-from hanse.session.errors import Failed, Refused
-from hanse.session.session import Session
+from hanse.edge import access, app_reviews
+from hanse.session.errors import Refused
 
-KIND = "EdgePolicy"
 MAXIMUM_VALID_SECONDS = 3650 * 86_400
-_TRIES = 5
 
 _Verdicts = Sequence[approvals.Verdict]
 
@@ -37,7 +33,7 @@ class Review:
     request: None if the agent is of 0.2.0, which reports only the name.
     app: None if the edge does not have the app's code; `gaps` then says why.
     last_approved: the latest approval under this name, even if it has expired.
-    difference: a unified diff from that approval's app; None if one of the apps is missing.
+    approved_app, difference: that approval's app, and a unified diff from it; None if an app is missing.
     gaps: sentences about what cannot be shown.
     """
 
@@ -46,6 +42,7 @@ class Review:
     request: approvals.ApprovalRequest | None = None
     app: app_reviews.App | None = None
     last_approved: approvals.Verdict | None = None
+    approved_app: app_reviews.App | None = None
     difference: tuple[str, ...] | None = None
     gaps: tuple[str, ...] = ()
 
@@ -72,20 +69,28 @@ class Review:
 # ---- reading ----
 
 
-async def waiting(session: Session, namespace: str) -> list[dict[str, Any]]:
+async def waiting(edge: access.Edge) -> list[dict[str, Any]]:
     """Return `training` and `policy` of each training that waits, and its `request` and `terms` if known."""
+    return waiting_in(await edge.objects(access.POLICY))
+
+
+def waiting_in(policies: Sequence[client.Object]) -> list[dict[str, Any]]:
     return [
         {"training": name, "policy": policy["metadata"]["name"]}
         | ({} if request is None else {"request": request.terms.id, "terms": request.terms.manifest()})
-        for policy in await _policies(session, namespace)
+        for policy in policies
         for name, request in _waiting(policy)
     ]
 
 
-async def decided(session: Session, namespace: str) -> list[dict[str, Any]]:
+async def decided(edge: access.Edge) -> list[dict[str, Any]]:
     """Return each approval and rejection. An approval by name, as 0.2.0 gives it, has no `terms`."""
+    return decided_in(await edge.objects(access.POLICY))
+
+
+def decided_in(policies: Sequence[client.Object]) -> list[dict[str, Any]]:
     now, rows = dt.datetime.now(dt.UTC), []
-    for policy in await _policies(session, namespace):
+    for policy in policies:
         place = {"policy": policy["metadata"]["name"]}
         rows += [{"training": name, **place, "result": "Approved"} for name in _names(policy)]
         rows += [
@@ -97,18 +102,18 @@ async def decided(session: Session, namespace: str) -> list[dict[str, Any]]:
     return rows
 
 
-async def reviews(session: Session, namespace: str, training: str, request_id: str = "") -> list[Review]:
+async def reviews(edge: access.Edge, training: str, request_id: str = "") -> list[Review]:
     """Return what waits under this name: the training, or a use of its model. Raises: Refused.
 
     request_id: only the request with this id.
     """
-    policies = await _policies(session, namespace)
+    policies = await edge.objects(access.POLICY)
     everything = [(name, policy, request) for policy in policies for name, request in _waiting(policy)]
     asking = [(policy, request) for name, policy, request in everything if name == training]
     if not asking:
         choices = ", ".join(sorted({name for name, _, _ in everything}))
         raise Refused(
-            f"{training} does not wait for an approval in namespace {namespace}; "
+            f"{training} does not wait for an approval in namespace {edge.namespace}; "
             + (f"these do: {choices}" if choices else "no training does")
         )
     if any(request is None and "requests" in policy["status"] for policy, request in asking):
@@ -130,9 +135,7 @@ async def reviews(session: Session, namespace: str, training: str, request_id: s
     ]
     last_approved = max(reversed(earlier), key=lambda verdict: verdict.at, default=None)
     return [
-        await _with_apps(
-            session, namespace, Review(training, policy["metadata"]["name"], request, None, last_approved)
-        )
+        await _with_apps(edge, Review(training, policy["metadata"]["name"], request, None, last_approved))
         for policy, request in asking
     ]
 
@@ -153,7 +156,7 @@ def save_app(asked: Sequence[Review], directory: Path) -> None:
         raise Refused(f"the app cannot be saved in {directory}: {error}") from error
 
 
-async def _with_apps(session: Session, namespace: str, review: Review) -> Review:
+async def _with_apps(edge: access.Edge, review: Review) -> Review:
     if review.request is None:
         gap = (
             "this edge's agent reports only names, so an approval covers any app under this name and "
@@ -161,36 +164,40 @@ async def _with_apps(session: Session, namespace: str, review: Review) -> Review
         )
         return dataclasses.replace(review, gaps=(gap,))
     terms = review.request.terms
-    app, gap = await _app(session, namespace, terms.app_digest)
-    gaps, difference = [gap] if gap else [], None
+    app, gap = await _app(edge, terms.app_digest)
+    gaps, before, difference = [gap] if gap else [], None, None
     if app is not None and review.last_approved is not None:
-        before, _ = await _app(session, namespace, review.last_approved.terms.app_digest)
+        before, _ = await _app(edge, review.last_approved.terms.app_digest)
         if before is None:
             gaps.append("the edge does not have the app that was last approved, so the code is not compared")
         else:
             difference = await asyncio.to_thread(tuple, app_reviews.difference(before, app))
+    if app is not None and (paths := app.in_other_encodings()):
+        gaps.append(
+            f"{sentences.listed(paths)} declares an encoding other than UTF-8, so Python may run other code "
+            "than an editor shows"
+        )
     if terms.image and "@sha256:" not in terms.image:
         gaps.append("the image is not named by digest, so its code can change after an approval")
     if cut := [name for name, value in terms.manifest().items() if approvals.is_cut(str(value))]:
         gaps.append(f"only the beginning of {sentences.listed(cut)} is shown; an approval covers all of it")
-    return dataclasses.replace(review, app=app, difference=difference, gaps=tuple(gaps))
+    return dataclasses.replace(review, app=app, approved_app=before, difference=difference, gaps=tuple(gaps))
 
 
-async def _app(session: Session, namespace: str, digest: str) -> tuple[app_reviews.App | None, str]:
+async def _app(edge: access.Edge, digest: str) -> tuple[app_reviews.App | None, str]:
     """Return the app, or why it cannot be shown."""
     if not digest:
         return None, "the app is installed in an image, so the edge cannot show its code"
     try:
-        app = await app_reviews.stored(session.api, namespace, digest)
+        app = await edge.app(digest)
     except errors.Forbidden:
-        return None, f"you may not read ConfigMaps in namespace {namespace}, which hold the app's code"
+        return None, (
+            f"you may not read ConfigMaps in namespace {edge.namespace}, which hold the app's code; ask the "
+            "cluster's administrator for the role `view` there"
+        )
     except app_errors.AppError as error:
         return None, f"the app cannot be read: {error}"
     return app, "" if app else "the agent has not stored the app's code; try again soon, or read its log"
-
-
-async def _policies(session: Session, namespace: str) -> Sequence[client.Object]:
-    return (await session.api.list(KIND, namespace)).items
 
 
 def _waiting(policy: client.Object) -> list[tuple[str, approvals.ApprovalRequest | None]]:
@@ -228,7 +235,7 @@ def _verdicts(policy: client.Object) -> _Verdicts:
 
 
 async def approve(
-    session: Session, namespace: str, asked: Sequence[Review], *, valid_seconds: float | None = None
+    edge: access.Edge, asked: Sequence[Review], *, valid_seconds: float | None = None
 ) -> list[str]:
     """Approve exactly what was reviewed, and return the names of the policies. Raises: Refused, Failed.
 
@@ -240,10 +247,10 @@ async def approve(
         if not 1 <= valid_seconds <= MAXIMUM_VALID_SECONDS:
             raise Refused("an approval can be valid for 1 second to 3650 days, or without an end")
         expires = _now() + dt.timedelta(seconds=round(valid_seconds))
-    return await _record(session, namespace, asked, result=approvals.Result.APPROVED, expires=expires)
+    return await _record(edge, asked, result=approvals.Result.APPROVED, expires=expires)
 
 
-async def reject(session: Session, namespace: str, asked: Sequence[Review], reason: str) -> list[str]:
+async def reject(edge: access.Edge, asked: Sequence[Review], reason: str) -> list[str]:
     """Like `approve`. The data scientist reads the reason in the training's status."""
     _demand_requests(asked, "rejections")
     reason = " ".join(reason.split())
@@ -251,16 +258,16 @@ async def reject(session: Session, namespace: str, asked: Sequence[Review], reas
         raise Refused(
             f"a rejection needs a reason of 1 to {approvals.MAXIMUM_REASON_CHARACTERS} printable characters"
         )
-    names = await _record(session, namespace, asked, result=approvals.Result.REJECTED, reason=reason)
+    names = await _record(edge, asked, result=approvals.Result.REJECTED, reason=reason)
     for rule in sorted({review.request.automatic_rule for review in asked if review.request} - {""}):
-        session.note(
+        edge.session.note(
             f"rule {rule} allows this training at other times without an approval; the rejection stops only "
             "this version, and no agent of 0.2.0 knows it, so add a rule that denies the training"
         )
     return names
 
 
-async def withdraw(session: Session, namespace: str, training: str) -> list[str]:
+async def withdraw(edge: access.Edge, training: str) -> list[str]:
     """Remove all approvals and rejections of a training, and return the names of the policies that had one.
 
     Its client ends, and it waits again. Raises: Refused, Failed.
@@ -273,13 +280,11 @@ async def withdraw(session: Session, namespace: str, training: str) -> list[str]
             approvals.ANNOTATION: approvals.annotation_of(others) if others else "",
         }
 
-    names = sorted(
-        {row["policy"] for row in await decided(session, namespace) if row["training"] == training}
-    )
+    names = sorted({row["policy"] for row in await decided(edge) if row["training"] == training})
     if not names:
-        raise Refused(f"{training} has neither an approval nor a rejection in namespace {namespace}")
+        raise Refused(f"{training} has neither an approval nor a rejection in namespace {edge.namespace}")
     for name in names:
-        await _annotate(session, namespace, name, remainder)
+        await edge.annotate_policy(name, remainder)
     return names
 
 
@@ -295,8 +300,8 @@ def _demand_requests(asked: Sequence[Review], feature: str) -> None:
         )
 
 
-async def _record(session: Session, namespace: str, asked: Sequence[Review], **fields: Any) -> list[str]:
-    fields |= {"by": approvals.bounded(await users.own_name(session.api)), "at": _now()}
+async def _record(edge: access.Edge, asked: Sequence[Review], **fields: Any) -> list[str]:
+    fields |= {"by": approvals.bounded(await edge.user()), "at": _now()}
     for review in asked:
 
         def extended(policy: client.Object, review: Review = review) -> dict[str, str]:
@@ -314,23 +319,5 @@ async def _record(session: Session, namespace: str, asked: Sequence[Review], **f
                 )
             return {approvals.ANNOTATION: text}
 
-        await _annotate(session, namespace, review.policy, extended)
+        await edge.annotate_policy(review.policy, extended)
     return list(dict.fromkeys(review.policy for review in asked))
-
-
-async def _annotate(
-    session: Session, namespace: str, name: str, change: Callable[[client.Object], Mapping[str, str]]
-) -> None:
-    """Change annotations of the current policy; an empty text removes one. The agent often writes, too."""
-    for _ in range(_TRIES):
-        policy = await session.api.get(KIND, name, namespace)
-        metadata = {
-            "resourceVersion": policy["metadata"]["resourceVersion"],
-            "annotations": {key: text or None for key, text in change(policy).items()},
-        }
-        try:
-            await session.api.patch(KIND, name, namespace, {"metadata": metadata})
-        except errors.Conflict:
-            continue
-        return
-    raise Failed(f"EdgePolicy {name} changed during each of {_TRIES} tries; run the command again")

@@ -44,13 +44,28 @@ class Summary:
 
     oldest: the first line of each edge's log, also if it is before the period.
     refusals: the last line of each different refusal or wait.
-    days: messages and bytes that left, by day (UTC), edge and data set.
+    days: messages and bytes that left, by day (UTC), edge, training and data set.
+    stops: how many replies were stopped and the last line, by edge, training, data set and cause.
     """
 
     oldest: dict[str, events.Entry] = dataclasses.field(default_factory=dict)
     uses: dict[object, Use] = dataclasses.field(default_factory=dict)
     refusals: dict[object, events.Entry] = dataclasses.field(default_factory=dict)
-    days: dict[tuple[str, str, str], tuple[int, int]] = dataclasses.field(default_factory=dict)
+    days: dict[tuple[str, str, str, str], tuple[int, int]] = dataclasses.field(default_factory=dict)
+    stops: dict[tuple[str, str, str, str], tuple[int, events.Entry]] = dataclasses.field(default_factory=dict)
+
+
+@dataclasses.dataclass(frozen=True)
+class Reading:
+    """Logs as they were at one time. checks: as `audit_logs.verify` returns them. Times are milliseconds."""
+
+    summary: Summary
+    checks: Sequence[Mapping[str, Any]]
+    since: float
+    now: float
+
+    def html(self) -> str:
+        return _html(self.summary, self.checks, self.since, self.now)
 
 
 def summarise(entries: Iterable[events.Entry], since_milliseconds: float = 0) -> Summary:
@@ -75,13 +90,31 @@ def summarise(entries: Iterable[events.Entry], since_milliseconds: float = 0) ->
         use.last = entry
         if event.kind is events.Kind.STOPPED:
             use.stops[event.reason or "no cause recorded"] += 1
+            cause = (entry.cluster, event.training, event.dataset, event.reason)
+            summary.stops[cause] = summary.stops.get(cause, (0, entry))[0] + 1, entry
         elif event.kind is events.Kind.SENT:
             use.sent_count += 1
             use.sent_bytes += event.size_bytes or 0
-            day = (_time(entry.time_milliseconds)[:10], entry.cluster, event.dataset)
+            day = (_time(entry.time_milliseconds)[:10], entry.cluster, event.training, event.dataset)
             count, size = summary.days.get(day, (0, 0))
             summary.days[day] = count + 1, size + (event.size_bytes or 0)
     return summary
+
+
+def read(
+    session: Session,
+    sources: Sequence[audit_sources.Source],
+    *,
+    since_seconds: float | None = None,
+    key: Path | None = None,
+    after: events.Position | None = None,
+) -> Reading:
+    """Verify the logs, and sum them up. Raises: Refused, Failed."""
+    checks = audit_logs.verify(session, sources, key, None, after)
+    now = dt.datetime.now(dt.UTC).timestamp() * 1000
+    since = 0 if since_seconds is None else max(0, now - since_seconds * 1000)
+    summary = summarise((entry for entry, _ in audit_logs.lines(session, sources)), since)
+    return Reading(summary, checks, since, now)
 
 
 def write(
@@ -96,15 +129,12 @@ def write(
     """Verify the logs, write the report, and return whether they are intact. Raises: Refused, Failed."""
     if file.exists() and any(file.samefile(path) for source in sources for path in source.segments):
         raise Refused(f"{file} is the log itself; name another file for the report")
-    checks = audit_logs.verify(session, sources, key, None, after)
-    now = dt.datetime.now(dt.UTC).timestamp() * 1000
-    since = 0 if since_seconds is None else max(0, now - since_seconds * 1000)
-    summary = summarise((entry for entry, _ in audit_logs.lines(session, sources)), since)
+    reading = read(session, sources, since_seconds=since_seconds, key=key, after=after)
     try:
-        durable.replace(file, _html(summary, checks, since, now).encode())
+        durable.replace(file, reading.html().encode())
     except OSError as error:
         raise Refused(f"{file} cannot be written: {error.strerror}") from error
-    return not any(check["findings"] for check in checks)
+    return not any(check["findings"] for check in reading.checks)
 
 
 def _own_name(event: events.Event) -> str:
@@ -213,7 +243,7 @@ def _approval(allowance: events.Event | None) -> str:
 def _days(summary: Summary) -> _Section:
     rows = [[*day, f"{count:,}", f"{size:,}"] for day, (count, size) in sorted(summary.days.items())]
     if rows:
-        yield table_of(["day", "edge", "data set", "messages", "bytes"], rows)
+        yield table_of(["day", "edge", "training", "data set", "messages", "bytes"], rows)
 
 
 def _refusals(summary: Summary) -> _Section:

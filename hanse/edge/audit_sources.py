@@ -60,7 +60,7 @@ def opened(
     if not session.names_cluster and not session.has_cluster():
         raise Refused("there is no kubeconfig; name a simulation, a log's directory, or --kubeconfig")
     with scratch.directory("audit") as directory:
-        yield [session.run(_download, namespace, directory / "lines", after, needs_gate)]
+        yield [session.run(download, namespace, directory / "lines", after=after, needs_gate=needs_gate)]
 
 
 def _at(place: Path) -> list[Source]:
@@ -69,7 +69,7 @@ def _at(place: Path) -> list[Source]:
         return [Source(str(place), [place])]
     for directory in (place, place / files.DIRECTORY, place / "state" / files.DIRECTORY):
         if directory.is_dir() and ((directory / files.HEAD).exists() or files.segments(directory)):
-            return [_in_directory(str(directory), directory)]
+            return [in_directory(str(directory), directory)]
     return []
 
 
@@ -82,15 +82,18 @@ def _of_simulation(place: Path, cluster: str) -> list[Source]:
         )
     if cluster and cluster not in edges:
         raise Refused(f"{place} has no audit log of {cluster}; choose {sentences.listed(list(edges))}")
-    return [_in_directory(name, path) for name, path in edges.items() if cluster in ("", name)]
+    return [in_directory(name, path) for name, path in edges.items() if cluster in ("", name)]
 
 
-def _in_directory(title: str, directory: Path) -> Source:
+def in_directory(title: str, directory: Path) -> Source:
     head = files.head_in(directory)
     return Source(title, files.segments(directory), head)
 
 
-async def _download(session: Session, namespace: str, copy: Path, after: int, needs_gate: bool) -> Source:
+async def download(
+    session: Session, namespace: str, copy: Path, *, after: int = 0, needs_gate: bool = False
+) -> Source:
+    """Write an edge's lines into the file `copy`. The options are those of `opened`."""
     claim = await kube_api.absent_is_none(session.api.get("PersistentVolumeClaim", _CLAIM, namespace))
     published_head = await _published_head(session.api, namespace, claim)
     first_line = b""

@@ -6,11 +6,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from edge_agent.policy.privacy import accountant
-from federation.api import dataset
-from hanse.session.session import Session
+from hanse.edge import access
 
 
-def _budget_of(resource: Mapping[str, Any]) -> dict[str, Any]:
+def budget_of(resource: Mapping[str, Any]) -> dict[str, Any]:
     privacy, status = resource["spec"]["privacy"], (resource.get("status") or {}).get("privacy") or {}
     return {
         "dataset": resource["spec"]["name"],
@@ -23,11 +22,11 @@ def _budget_of(resource: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-async def listed(session: Session, namespace: str, name: str = "") -> list[dict[str, Any]]:
+async def listed(edge: access.Edge, name: str = "") -> list[dict[str, Any]]:
     """Return the budget of each private data set, or of the one with this name."""
     return [
-        _budget_of(resource)
-        for resource in (await session.api.list(dataset.EdgeDataset.INFO.kind, namespace)).items
+        budget_of(resource)
+        for resource in await edge.objects(access.DATASET)
         if "privacy" in resource["spec"]
         and name in ("", resource["spec"]["name"], resource["metadata"]["name"])
     ]

@@ -30,7 +30,7 @@ from hanse.session import suggestions
 from hanse.session.errors import Failed, Interrupted, Refused, SimulationError, SimulationFailed
 from hanse.session.session import Session
 from hanse.simulation import app_environments, resuming, tracking
-from hanse.simulation.local import checkpoints, engine, first_models, preflight, private, scenario
+from hanse.simulation.local import checkpoints, engine, first_models, owning, preflight, private, scenario
 
 _run_numbers = itertools.count(1)
 
@@ -175,6 +175,7 @@ def planned(
     plan = scenario.with_settings(manifests or scenario.read(Path(request.directory)), request.settings)
     plan = plan if request.edges is None else scenario.with_edges(plan, request.edges)
     plan = private.applied(plan) if request.private else plan
+    plan = owning.with_approvals(session, plan, request.owned_edge) if request.owned_edge else plan
     if resumed:
         plan = resuming.with_first_model(plan, resumed)
     elif not on_clusters:

@@ -82,6 +82,7 @@ def repeated(
         private=current.private or before.private,
         pool=before.pool if current.pool is None else current.pool,
         track=current.track or before.track,
+        owned_edge=current.owned_edge or before.owned_edge,
     )
 
 

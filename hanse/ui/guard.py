@@ -67,7 +67,7 @@ def refusal_to_change(headers: Mapping[str, str]) -> str:
     """
     is_own = headers.get("Origin") == f"http://{headers.get('Host')}"
     is_json = headers.get("Content-Type", "").partition(";")[0] == "application/json"
-    return "" if is_own and is_json else "only the page itself may change a run"
+    return "" if is_own and is_json else "only the page itself may change something"
 
 
 def _name(address: str) -> str:

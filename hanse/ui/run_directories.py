@@ -75,6 +75,9 @@ class Runs:
     def training(self, key: str) -> trainings.Entry | None:
         return self._runs[key].training if key in self._runs else None
 
+    def directory(self, key: str) -> Path | None:
+        return self._runs[key].directory if key in self._runs else None
+
     def services(self) -> source.Services:
         """Return nothing: `hanse serve` answers with the model of a simulation, without a ModelService."""
         return source.Services()

@@ -4,6 +4,7 @@ GET /?token=TOKEN      gives the browser its cookie, once
 GET /static/NAME       the page's files
 GET /api/NAME          data; needs the cookie
 POST /api/notes        changes name, note or tags of a simulation; needs the cookie and the page's origin
+/api/owner/NAME        the owner's page; see `owner_pages`
 GET /api/changes       server-sent events with version numbers. The page then asks for what it shows.
 """
 
@@ -25,7 +26,7 @@ from federation.models import stored_models
 from federation.system import tasks
 from hanse.display import app_files
 from hanse.session.errors import SimulationError
-from hanse.ui import guard, round_table, source, trainings
+from hanse.ui import guard, owner_pages, round_table, run_directories, source, trainings
 
 HOST: Final = "127.0.0.1"
 STATIC: Final = Path(__file__).with_name("static")
@@ -88,6 +89,8 @@ class Server:
         app.router.add_get("/api/file", self._file)
         app.router.add_get("/api/app-file", self._app_file)
         app.router.add_post("/api/notes", self._notes)
+        self.owner = owner_pages.Pages([runs for runs in sources if isinstance(runs, run_directories.Runs)])
+        app.add_routes(self.owner.routes())
         app.on_shutdown.append(self._end_streams)
         self._runner = web.AppRunner(app, access_log=None, shutdown_timeout=1.0)
 
@@ -110,12 +113,17 @@ class Server:
             task.cancel()
         await asyncio.gather(*self._following.values(), return_exceptions=True)
         await self._runner.cleanup()
+        await self.owner.close()
 
     def address(self, *keys: str) -> str:
         """Return an address that opens the page in one browser. keys: the trainings that it shows first."""
         quoted_keys = ",".join(quote(key, safe="") for key in keys)
         route = {0: "", 1: f"#/training/{quoted_keys}"}.get(len(keys), f"#/compare/{quoted_keys}")
         return f"http://{HOST}:{self._port}/?token={self._guard.new_token()}{route}"
+
+    def address_of_edge(self, key: str) -> str:
+        """Like `address`, for the owner's page of an edge."""
+        return f"{self.address()}#/owner/{quote(key, safe='')}"
 
     async def _end_streams(self, _: web.Application) -> None:
         self._ending.set()

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import io
 import json
+import os
 import pathlib
+import pty
 import random
 import sys
 
@@ -15,9 +19,11 @@ from edge_agent.agent import owner_apps
 from federation.api import approvals
 from federation.apps import bundle
 from federation.audit import events, files
-from hanse.edge import app_reviews
+from hanse.edge import access, app_reviews, stops
+from hanse.edge import approvals as owner_approvals
 from hanse.session.errors import Refused
-from tests.fakes import controlplane, kubernetes_edge, resources
+from hanse.session.session import Session
+from tests.fakes import controlplane, earlier_releases, kubernetes_edge, resources
 from tests.fakes.terminal import Terminal
 
 pytestmark = pytest.mark.controlplane
@@ -144,3 +150,98 @@ async def test_a_waiting_app_takes_the_room_of_an_approved_one(
         task.cancel()
     assert (await app_reviews.stored(cluster.api, cluster.namespace, waiting)).archive == archives[waiting]
     assert await app_reviews.stored(cluster.api, cluster.namespace, approved) is None
+
+
+async def answered_at_a_terminal(answer: bytes, *arguments: str) -> tuple[int, str]:
+    """Run `hanse approve` on a terminal, and type the answer when it asks. Return its code and output."""
+    keyboard, terminal = pty.openpty()
+    program = pathlib.Path(sys.executable).with_name("hanse")
+    process = await asyncio.create_subprocess_exec(
+        program, "approve", *arguments, stdin=terminal, stdout=terminal, stderr=terminal
+    )
+    os.close(terminal)
+    printed = b""
+    with contextlib.closing(io.FileIO(keyboard, "r+")) as screen, contextlib.suppress(OSError):  # at its end
+        while block := await asyncio.to_thread(screen.read, 4096):
+            printed += block
+            if answer and b"[y/N]" in printed:
+                screen.write(answer)
+                answer = b""
+    return await process.wait(), printed.decode()
+
+
+async def test_a_terminal_shows_the_request_and_then_asks(
+    cluster: kubernetes_edge.Cluster, control_plane: controlplane.ControlPlane
+) -> None:
+    request = {"terms": {"training": NAME, "dataset": "heart-disease", "purpose": "Tides"}, "rule": "asks"}
+    await cluster.api.replace_status("EdgePolicy", "owner", cluster.namespace, {"requests": [request]})
+    arguments = (NAME, "-n", cluster.namespace, "--kubeconfig", str(control_plane.kubeconfig))
+    edge = access.OnCluster(Session().with_api(cluster.api), cluster.namespace)
+
+    for refusal in (b"\n", b"\x04"):  # Enter, and the end of input
+        code, printed = await answered_at_a_terminal(refusal, *arguments)
+        assert (code, await owner_approvals.decided(edge)) == (2, []), printed
+        assert "nothing was approved" in printed
+    code, printed = await answered_at_a_terminal(b"y\n", *arguments)
+    assert printed.index("Tides") < printed.index(f"Approve {NAME}?") < printed.index("is approved")
+    assert (code, [row["result"] for row in await owner_approvals.decided(edge)]) == (0, ["Approved"])
+
+
+DECISION_OF_0_2_0 = """
+import datetime, json, sys
+from federation.api import policy
+from federation.policy import decision
+policies = [policy.EdgePolicy.model_validate(manifest) for manifest in json.loads(sys.argv[1])]
+request = decision.Request("hub", "zurich", "cardiology", "hospitals", "heart-disease", "", "")
+print(type(decision.decide(request, policies, datetime.datetime.now(datetime.UTC))).__name__)
+"""
+
+
+@pytest.mark.full
+@pytest.mark.promise("An approval of 0.2.0 keeps its meaning, and 0.2.0 widens no newer decision")
+async def test_decisions_keep_their_meaning_beside_a_real_0_2_0(
+    cluster: kubernetes_edge.Cluster,
+    agent: kubernetes_edge.Agent,
+    control_plane: controlplane.ControlPlane,
+    tmp_path: pathlib.Path,
+) -> None:
+    old = earlier_releases.checkout(earlier_releases.WITH_GATES, tmp_path)
+    edge = access.OnCluster(Session().with_api(cluster.api), cluster.namespace)
+
+    async def in_old(*arguments: str) -> str:
+        process = await asyncio.create_subprocess_exec(
+            sys.executable, *arguments, cwd=old, stdout=asyncio.subprocess.PIPE
+        )
+        printed = (await process.communicate())[0].decode()
+        assert process.returncode == 0, printed
+        return printed.strip()
+
+    async def old_decision() -> str:
+        """The API server drops what the definitions of 0.2.0 lack, which is only the status here."""
+        policies = [policy | {"status": None} for policy in await edge.objects(access.POLICY)]
+        return await in_old("-c", DECISION_OF_0_2_0, json.dumps(policies))
+
+    rules = [{"name": "asks", "approval": "Manual"}]
+    await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": rules})
+    async with agent.working():
+        agent.hub.want(agent.hub.assignment())
+        await waits_with_code(cluster, agent.hub.app.digest)
+        asked = await owner_approvals.reviews(edge, NAME)
+        await owner_approvals.approve(edge, asked)
+        assert await old_decision() == "Waiting"
+        await owner_approvals.withdraw(edge, NAME)
+        await cluster.until("EdgePolicy", lambda policy: policy["status"].get("awaitingApproval"))
+
+        place = ("-n", cluster.namespace, "--kubeconfig", str(control_plane.kubeconfig))
+        await in_old("-m", earlier_releases.command_module(old), "approve", NAME, *place)
+        assert await owner_approvals.decided(edge) == [
+            {"training": NAME, "policy": "owner", "result": "Approved"}
+        ]
+        (tmp_path / "app" / "client.py").write_text("app = 'another'\n")
+        agent.hub.app = bundle.pack(tmp_path / "app")
+        agent.hub.want(agent.hub.assignment(purpose="Any app under this name may run"))
+        await cluster.until("Job", lambda job: agent.hub.app.digest in json.dumps(job))
+
+        await stops.stop(edge, NAME)
+        await agent.hub.hear_state("REFUSED", "stopped-by-owner")
+        assert await old_decision() == "Refused"

@@ -544,6 +544,15 @@ spec:
                 - spentEpsilon
                 - leftEpsilon
                 type: object
+              trainings:
+                description: trainings are the trainings that use the data set now, as NAMESPACE/NAME. At most 1000
+                  items. Set by the edge agent.
+                items:
+                  maxLength: 317
+                  type: string
+                maxItems: 1000
+                type: array
+                x-kubernetes-list-type: set
               conditions:
                 description: conditions are the object's conditions, one of each type. At most 16 items. Set by
                   the edge agent.

@@ -10,6 +10,7 @@ import typer
 
 from hanse.cli.common import options, output
 from hanse.display import tables
+from hanse.edge import access
 from hanse.edge import budgets as edge_budgets
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -62,7 +63,7 @@ def budget(
 
 
 def _show(session: Session, name: str, namespace: str, form: output.Output) -> None:
-    budgets = session.run(edge_budgets.listed, namespace, name)
+    budgets = access.run(session, namespace, edge_budgets.listed, name)
     nothing = (
         f"namespace {namespace} has no private data set {name}".rstrip() + "; see spec.privacy of EdgeDataset"
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -11,7 +12,7 @@ import typer
 
 from federation.api import sentences
 from hanse.cli.common import options, output, times
-from hanse.edge import app_reviews, approvals, edge_manifests
+from hanse.edge import access, app_reviews, approvals, edge_manifests
 from hanse.session import kube_api
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -81,10 +82,10 @@ def approve(
         return
     kube_api.namespaced(training)
     if withdraw:
-        names = session.run(approvals.withdraw, namespace, training)
+        names = access.run(session, namespace, approvals.withdraw, training)
         _report(form, training, "is no longer approved or rejected", names)
         return
-    asked = session.run(approvals.reviews, namespace, training, request)
+    asked = access.run(session, namespace, approvals.reviews, training, request)
     if show or save is not None:
         if form.is_document:
             output.show(form, [review.document() for review in asked])
@@ -94,10 +95,12 @@ def approve(
             approvals.save_app(asked, save)
             output.note(f"the app's files are in {save}")
     elif reject is not None:
-        _report(form, training, "is rejected", session.run(approvals.reject, namespace, asked, reject))
+        _report(
+            form, training, "is rejected", access.run(session, namespace, approvals.reject, asked, reject)
+        )
     else:
         _ask(asked, yes=yes)
-        names = session.run(approvals.approve, namespace, asked, valid_seconds=valid_seconds)
+        names = access.run(session, namespace, approvals.approve, asked, valid_seconds=valid_seconds)
         _report(form, training, "is approved", names)
 
 
@@ -107,8 +110,10 @@ def _ask(asked: Sequence[approvals.Review], *, yes: bool) -> None:
         typer.echo(_text(asked), err=True)
     if yes or not (sys.stdin.isatty() and sys.stdout.isatty()):
         return
-    if not typer.confirm(f"Approve {asked[0].training}?", err=True):
-        raise Refused("nothing was approved")
+    with contextlib.suppress(typer.Abort):  # the input has ended
+        if typer.confirm(f"Approve {asked[0].training}?", err=True):
+            return
+    raise Refused("nothing was approved")
 
 
 def _report(form: output.Output, training: str, outcome: str, policies: list[str]) -> None:
@@ -117,13 +122,13 @@ def _report(form: output.Output, training: str, outcome: str, policies: list[str
 
 
 def _list_waiting(session: Session, namespace: str, form: output.Output) -> None:
-    documents = session.run(approvals.waiting, namespace)
+    documents = access.run(session, namespace, approvals.waiting)
     rows = [{"TRAINING": item["training"], "POLICY": item["policy"], **_columns(item)} for item in documents]
     output.listing(form, documents, rows, "no training waits for an approval", wide=("REQUEST",))
 
 
 def _list_verdicts(session: Session, namespace: str, training: str, form: output.Output) -> None:
-    verdicts = session.run(approvals.decided, namespace)
+    verdicts = access.run(session, namespace, approvals.decided)
     documents = [verdict for verdict in verdicts if training in ("", verdict["training"])]
     rows = [
         {

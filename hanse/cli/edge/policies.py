@@ -1,4 +1,4 @@
-"""`hanse policy test`: what an edge would decide about a training, and what could leave it."""
+"""`hanse policy`: what an edge would decide about a training, and how its owner stops one."""
 
 from __future__ import annotations
 
@@ -11,14 +11,16 @@ import typer
 from federation.api import sentences
 from hanse.cli.common import groups, options, output
 from hanse.display import tables
-from hanse.edge import edge_manifests, policy_trials
+from hanse.edge import access, edge_manifests, policy_trials, stops
 
-app = groups.group("policy", "An edge's rules: try them on a training.", "hanse policy test -f training.yaml")
+app = groups.group(
+    "policy", "An edge's rules: try them on a training, or stop one.", "hanse policy test -f training.yaml"
+)
 
 
 @app.callback()
 def commands() -> None:
-    """An edge's rules: try them on a training."""
+    """An edge's rules: try them on a training, or stop one."""
 
 
 @app.command("test", connects=True)
@@ -70,6 +72,28 @@ def try_training(
     output.result(form, "\n".join(_lines(document)), document)
     if document["decision"] == "Refused":
         raise typer.Exit(output.FAILED)
+
+
+@app.command("stop", connects=True)
+def stop_training(
+    training: Annotated[str, typer.Argument(metavar="NAMESPACE/NAME", help="The training.")],
+    undo: Annotated[bool, typer.Option("--undo", help="Let your other rules decide again.")] = False,
+    namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """Stop a training at your edge, whichever rule allows it. Its client ends within seconds.
+
+    The command adds an EdgePolicy that denies this name, also for a later app and for its model's service.
+
+    Example: `hanse policy stop cardiology/hospitals`
+    """
+    policy = access.run(options.session(), namespace, stops.lift if undo else stops.stop, training)
+    outcome = (
+        f"is no longer stopped; EdgePolicy {policy} is deleted"
+        if undo
+        else f"is stopped by EdgePolicy {policy}"
+    )
+    output.result(form, f"{training} {outcome}", {"training": training, "policy": policy})
 
 
 def _lines(document: dict[str, Any]) -> Iterator[str]:

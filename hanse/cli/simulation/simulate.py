@@ -165,6 +165,14 @@ def simulate(
             "--ui", help="Open a page that shows the run. In a terminal, the command then runs until Ctrl-C."
         ),
     ] = False,
+    owned_edge: Annotated[
+        str,
+        typer.Option(
+            "--as-owner",
+            metavar="EDGE",
+            help="Play the owner of this edge: open its page, and let the training wait for your approval.",
+        ),
+    ] = "",
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Run a whole federation on this machine.
@@ -183,6 +191,7 @@ def simulate(
         private=private,
         pool=pool,
         track=track,
+        owned_edge=owned_edge,
     )
     notes = run_notes.checked(name or "", note or "", tags or ())
     on_clusters = on is not Where.PROCESS
@@ -201,6 +210,10 @@ def simulate(
         raise Refused(
             "--on, --resume, --keep, --drill, --port, --metrics-port and --ui are for one run, not for "
             "--sweep; `hanse ui` shows a sweep while it runs"
+        )
+    if owned_edge and (on_clusters or sweep):
+        raise Refused(
+            "--as-owner is for one run with --on process; on a cluster, use `hanse ui --kubeconfig`"
         )
     if parallel and not sweep:
         raise Refused("--parallel is for the runs of --sweep")
@@ -226,10 +239,10 @@ def simulate(
             metrics_port=metrics_port,
         )
         with local_run.environment_of(request), simulation.prepared():
-            if page:
+            if page := page or bool(request.owned_edge):
                 from hanse.cli.training import ui  # only the page needs a web server
 
-                cleanup.enter_context(ui.beside(simulation.directory))
+                cleanup.enter_context(ui.beside(simulation.directory, request.owned_edge))
             display = view.Silent() if is_quiet else view.for_console(console)
             outcome = session.complete(
                 local_run.train_on_clusters(simulation, on.value, kubernetes, node_image, keep_lab, display)

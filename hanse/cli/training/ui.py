@@ -1,4 +1,4 @@
-"""`hanse ui`: opens a page with simulations, and with the trainings and clusters of a hub."""
+"""`hanse ui`: opens a page with simulations, with the trainings of a hub, or with an owner's edge."""
 
 from __future__ import annotations
 
@@ -13,13 +13,15 @@ from typing import Annotated, Any, TypeVar
 
 import typer
 
+from federation.api import meta, sentences
 from federation.kube import errors
 from federation.system import operating_system
 from hanse.cli.common import options, output
-from hanse.results import earlier_runs, run_finder
+from hanse.edge import access, edge_manifests
+from hanse.results import earlier_runs, edge_reports, outcomes, run_finder
 from hanse.session.errors import Refused
 from hanse.session.session import Session
-from hanse.ui import hub, run_directories, server
+from hanse.ui import hub, owner_pages, run_directories, server
 
 _T = TypeVar("_T")
 
@@ -33,6 +35,9 @@ def ui(
         ),
     ] = None,
     namespace: options.Namespace = "",
+    edge: Annotated[
+        str, typer.Option(metavar="NAME", help="Show this edge of the simulation RUN, as its owner sees it.")
+    ] = "",
     port: Annotated[
         int,
         typer.Option(
@@ -46,14 +51,18 @@ def ui(
 ) -> None:
     """Open a page that shows trainings, their rounds and clusters. Ctrl-C ends it.
 
-    It shows the simulations below hanse-runs/, and what your kubeconfig lets you read on a hub. The address
-    works in one browser.
+    It shows the simulations below hanse-runs/, and what your kubeconfig lets you read on a hub. With the
+    kubeconfig of an edge, it shows the owner's page: what waits for an approval, what runs, and what has
+    left. -n then names the agent's namespace (default: hanse). The address works in one browser.
 
-    Examples: `hanse ui`, `hanse ui hanse-runs/*`, `hanse ui cardiology/hospitals`
+    Examples: `hanse ui`, `hanse ui hanse-runs/*`, `hanse ui cardiology/hospitals`,
+    `hanse ui hospitals --edge zurich`
     """
     session = options.session()
     directories, trainings = _runs_and_trainings(session, names or [], namespace)
     keys = [*(run_directories.key_of(path) for path in directories), *(f"hub:{name}" for name in trainings)]
+    if edge:
+        _check_edge(edge, directories, trainings)
     local = run_directories.Runs(run_finder.RUNS, directories)
 
     async def serve() -> None:
@@ -64,11 +73,13 @@ def ui(
         page = await _started(local, port)
         async with contextlib.AsyncExitStack() as connections:
             try:
-                address = page.address(*keys)
+                page.owner.knows_cluster.clear()
+                address = _address(page, keys, edge)
                 output.result(form, f"open {address}", {"address": address})
                 if not no_browser:
-                    _open(page.address(*keys))
-                await _connect(session, page, connections, needed=bool(trainings))
+                    _open(_address(page, keys, edge))
+                edge_namespace = ("" if names else namespace) or edge_manifests.NAMESPACE
+                await _connect(session, page, connections, edge_namespace, needed=bool(trainings))
                 await asyncio.Event().wait()
             finally:
                 await page.stop()  # before the connection is closed that its watches use
@@ -99,6 +110,21 @@ def _runs_and_trainings(
     return list(dict.fromkeys(directories)), list(dict.fromkeys(trainings))
 
 
+def _check_edge(edge: str, directories: Sequence[Path], trainings: Sequence[str]) -> None:
+    if len(directories) != 1 or trainings:
+        raise Refused("--edge chooses an edge of one simulation; name the run, or use an edge's --kubeconfig")
+    choices = edge_reports.names(directories[0])
+    if edge not in choices and not outcomes.is_running(directories[0]):  # its agents may be starting
+        raise Refused(
+            f"--edge {edge}: {directories[0]} has no report of this edge; "
+            + (f"choose one of {sentences.listed(choices)}" if choices else "simulate with --as-owner EDGE")
+        )
+
+
+def _address(page: server.Server, keys: Sequence[str], edge: str) -> str:
+    return page.address_of_edge(owner_pages.key_of(keys[0], edge)) if edge else page.address(*keys)
+
+
 async def _started(local: run_directories.Runs, port: int) -> server.Server:
     """Start the page with the simulations. Raises: Refused."""
     await local.poll()
@@ -113,13 +139,18 @@ async def _started(local: run_directories.Runs, port: int) -> server.Server:
     return page
 
 
-# ---- the hub ---------------------------------------------------------------------------------------------
+# ---- the cluster -----------------------------------------------------------------------------------------
 
 
 async def _connect(
-    session: Session, page: server.Server, connections: contextlib.AsyncExitStack, *, needed: bool
+    session: Session,
+    page: server.Server,
+    connections: contextlib.AsyncExitStack,
+    edge_namespace: str,
+    *,
+    needed: bool,
 ) -> None:
-    """Add the hub of the kubeconfig to the page.
+    """Add the cluster of the kubeconfig to the page: a hub, an edge, or both.
 
     needed: whether the command ends without it. Raises: Refused.
     """
@@ -129,16 +160,34 @@ async def _connect(
         if needed or session.names_cluster:
             raise Refused(str(error)) from error
         page.notes.append(f"Trainings on a hub are not shown: {error}.")
+        page.owner.knows_cluster.set()
         return
-    page.add(hub.Hub(connected, session.own_namespace()))
+    kinds = await _served_kinds(connected)
+    is_only_edge = kinds is not None and access.POLICY in kinds and hub.TRAINING not in kinds
+    if not is_only_edge:  # it also says why a cluster does not answer
+        page.add(hub.Hub(connected, session.own_namespace()))
+    page.owner.knows_cluster.set()  # the browser asks only after the next lines, unless they wait
+    while kinds is None:
+        await asyncio.sleep(hub.RETRY_SECONDS)
+        kinds = await _served_kinds(connected)
+    if access.POLICY in kinds:
+        page.owner.add_cluster(connected, edge_namespace, is_first=is_only_edge)
+
+
+async def _served_kinds(session: Session) -> set[str] | None:
+    """Return Hanse's kinds on the cluster; None if it does not say."""
+    try:
+        return await session.api.served_kinds(meta.API_VERSION)
+    except errors.KubernetesError:
+        return None
 
 
 # ---- beside a simulation ---------------------------------------------------------------------------------
 
 
 @contextlib.contextmanager
-def beside(run: Path) -> Iterator[None]:
-    """Serve the page in a thread, print its address, and open it for a run. Ends the command if it fails."""
+def beside(run: Path, edge: str = "") -> Iterator[None]:
+    """Serve the page in a thread, print its address, and open it for a run or for one of its edges."""
     loop = asyncio.new_event_loop()
     thread = threading.Thread(target=loop.run_forever, name="hanse-ui", daemon=True)
     thread.start()
@@ -149,8 +198,9 @@ def beside(run: Path) -> Iterator[None]:
     try:
         page = do(_started(run_directories.Runs(run_finder.RUNS, [run]), 0))
         try:
-            typer.echo(f"page: {page.address(run_directories.key_of(run))}", err=True)
-            _open(page.address(run_directories.key_of(run)))
+            keys = [run_directories.key_of(run)]
+            typer.echo(f"page: {_address(page, keys, edge)}", err=True)
+            _open(_address(page, keys, edge))
             yield
         finally:
             do(page.stop())

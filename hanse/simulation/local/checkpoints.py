@@ -48,6 +48,7 @@ class Request(pydantic.BaseModel, frozen=True):
     private: bool = False
     pool: bool | None = None
     track: str | None = None
+    owned_edge: str = ""
 
 
 class Checkpoint(pydantic.BaseModel, frozen=True):

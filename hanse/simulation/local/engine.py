@@ -32,7 +32,7 @@ from federation.runtime.processes import Child, remove_tree, write_private_file
 from federation.system import lifeline, open_files, operating_system
 from federation.telemetry import trace_ids
 from hanse.display import view
-from hanse.results import live_status, outcomes
+from hanse.results import edge_reports, live_status, outcomes
 from hanse.session.errors import SimulationError, SimulationFailed
 from hanse.simulation.local import (
     checkpoints,
@@ -43,6 +43,7 @@ from hanse.simulation.local import (
     missing_files,
     monitor,
     original_files,
+    owning,
     pools,
     private,
     processes,
@@ -118,6 +119,11 @@ class Options:
     parallel_runs: int = 1
     """How many runs share the machine's cores."""
 
+    @property
+    def owned_edge(self) -> str:
+        """The edge whose owner the user plays; empty if there is none. It gets processes of its own."""
+        return self.request.owned_edge if self.request else ""
+
 
 NewToken = Callable[[str, dt.datetime], tuple[str, Mapping[str, Any]]]
 """Creates a join token for a cluster that is valid until a time. Returns the token and the hub's record of
@@ -160,7 +166,7 @@ def _layout(plan: scenario.Scenario, options: Options) -> pools.Layout:
         _edges(plan, options),
         plan.training,
         wants_pool=options.request.pool if options.request else None,
-        drilled={drill.edge.removesuffix(".gate") for drill in options.drills},
+        drilled={options.owned_edge, *(drill.edge.removesuffix(".gate") for drill in options.drills)},
         cores=operating_system.cores() // options.parallel_runs,
     )
 
@@ -261,6 +267,9 @@ class Simulation:
                 self._view.note(sentence)
             if len(self._layout.direct) < len(self._edges):
                 self._view.note(NO_ISOLATION)
+            if not self._options.owned_edge:
+                for sentence in owning.about_waits(self._layout.separate, self._options.results):
+                    self._view.note(sentence)
             self._view.start(f"joining {len(self._edges)} edges")
             await self._start_edges(endpoints, state, logs, servers)
             stack.callback(self._live_status.close)
@@ -270,11 +279,11 @@ class Simulation:
             stack.callback(sampler.cancel)
             if self._options.resumed:
                 await self._resume(coordinator, state, self._options.resumed)
+            timeout = self._options.timeout_seconds
+            limits = monitor.Limits.of(timeout, self._plan.training.spec.round.deadline_seconds)
             outcome = await self._monitor.follow(
                 self._statuses(coordinator, state),
-                monitor.Limits.of(
-                    self._options.timeout_seconds, self._plan.training.spec.round.deadline_seconds
-                ),
+                monitor.Limits(timeout) if self._options.owned_edge else limits,  # an owner reads in silence
                 functools.partial(self._suspend, coordinator, state) if self._options.request else None,
             )
             self._add_late_drills(outcome)
@@ -374,7 +383,9 @@ class Simulation:
             )
 
         async def start_agent(edge: scenario.Edge) -> None:
-            await start(edge.name, "edge_agent", state / "edges" / edge.name, prepared(edge, is_pooled=False))
+            report = edge_reports.file(self._options.results, edge.name)
+            config = prepared(edge, is_pooled=False) | {"owner_report": str(report)}
+            await start(edge.name, "edge_agent", state / "edges" / edge.name, config)
 
         async def start_pool(name: str, edges: Sequence[scenario.Edge]) -> None:
             (state / name).mkdir(mode=0o700)

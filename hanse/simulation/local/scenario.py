@@ -31,6 +31,7 @@ from federation.apps import config as app_config
 from federation.apps.errors import AppError
 from federation.system import durable
 from hanse.apps import signature_files
+from hanse.results import edge_reports
 from hanse.session.errors import SimulationError
 from hanse.simulation.local import original_files
 
@@ -373,7 +374,11 @@ def write_edge(edge: Edge, directory: Path, *, is_pooled: bool = False) -> None:
     if is_pooled:
         durable.replace(directory / "resources.json", json.dumps(documents).encode(), mode=0o600)
     else:
-        _write(directory / "resources.yaml", documents)
+        policies = [document for document in documents if document["kind"] == "EdgePolicy"]
+        if others := [document for document in documents if document not in policies]:
+            _write(directory / "resources.yaml", others)
+        if policies:  # the owner's page changes them
+            _write(directory / edge_reports.POLICIES_FILE, policies)
 
 
 def _write(path: Path, documents: Iterable[Mapping[str, Any]]) -> None:

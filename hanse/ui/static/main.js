@@ -4,11 +4,12 @@ import { ClustersPage } from "./clusters.js";
 import { ComparePage } from "./compare.js";
 import { Changes, Refused } from "./data.js";
 import { el, show } from "./dom.js";
+import { beginWithEdge, OwnerPage } from "./owner.js";
 import { ServicesPage } from "./services.js";
 import { TrainingPage } from "./training.js";
 import { TrainingsPage } from "./trainings.js";
 
-const PAGES = { training: TrainingPage, compare: ComparePage, clusters: ClustersPage, services: ServicesPage };
+const PAGES = { training: TrainingPage, compare: ComparePage, clusters: ClustersPage, services: ServicesPage, owner: OwnerPage };
 const SILENT_MILLISECONDS = 1500;
 const AGES_MILLISECONDS = 10_000;
 
@@ -73,7 +74,7 @@ function open() {
   main.replaceChildren(place);
   page = new Page(place, keys.split(",").filter(Boolean).map(decodeURIComponent));
   for (const tab of document.querySelectorAll("nav a")) {
-    const isThis = tab.dataset.page === (["clusters", "services"].includes(name) ? name : "trainings");
+    const isThis = tab.dataset.page === (["clusters", "services", "owner"].includes(name) ? name : "trainings");
     if (isThis) tab.setAttribute("aria-current", "page");
     else tab.removeAttribute("aria-current");
   }
@@ -92,3 +93,4 @@ addEventListener("hashchange", () => {
 });
 setInterval(() => !document.hidden && page.listing !== undefined && page.draw(), AGES_MILLISECONDS);
 open();
+beginWithEdge();

@@ -1,0 +1,125 @@
+"""Says what a rule of an EdgePolicy does, in sentences for its owner. Pure."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterator, Sequence
+
+from federation.api import meta, release_words, sentences
+from federation.api import policy as api
+
+
+@dataclasses.dataclass(frozen=True)
+class Words:
+    """scope: which trainings the rule is about. conditions: what they must meet. leaves: its protections."""
+
+    scope: tuple[str, ...]
+    conditions: tuple[str, ...] = ()
+    leaves: tuple[str, ...] = ()
+
+
+def of(rule: api.PolicyRule) -> Words:
+    scope = tuple(_scope(rule)) or ("Every training, with any app, on every data set.",)
+    if rule.effect is api.Effect.ALLOW:
+        return Words(scope, tuple(_conditions(rule)), tuple(_leaves(rule)))
+    during = f"during {_one_of(rule.schedule.windows)}" if rule.schedule else "at any time"
+    return Words(scope, (f"They may not run {during}, whatever other rules say.",))
+
+
+def _one_of(names: Sequence[str]) -> str:
+    if not names:
+        return "one of an empty list, so none matches"
+    return f"{', '.join(names[:-1])} or {names[-1]}" if len(names) > 1 else names[0]
+
+
+def _size(quantity: str) -> str:
+    return sentences.size(int(meta.quantity(quantity)), binary=quantity.endswith("i"))
+
+
+def _training(pattern: api.TrainingPattern) -> str:
+    name = "any training" if pattern.name == "*" else f"the training {pattern.name}"
+    namespace = "" if pattern.namespace == "*" else f" of the namespace {pattern.namespace}"
+    return name + namespace + ("" if pattern.hub == "*" else f" on the hub {pattern.hub}")
+
+
+def _scope(rule: api.PolicyRule) -> Iterator[str]:
+    denies = rule.effect is api.Effect.DENY
+    unstated = ", or is not stated" if denies else ""
+    if rule.trainings is not None:
+        text = _one_of([_training(pattern) for pattern in rule.trainings])
+        yield f"{text[0].upper()}{text[1:]}."
+    if rule.datasets is not None:
+        yield f"The data set is {_one_of(rule.datasets)}."
+    if rule.creators is not None:
+        yield f"The creator is {_one_of(rule.creators)}, as the hub says{unstated}."
+    if rule.purposes is not None:
+        yield f"The purpose is {_one_of([f'“{text}”' for text in rule.purposes])}{unstated}."
+    if rule.apps and rule.apps.digests is not None:
+        yield f"The app's digest is {_one_of(rule.apps.digests)}."
+    if rule.apps and rule.apps.signed_by is not None:
+        yield f"The app is signed by the key {_one_of(rule.apps.signed_by)}."
+    if rule.images is not None:
+        yield f"The image is {_one_of(rule.images)}."
+    elif rule.apps and not denies:
+        yield "The image is your edge's own."
+    if rule.strategies is not None:
+        yield f"The strategy is {_one_of(rule.strategies)}."
+
+
+def _conditions(rule: api.PolicyRule) -> Iterator[str]:
+    is_manual = rule.approval is api.Approval.MANUAL
+    yield "Each waits for your approval." if is_manual else "They run without your approval."
+    if rule.schedule:
+        yield f"They run only during {_one_of(rule.schedule.windows)}."
+    if limits := rule.limits:
+        amounts = {"cores": limits.cpu, "of memory": limits.memory, "GPUs": limits.gpus}
+        if stated := [f"{amount} {unit}" for unit, amount in amounts.items() if amount is not None]:
+            yield f"A client gets at most {' and '.join(stated)}."
+        if limits.rounds:
+            yield f"A training may state at most {limits.rounds:,} rounds."
+        if limits.minimum_examples:
+            yield f"The data set must declare at least {limits.minimum_examples:,} examples."
+    if rule.privacy and (promise := rule.privacy.differential_privacy):
+        yield f"A training must promise an epsilon of at most {promise.maximum_epsilon}. Nothing checks that."
+    yield from _packages(rule)
+    if rule.queue:
+        yield f"Clients wait for quota in Kueue's queue {rule.queue.name}."
+    if rule.serve is api.Effect.ALLOW:
+        yield "Their models may answer requests at your edge."
+    elif rule.serve is api.Effect.DENY:
+        yield "Their models may not answer requests at your edge, whatever other rules say."
+
+
+def _packages(rule: api.PolicyRule) -> Iterator[str]:
+    if rule.packages is None:
+        digests, signers = (rule.apps.digests, rule.apps.signed_by) if rule.apps else (None, None)
+        if digests is None and (rule.images is not None or signers is not None):
+            yield "An app may bring no packages or files."
+        return
+    if (names := rule.packages.names) is not None:
+        yield (
+            f"An app may bring only the packages {', '.join(names)}."
+            if names
+            else "An app may bring no packages."
+        )
+    if rule.packages.maximum_size is not None:
+        yield f"An app's packages and files may have at most {_size(rule.packages.maximum_size)}."
+
+
+def _leaves(rule: api.PolicyRule) -> Iterator[str]:
+    masks = rule.privacy and rule.privacy.secure_aggregation
+    if rule.release is not None:
+        yield from release_words.describe(rule.release)
+        if rule.release.epsilon:
+            yield f"The data set must be private. A training spends at most epsilon {rule.release.epsilon}."
+    elif not masks:
+        yield "This rule filters nothing: arrays, metrics, error texts and log lines may leave."
+    if masks:
+        yield f"Updates leave only under masks, in sums of at least {masks.known_members} known gates."
+    if rule.privacy and (attestation := rule.privacy.attestation):
+        yield (
+            "Updates go only to an attested aggregator, which must join them with those of "
+            f"{attestation.known_members} known gates, yours included."
+        )
+    if rule.limits and rule.limits.egress_bytes_per_day is not None:
+        yield f"All its trainings together send at most {_size(rule.limits.egress_bytes_per_day)} a day."

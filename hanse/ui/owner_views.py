@@ -1,0 +1,152 @@
+"""What the owner's page shows of an edge's objects, a review and the audit log, as JSON. Pure."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from federation.api import conditions, sentences
+from federation.api import policy as policy_api
+from federation.kube import client
+from hanse.edge import app_reviews, approvals, audit_reports, budgets, rule_words, stop_causes, stops
+from hanse.ui import code_lines
+
+MOST_ROWS = 500
+"""Of each table from the audit log. The report has all."""
+
+
+def visible(document: Any) -> Any:
+    """Return a document with an escape for each invisible character, so that none reorders a line."""
+    if isinstance(document, str):
+        return document if document.isprintable() else app_reviews.visible(document)
+    if isinstance(document, dict):
+        return {name: visible(value) for name, value in document.items()}
+    return [visible(item) for item in document] if isinstance(document, list | tuple) else document
+
+
+def dataset(resource: client.Object) -> dict[str, Any]:
+    status, spec = resource.get("status") or {}, resource["spec"]
+    in_use = conditions.find(status, "InUse")
+    is_unnamed = in_use is not None and in_use["status"] == "True" and "trainings" not in status
+    return {
+        "name": spec["name"],
+        "examples": (spec.get("declare") or {}).get("examples"),
+        "trainings": status.get("trainings") or [],
+        # An agent of 0.2.0 names its trainings only in a sentence.
+        "unnamedUse": in_use["message"] if in_use and is_unnamed else "",
+        "problem": _problem(resource, "Available"),
+        "budget": budgets.budget_of(resource) if "privacy" in spec else None,
+    }
+
+
+def connection(datasets: Sequence[client.Object]) -> dict[str, Any] | None:
+    """Return what the agent has last said about its link to the hub; None if it has not."""
+    for resource in datasets:
+        if condition := conditions.find(resource.get("status") or {}, "Connected"):
+            return {
+                "isUp": condition["status"] == "True",
+                "message": sentences.sentence(condition["message"]),
+            }
+    return None
+
+
+def policy(resource: client.Object) -> dict[str, Any]:
+    return {
+        "name": resource["metadata"]["name"],
+        "problem": _problem(resource, "Enforced"),
+        "stops": stops.stopped_by(resource),
+        "rules": list(_rules(resource)),
+    }
+
+
+def _rules(resource: client.Object) -> Iterator[dict[str, Any]]:
+    for manifest in (resource.get("spec") or {}).get("rules") or ():
+        try:
+            words = rule_words.of(policy_api.PolicyRule.model_validate(manifest))
+        except ValueError:
+            words = rule_words.Words(("This `hanse` cannot read the rule. Correct it, or upgrade `hanse`.",))
+        yield {"name": manifest.get("name"), "denies": manifest.get("effect") == "Deny"} | dataclasses.asdict(
+            words
+        )
+
+
+def _problem(resource: client.Object, condition_type: str) -> str:
+    condition = conditions.find(resource.get("status") or {}, condition_type)
+    return sentences.sentence(condition["message"]) if condition and condition["status"] == "False" else ""
+
+
+def review(asked: approvals.Review) -> dict[str, Any]:
+    """Return all of a review but the content of its files."""
+    assert asked.request is not None
+    app, before = asked.app, asked.approved_app
+    gaps = list(asked.gaps)
+    if rule := asked.request.automatic_rule:
+        gaps.append(
+            f"rule {rule} allows this training at other times without an approval; a rejection stops only "
+            "this version"
+        )
+    return {
+        "request": asked.request.terms.id,
+        "policy": asked.policy,
+        **asked.request.manifest(),
+        "files": None if app is None else [_file(path, app, before) for path in app.files],
+        "packages": None if app is None else app.packages(),
+        "lastApproved": asked.last_approved and asked.last_approved.manifest(),
+        "changedTerms": asked.changed_terms(),
+        "difference": code_lines.of_changes(before, app) if app and before else None,
+        "gaps": [sentences.sentence(gap) for gap in gaps],
+    }
+
+
+def _file(path: str, app: app_reviews.App, before: app_reviews.App | None) -> dict[str, Any]:
+    earlier = app.files[path] if before is None else before.files.get(path)
+    change = "" if earlier == app.files[path] else "new" if earlier is None else "changed"
+    return {"path": path, "bytes": len(app.files[path]), "change": change}
+
+
+def audit(reading: audit_reports.Reading) -> dict[str, Any]:
+    summary, (check,) = reading.summary, reading.checks
+    days = [
+        {"day": day, "training": training, "dataset": name, "messages": count, "bytes": size}
+        for (day, _, training, name), (count, size) in sorted(summary.days.items(), reverse=True)
+    ]
+    stopped = [
+        {
+            "training": last.event.training,
+            "dataset": last.event.dataset,
+            "cause": last.event.reason,
+            "count": count,
+            "at": last.time_milliseconds,
+            "round": last.event.round,
+            "message": sentences.sentence(last.event.message),
+            "explanation": stop_causes.EXPLANATIONS.get(last.event.reason, ""),
+        }
+        for count, last in sorted(summary.stops.values(), key=lambda stop: -stop[1].position.sequence)
+    ]
+    uses = {
+        (use.first.event.training, use.first.event.dataset): {
+            "training": use.first.event.training,
+            "dataset": use.first.event.dataset,
+            "rule": use.allowance.rule,
+            "creator": use.allowance.details.get("creator", ""),
+            "purpose": use.allowance.details.get("purpose", ""),
+        }
+        for use in sorted(summary.uses.values(), key=lambda use: use.last.position.sequence)
+        if use.allowance is not None
+    }
+    oldest = next(iter(summary.oldest.values()), None)
+    return {
+        "edge": oldest.cluster if oldest else "",
+        "beginsAt": oldest.time_milliseconds if oldest else None,
+        "readAt": reading.now,
+        **{name: check[name] for name in ("firstLine", "lastLine", "head")},
+        "findings": [finding["message"] for finding in check["findings"]],
+        "messages": sum(count for count, _ in summary.days.values()),
+        "bytes": sum(size for _, size in summary.days.values()),
+        "stoppedCount": sum(count for count, _ in summary.stops.values()),
+        "days": days[:MOST_ROWS],
+        "stopped": stopped[:MOST_ROWS],
+        "isCut": max(len(days), len(stopped)) > MOST_ROWS,
+        "uses": list(uses.values())[-MOST_ROWS:],
+    }

@@ -1,0 +1,181 @@
+// What one training asks of the owner: its terms, its code and the difference, with Approve and Reject.
+// The page is about one request, which is a hash of the terms. If the training changes, the page says so, and keeps the old code.
+
+import { ask } from "./data.js";
+import { el, list } from "./dom.js";
+import { addressOf, bullets, confirm, download, faint, prose, USES } from "./owner-parts.js";
+import * as words from "./words.js";
+
+const DIFFERENCE = "difference";
+const REASON_CHARACTERS = 300;
+const SPANS = [["30", "30 days"], ["1", "1 day"], ["7", "7 days"], ["90", "90 days"], ["365", "1 year"], ["", "until I withdraw it"]];
+
+/** Each term's label, and the words for an empty one. */
+const TERMS = {
+  purpose: ["Purpose", "not stated"],
+  creator: ["Creator", "not recorded"],
+  dataset: ["Data set"],
+  use: ["Use"],
+  runConfig: ["Run config", "the app's defaults, in pyproject.toml"],
+  rounds: ["Rounds", "not stated"],
+  strategy: ["Strategy", "the app's own ServerApp"],
+  privacy: ["Promises", "no privacy"],
+  image: ["Image", "your edge's own"],
+  appDigest: ["App", "installed in the image"],
+  clientApp: ["ClientApp", "the app's own"],
+};
+const AS_CODE = ["runConfig", "privacy", "image", "appDigest", "clientApp"];
+
+function term(name, value) {
+  if (!value || value === "{}") return faint(TERMS[name]?.[1] ?? "none");
+  return AS_CODE.includes(name) ? el("code", {}, value) : String(value);
+}
+
+export class ReviewView {
+  constructor(page, key, request) {
+    Object.assign(this, { page, key, request, contents: new Map() });
+  }
+
+  async load() {
+    const edge = await ask("owner/edge", { key: this.key });
+    const waits = edge.waiting.some((row) => row.request === this.request);
+    const lacksCode = !this.review || (!this.review.files && this.review.terms.appDigest);
+    if (waits && lacksCode) {
+      this.review = await ask("owner/review", { key: this.key, request: this.request });
+      const { files, difference } = this.review;
+      if (files) await this.choose(difference?.lines.length ? DIFFERENCE : String(Math.max(files.findIndex(({ path }) => /client[^/]*\.py$/.test(path)), 0)));
+    }
+    return { waits, successor: edge.waiting.find((row) => row.request && row.training === this.review?.terms.training) };
+  }
+
+  async choose(name) {
+    this.chosen = name;
+    if (name === DIFFERENCE || this.contents.get(name)?.lines) return;
+    this.contents.set(name, await ask("owner/file", { key: this.key, request: this.request, number: name }).catch((error) => ({ problem: error.message })));
+  }
+
+  async act(action, name) {
+    if (action === "choose") {
+      await this.choose(name);
+      this.page.draw();
+      document.querySelector(".listing")?.scrollTo(0, 0);
+      return;
+    }
+    const { key, request } = this;
+    const { terms, files } = this.review;
+    const done = () => location.replace(addressOf(key));
+    const subject = el("p", { class: "why" }, "App: ", term("appDigest", terms.appDigest));
+    if (action === "approve") {
+      const span = el("select", {}, SPANS.map(([days, text]) => el("option", { value: days }, text)));
+      const content = [
+        el("p", {}, `It may then ${USES[terms.use]} ${terms.dataset}, with exactly this app and run config. If either changes, it waits again.`),
+        subject,
+        !files && el("p", { class: "box" }, "This page could not show you its code."),
+        el("label", {}, "Valid for", span),
+      ];
+      confirm({ key, action, title: `Approve ${terms.training}?`, content, button: "Approve", fields: () => ({ request, days: Number(span.value) || null }), done });
+    } else {
+      const reason = el("textarea", { rows: 3, maxlength: REASON_CHARACTERS });
+      const content = [el("p", {}, "The data scientist reads your reason, but not your name. A corrected version waits again."), subject, el("label", {}, "Reason", reason)];
+      confirm({ key, action, title: `Reject ${terms.training}?`, content, button: "Reject", isHarsh: true, fields: () => ({ request, reason: reason.value }), done });
+    }
+  }
+
+  parts({ waits, successor }) {
+    const back = el("p", {}, el("a", { href: addressOf(this.key) }, "← Your edge"));
+    const gone = el(
+      "p",
+      { class: "box", id: "gone", role: "status", hidden: waits },
+      !waits && (successor ? ["The training has changed while you read it, so you cannot decide about this version. ", el("a", { href: addressOf(this.key, successor.request) }, "Review the new one"), "."] : "This request no longer waits. The training has changed or ended, or it was decided."),
+    );
+    document.title = `Review ${this.review?.terms.training ?? ""}`;
+    if (!this.review) return [back, gone];
+    const { terms, rule, policy, gaps, leaves, signatures, packages, forbidden } = this.review;
+    const shown = Object.keys(TERMS).filter((name) => name !== "use" && (name !== "clientApp" || terms.clientApp));
+    const isCompared = this.review.difference?.lines.length > 0;
+    const isClosed = !waits || Boolean(forbidden);
+    return [
+      el("div", { class: "heading" }, back, el("h1", {}, terms.training), el("p", { class: "facts" }, `It wants to ${USES[terms.use]} ${terms.dataset}. The rule ${rule} of your policy ${policy} asks for your approval.`)),
+      el("div", { class: "stack", hidden: !gaps.length }, gaps.map((gap) => el("p", { class: "box" }, prose(gap)))),
+      this.changes(),
+      isCompared && this.code(),
+      el(
+        "div",
+        { class: "halves" },
+        el(
+          "section",
+          { class: "card", id: "terms" },
+          el("h2", {}, "What it asks for"),
+          el(
+            "dl",
+            {},
+            shown.map((name) => [el("dt", {}, TERMS[name][0]), el("dd", {}, term(name, terms[name]))]),
+            el("dt", {}, "Packages"),
+            el("dd", {}, packages?.length ? packages.join(", ") : faint(packages ? "it brings none" : "not known")),
+            el("dt", {}, "Signatures"),
+            el("dd", {}, signatures.length ? signatures.map((text) => el("p", {}, text)) : faint("none that your keys confirm")),
+          ),
+          el("p", { class: "note" }, "You have only the hub's word for the purpose and the creator."),
+        ),
+        el("section", { class: "card", id: "leaves" }, el("h2", {}, "What can leave"), bullets(leaves.map(prose))),
+      ),
+      !isCompared && this.code(),
+      el(
+        "section",
+        { class: waits ? "card decision" : "card decision overtaken" },
+        gone,
+        waits && el("p", { class: forbidden ? "box" : "note" }, forbidden ? prose(forbidden) : "An approval covers only this code and these terms."),
+        el("p", { class: "buttons" }, el("button", { "data-do": "reject", disabled: isClosed }, "Reject…"), el("button", { class: "main", "data-do": "approve", disabled: isClosed }, "Approve…")),
+      ),
+    ];
+  }
+
+  changes() {
+    const { lastApproved, changedTerms } = this.review;
+    if (!lastApproved) return null;
+    const rows = Object.entries(changedTerms).map(([name, values]) => [el("th", { scope: "row" }, TERMS[name]?.[0] ?? name), ...values.map((value) => el("td", { class: "name" }, term(name, value)))]);
+    return el(
+      "section",
+      { class: "card", id: "changes" },
+      el("h2", {}, `Changes since the approval by ${lastApproved.by || "an unknown user"}, ${words.ago(lastApproved.at)}`),
+      rows.length ? list(["What", "Approved", "Now"], rows) : el("p", {}, "Nothing has changed. That approval has expired, or was given in another policy."),
+    );
+  }
+
+  code() {
+    const { files, difference } = this.review;
+    if (!files) return el("section", { class: "card", id: "code" }, el("h2", {}, "The code"), el("p", { class: "note" }, "The code cannot be shown. The note at the top says why."));
+    const choice = (name, ...content) => el("li", {}, el("button", { "data-do": "choose", "data-name": name, "aria-pressed": name === this.chosen }, content));
+    const content = this.chosen === DIFFERENCE ? difference : this.contents.get(this.chosen);
+    return el(
+      "section",
+      { class: "card", id: "code" },
+      el("div", { class: "below" }, el("h2", {}, "The code"), download("app", { key: this.key, request: this.request }, "Download it")),
+      el(
+        "div",
+        { class: "reader" },
+        el(
+          "ul",
+          { class: "paths", "aria-label": "Files" },
+          difference?.lines.length > 0 && choice(DIFFERENCE, el("b", {}, "All changes")),
+          files.map(({ path, bytes, change }, number) => choice(String(number), el("span", {}, path), change ? el("span", { class: "flag late" }, change) : faint(words.bytes(bytes)))),
+        ),
+        content?.lines ? this.listing(content) : el("p", { class: "note" }, prose(content?.problem ?? "Reading…")),
+      ),
+      content?.leftOut > 0 && el("p", { class: "box" }, `${words.count(content.leftOut, "more line is", "more lines are")} too long for this page. Download the app to read all of it.`),
+    );
+  }
+
+  /** The lines are made once. `data-keep` and the id leave them alone while the same file is chosen. */
+  listing({ lines }) {
+    const id = `listing-${this.chosen}`;
+    const isDifference = this.chosen === DIFFERENCE;
+    const number = (value) => el("span", { class: "at", "aria-hidden": true }, value ? String(value) : "");
+    const ofFile = (pieces, index) => el("div", {}, number(index + 1), el("code", {}, pieces.map(([look, text]) => (look ? el("span", { class: look }, text) : text))));
+    const ofDifference = ([kind, before, after, text]) =>
+      ["file", "gap"].includes(kind) ? el("div", { class: kind }, text) : el("div", { class: kind }, number(before), number(after), el({ added: "ins", removed: "del" }[kind] ?? "code", {}, text));
+    const rows = document.getElementById(id) ? [] : lines.length ? lines.map(isDifference ? ofDifference : ofFile) : el("div", { class: "gap" }, "This file has no lines to show.");
+    const label = isDifference ? "All changes" : this.review.files[this.chosen].path;
+    return el("div", { class: isDifference ? "listing compared" : "listing", id, "data-keep": true, tabindex: 0, role: "region", "aria-label": label }, rows);
+  }
+}

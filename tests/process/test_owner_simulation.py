@@ -1,0 +1,59 @@
+"""`hanse simulate --as-owner`: a newcomer approves a simulated training in a real browser."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import re
+from pathlib import Path
+
+import pytest
+from playwright.async_api import expect
+
+from tests.fakes import browser, owner_page
+from tests.process import federations
+from tests.process.conftest import Starter
+
+pytestmark = [pytest.mark.process, pytest.mark.slow]
+
+CLIENT_APP = federations.CLIENT_APP.replace(
+    "    values = {name",
+    "    while not pathlib.Path(folder, 'go').exists():\n        time.sleep(0.02)\n    values = {name",
+    1,
+)
+"""It answers when the test has created the file go."""
+
+
+@pytest.mark.promise("A newcomer tries the owner's page on a simulation, with an approval")
+async def test_a_simulation_waits_for_its_owner(tmp_path: Path, start: Starter) -> None:
+    if not (program := browser.program()):
+        pytest.skip("there is no Chromium; install Debian's package chromium")
+    spec = {"app": {"source": {"path": "app"}, "runConfig": {"signals": str(tmp_path)}}}
+    files = federations.SimulationFiles(federations.honest(2), spec, client_app=CLIENT_APP)
+    scenario = files.write(tmp_path / "scenario")
+    unknown = start("simulate", scenario, "--as-owner", "edge-9")
+    assert await asyncio.to_thread(unknown.wait) == 2
+    assert "choose one of edge-1, edge-2" in unknown.stderr
+
+    run = start("simulate", scenario, "--as-owner", "edge-2", "--pool")
+    await asyncio.to_thread(run.until, lambda: "page: " in run.stderr, "the page's address")
+    async with browser.opened(program) as chromium:
+        async with owner_page.opened(chromium, run.stderr.partition("page: ")[2].split()[0]) as page:
+            await owner_page.review(page, "lab/tiny")
+            await expect(page.locator(".listing")).to_contain_text("pathlib.Path(folder, 'go')")
+            assert "training round" not in "".join(map(Path.read_text, run.place.glob("*/*/logs/*.log")))
+            await owner_page.confirm(page, "Approve…", "Approve")
+            await expect(page.locator("#running")).to_contain_text("lab/tiny running")
+            (tmp_path / "go").touch()
+            assert await asyncio.to_thread(run.wait) == 0, run.diagnostics()
+            await expect(page.locator("#problems")).to_contain_text("shows what was known before")
+
+        (results,) = (run.place / "hanse-runs").iterdir()
+        later = start("ui", results, "--edge", "edge-2", "--no-browser", "-o", "json")
+        await asyncio.to_thread(later.until, lambda: later.stdout.endswith("\n"), "the address")
+        async with owner_page.opened(chromium, json.loads(later.stdout)["address"]) as page:
+            await expect(page.locator("h1")).to_have_text("Your edge edge-2 simulation has ended")
+            await expect(page.locator("#running")).to_contain_text("No app runs")
+            await expect(page.locator("#left")).to_contain_text("lab/tiny")
+            await expect(page.locator("#decided")).to_contain_text(re.compile("approved.*in 30 days"))
+            assert b"form one chain" in await owner_page.download(page, "Download the report")
