@@ -71,7 +71,7 @@ docs:  ## build the manual as a site in build/site, and check its links
 	@$(ENVIRONMENT) .venv-docs docs
 	.venv-docs/bin/mkdocs build $(ARGS)
 
-pictures: simulate  ## take the manual's picture of hanse ui again
+pictures: simulate  ## take the manual's pictures of hanse ui again
 	@$(ENVIRONMENT) .venv base dev
 	$(BIN)/python -m tests.pictures
 

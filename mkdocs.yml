@@ -29,6 +29,7 @@ nav:
   - Tutorials:
       - guide/first-training.md
       - guide/csv-to-report.md
+      - edge/first-approval.md
   - Data scientists:
       - guide/tables.md
       - guide/flower-apps.md
@@ -50,6 +51,7 @@ nav:
       - edge/join.md
       - edge/datasets.md
       - edge/policies.md
+      - edge/page.md
       - edge/gate.md
       - edge/privacy.md
       - edge/masks.md

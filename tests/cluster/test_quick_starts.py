@@ -7,109 +7,28 @@ does so.
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
 import json
-import os
 import re
-import shlex
-import subprocess
-import sys
-import textwrap
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from hanse.lab import choose
-from tests.cluster import labs
-from tests.cluster.conftest import CHECKOUT, print_step
+from tests.cluster import labs, manual
+from tests.cluster.manual import ROOT, Shell, blocks, without_secrets
 
 pytestmark = pytest.mark.full
 
-ROOT = Path(__file__).resolve().parents[2]
-NAME = f"quick-{CHECKOUT}"
+shell = manual.shell
 EDGES = ("zurich", "cleveland")
-
-
-def blocks(page: str, heading: str) -> list[str]:
-    """The commands below a heading, block by block; what they print is fenced, and is left out."""
-    text = (ROOT / "docs" / page).read_text(encoding="utf-8")
-    _, separator, below = text.partition(f"\n## {heading}\n")
-    assert separator, f"{page} has no heading {heading}"
-    section = re.split(r"^## ", below, maxsplit=1, flags=re.MULTILINE)[0]
-    prose = re.sub(r"^```.*?^```$", "", section, flags=re.MULTILINE | re.DOTALL)
-    return [textwrap.dedent(block).strip() for block in re.findall(r"(?:^ {4}.*\n)+", prose, re.MULTILINE)]
-
-
-@dataclasses.dataclass
-class Shell:
-    """A shell session. Variables that one command exports are available to the next."""
-
-    directory: Path
-    environment: dict[str, str]
-
-    def type(self, commands: str) -> str:
-        """Type commands, and return what they printed; the first that fails, fails the test."""
-        exported = self.directory / "environment"
-        script = f"{commands}\nenv -0 > {shlex.quote(str(exported))}"
-        done = subprocess.run(
-            ["bash", "-e", "-o", "pipefail", "-c", script],
-            cwd=self.directory,
-            env=self.environment,
-            capture_output=True,
-            text=True,
-        )
-        assert done.returncode == 0, f"{commands}\n{done.stdout}\n{done.stderr}"
-        entries = exported.read_text(encoding="utf-8").split("\0")
-        self.environment = dict(entry.split("=", 1) for entry in entries if entry)
-        return done.stdout
-
-    @contextlib.contextmanager
-    def typing(self, command: str) -> Iterator[subprocess.Popen[str]]:
-        """Leave a command running, and end it at last."""
-        running = subprocess.Popen(
-            shlex.split(command),
-            cwd=self.directory,
-            env=self.environment,
-            stdout=subprocess.DEVNULL,
-            stderr=subprocess.PIPE,
-            text=True,
-        )
-        try:
-            yield running
-        finally:
-            running.terminate()  # a shell's background jobs ignore Ctrl-C
-            running.communicate()
-
-
-@pytest.fixture
-def shell(machine: choose.Machine, kubectl: Path, tmp_path: Path) -> Iterator[Shell]:
-    """A shell where a reader has it, in a clone with its environment; its lab is down afterwards.
-
-    Not named `lab`: what uses the session's goes after what brings up its own.
-    """
-    for path in ROOT.iterdir():
-        if not path.name.startswith((".venv", "hanse-runs")):
-            (tmp_path / path.name).symlink_to(path)
-    (tmp_path / ".venv").symlink_to(sys.prefix)
-    environment = os.environ | {
-        "HANSE_LAB": NAME,
-        "PYTHONPATH": str(ROOT),  # whichever checkout the environment was made for
-        "PATH": f"{os.environ['PATH']}:{kubectl.parent}",  # where the programs are not in the cache
-    }
-    lab = choose.lab(NAME)
-    lab.down(print_step)
-    yield Shell(tmp_path, environment)
-    lab.down(print_step)
 
 
 @pytest.mark.promise("The quick starts of the manual work as written")
 def test_the_quick_starts_work_as_written(shell: Shell, kubectl: Path) -> None:
     """Hub, edges and data scientist: from an empty machine to a model, a suspension, a refusal, a goodbye."""
-    _, lab_up, install, approve = blocks("operate/install.md", "Try it on one machine")
-    (join,) = blocks("edge/join.md", "Join")
+    _, lab_up, install, offer, approve = blocks("operate/install.md", "Try it on one machine")
+    (join,) = blocks("edge/first-approval.md", "1. Join")
     apply, lower_and_fetch, start_longer, suspend, resume = blocks("guide/first-training.md", "On clusters")
     (journal,) = blocks("guide/troubleshooting.md", "What happened in each round")
     change_of_mind, restore = blocks("edge/policies.md", "Stop a training")
@@ -126,7 +45,7 @@ def test_the_quick_starts_work_as_written(shell: Shell, kubectl: Path) -> None:
         assert without_secrets(line) == without_secrets(documented).replace("zurich", edge), (
             "the page has the line as it is printed"
         )
-        owner.type(join.replace(documented, line).replace("zurich", edge))
+        owner.type(f"{join}\n{offer}".replace(documented, line).replace("zurich", edge))
     hub.type(approve)
     for edge in EDGES:
         row = re.compile(rf"^{edge} +Accepted +True +heart-disease ", re.MULTILINE)
@@ -167,21 +86,16 @@ def test_the_quick_starts_work_as_written(shell: Shell, kubectl: Path) -> None:
         zurich = owners["zurich"]
         zurich.type(change_of_mind)
         (sentence,) = re.findall(
-            r"`(policy not-today of zurich [^`]+)`", (ROOT / "docs/edge/policies.md").read_text()
+            r"`(policy stopped-by-owner of zurich [^`]+)`", (ROOT / "docs/edge/policies.md").read_text()
         )
         until(scientist, lambda status: sentence in of_cluster(status, "zurich"))
         labs.wait_for(lambda: pods(zurich, "hanse") == ["hanse-agent"], "end of the client")
         zurich.type(restore)
-        policy = json.loads(zurich.type("kubectl -n hanse get edgepolicy cardiology -o json"))
-        assert [rule["name"] for rule in policy["spec"]["rules"]] == ["cardiology-only"]
+        (policy,) = json.loads(zurich.type("kubectl -n hanse get edgepolicies -o json"))["items"]
+        assert policy["metadata"]["name"] == "cardiology"
     assert "the hub knows that zurich left" in zurich.type(leave)
     left = re.compile(r"^zurich +Accepted +Left ", re.MULTILINE)
     labs.wait_for(lambda: left.search(hub.type("hanse clusters list")), f"cluster {left.pattern}")
-
-
-def without_secrets(line: str) -> str:
-    """A line to join with, without what differs between labs."""
-    return re.sub(r"(hanse join|--token|--ca-hash) \S+", r"\1 …", line)
 
 
 def until(scientist: Shell, predicate: Any) -> dict[str, Any]:
