@@ -235,6 +235,11 @@ spec:
                       minimum: 0
                       type: integer
                       format: int32
+                    followsCa:
+                      description: followsCa is true if the agent renews its certificates at once when the CA changes.
+                        Set by the hub.
+                      default: false
+                      type: boolean
                   required:
                     - version
                   type: object
@@ -255,6 +260,38 @@ spec:
                         Set by the hub.
                       maxLength: 64
                       pattern: ^[0-9a-f]{64}$
+                      type: string
+                    ownKeys:
+                      description: ownKeys are the newest keys that descend by renewals from the key with which
+                        the cluster joined. After `hanse ca replace`, only they get a certificate without a token.
+                        At most 2 items. Set by the hub.
+                      items:
+                        maxLength: 64
+                        pattern: ^[0-9a-f]{64}$
+                        type: string
+                      maxItems: 2
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    caHash:
+                      description: caHash is the hash of the CA that signed it. At most 71 characters. Set by the
+                        hub.
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
+                      type: string
+                    bundleSha256:
+                      description: bundleSha256 identifies the list of trusted CAs that came with it. At most 64
+                        characters. Set by the hub.
+                      maxLength: 64
+                      pattern: ^[0-9a-f]{64}$
+                      type: string
+                    followedAt:
+                      description: followedAt is from when the cluster's clients have that list too. Set by the
+                        hub.
+                      format: date-time
+                      type: string
+                    revokedAt:
+                      description: revokedAt is when the hub replaced the CA that signed it. Set by the hub.
+                      format: date-time
                       type: string
                   required:
                     - sha256

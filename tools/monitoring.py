@@ -59,6 +59,13 @@ ALERTS: Final = (
         "{{ $labels.cluster }} has not been connected for 15 minutes. The log of its agent has the cause.",
     ),
     Alert(
+        "HanseAuthorityExpires",
+        f'{metrics.CERTIFICATE_EXPIRY.name}{{identity=~"spiffe://[^/]+"}} - time() < 60 * 86400',
+        "5m",
+        "warning",
+        "The CA of {{ $labels.identity }} expires within 60 days and was not renewed. Run `hanse ca status`.",
+    ),
+    Alert(
         "HanseCertificateExpires",
         f"{metrics.CERTIFICATE_EXPIRY.name} - time() < 86400",
         "5m",

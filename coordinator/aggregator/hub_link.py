@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.recording import rounds_file
 from federation.telemetry import logs
-from federation.trust import calls, credentials, directory, keys
+from federation.trust import calls, credentials, directory, following, keys
 from federation.wire import denials, keepalive, protocol, texts
 from federation.wire import hanse_pb2 as pb
 
@@ -73,6 +73,7 @@ class HubLink:
         on_directive: Callable[[pb.AggregatorDirective], None],
         rng: random.Random,
         history: rounds_file.RoundsFile | None = None,
+        follower: following.Follower | None = None,
     ) -> None:
         """Store the callbacks.
 
@@ -80,6 +81,7 @@ class HubLink:
             may have been lost.
         on_directive: called on the event loop.
         history: the finished rounds, which are sent to hubs that store them.
+        follower: learns the hub's trust bundle, and knows the aggregator's.
         """
         self._address = address
         self._server_name = server_name
@@ -89,6 +91,8 @@ class HubLink:
         self._on_directive = on_directive
         self._rng = rng
         self._history = history
+        self._follower = follower or following.Follower()
+        self._reported_bundle = ""
         self._position: int | None = None
         """Where the rounds begin that the hub lacks; None unless it has said that it stores them."""
         self._welcomed = asyncio.Event()
@@ -141,6 +145,8 @@ class HubLink:
         tasks: set[asyncio.Task[None]] = set()
         try:
             await calls.admitted(call)
+            self._follower.announce("")
+            self._hello.bundle_sha256 = self._reported_bundle = self._follower.held
             await call.write(pb.AggregatorMessage(hello=self._hello))
             self._changed.set()
             reader, writer = asyncio.create_task(self._read(call)), asyncio.create_task(self._write(call))
@@ -162,6 +168,9 @@ class HubLink:
             self._retry_seconds = FIRST_RETRY_SECONDS
             if directive.HasField("welcome"):
                 await self._begin_rounds(directive.welcome)
+            elif directive.HasField("bundle"):
+                self._follower.announce(directive.bundle.sha256)
+                self._changed.set()
             self._on_directive(directive)
         if not self._result_sent:
             raise _SessionClosed
@@ -201,6 +210,9 @@ class HubLink:
             report = hub_messages.progress_to_wire(self._report(is_full_report))
             await call.write(texts.fitted(pb.AggregatorMessage(report=report)))
             is_full_report = False
+            if self._follower.announced == self._follower.held != self._reported_bundle:
+                self._reported_bundle = self._follower.held
+                await call.write(pb.AggregatorMessage(bundle=pb.TrustBundle(sha256=self._reported_bundle)))
             await self._write_rounds(call, all_of_them=finished is not None)
             if finished is not None:
                 end = hub_messages.finished_to_wire(finished)

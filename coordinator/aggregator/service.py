@@ -31,7 +31,7 @@ from federation.api import reasons, training
 from federation.flower import node_ids
 from federation.system import tasks
 from federation.telemetry import logs
-from federation.trust import authorisation, credentials, directory, interceptors, rotation, tls
+from federation.trust import authorisation, credentials, directory, following, interceptors, rotation, tls
 from federation.trust import identity as identities
 from federation.wire import addresses, denials, keepalive
 from federation.wire import hanse_pb2 as pb
@@ -43,6 +43,8 @@ if TYPE_CHECKING:
     from coordinator.aggregator.confidential import guest as guests
 
 log = logs.get_logger(__name__)
+
+_CREDENTIAL = "aggregator"
 
 SHUTDOWN_GRACE_SECONDS = 2.0
 FIRST_RENEWAL_ATTEMPTS, FIRST_RENEWAL_DELAY_SECONDS = 30, 2.0
@@ -165,6 +167,7 @@ class Service:
         self._guest = guest
         self._run_id = node_ids.run_id(config.namespace, config.name)
         self._credentials = credentials.CredentialDirectory(config.credential_directory)
+        self._follower = following.Follower()
         self._loop = asyncio.new_event_loop()
         # A separate generator, because the renewal of certificates must not affect an app's random numbers.
         self._rng = random.Random()  # noqa: S311  (spreads retries, not used for security)
@@ -252,6 +255,7 @@ class Service:
             host = own_address(config.hub_address)
         address = addresses.join(host, port)
         identity = identities.AggregatorIdentity(config.trust_domain, config.namespace, config.name)
+        self._follower.hold(_CREDENTIAL, self._credentials.bundle_sha256())
         self._hub = hub_link.HubLink(
             config.hub_address,
             config.hub_server_name,
@@ -261,6 +265,7 @@ class Service:
             on_directive=self._handle_directive,
             rng=self._rng,
             history=self._progress.recorder.file,
+            follower=self._follower,
         )
         self._hub_task = self._loop.create_task(self._run_hub_link())
         self._renewal_task = self._loop.create_task(self._renew())
@@ -298,8 +303,10 @@ class Service:
             )
 
     async def _renew(self) -> None:
-        """Renew the aggregator's certificate at two thirds of its lifetime. Open streams continue."""
-        failures = 0
+        """Renew the aggregator's certificate at two thirds of its lifetime, and when the hub's CAs change.
+        Open streams continue.
+        """
+        failures, answered = 0, ""
         while True:
             summary, now, jitter = self._credentials.summary(), dt.datetime.now(dt.UTC), self._rng.random()
             if failures:
@@ -308,7 +315,11 @@ class Service:
             else:
                 due = rotation.renew_at(summary.not_before, summary.not_after, jitter=jitter)
             await asyncio.sleep(1.0)
-            await tasks.sleep_until(due, lambda: dt.datetime.now(dt.UTC))
+            await tasks.together(
+                tasks.sleep_until(due, lambda: dt.datetime.now(dt.UTC)),
+                self._follower.until_outdated(_CREDENTIAL, answered),
+            )
+            answered = self._follower.announced
             failures = 0 if await self._try_renewal() else failures + 1
 
     async def _certify_guest_key(self) -> None:
@@ -326,6 +337,8 @@ class Service:
         config, key = self._config, self._guest.key if self._guest else None
         try:
             await hub_link.renew(self._credentials, config.hub_address, config.hub_server_name, key)
+            self._follower.hold(_CREDENTIAL, self._credentials.bundle_sha256())
+            self._notify_hub()
         except (grpc.aio.AioRpcError, OSError, directory.CredentialsUnusable) as error:
             log.warning("certificate not renewed", error=str(error))
             return False

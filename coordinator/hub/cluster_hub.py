@@ -10,7 +10,6 @@ replica was faster. The pod's disk has no important data.
 from __future__ import annotations
 
 import asyncio
-import base64
 import contextlib
 import functools
 import os
@@ -19,8 +18,8 @@ import socket
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 
-from coordinator.hub import config, health, server
-from coordinator.hub.enrollment import authority, certificate_authority, token_store
+from coordinator.hub import ca_keeper, config, health, server
+from coordinator.hub.enrollment import ca_start, token_store
 from coordinator.hub.model_services import reconciler, service_objects
 from coordinator.hub.operator import handlers
 from coordinator.hub.planning import prerequisites
@@ -28,7 +27,7 @@ from coordinator.hub.sessions import agents
 from coordinator.hub.sni_router import envoy, files
 from coordinator.hub.storage import app_bundles, cluster_objects, round_histories
 from coordinator.hub.trainings import package_pods, pod_launcher
-from federation.kube import client, errors, leases, stores
+from federation.kube import client, errors, leases
 from federation.runtime import jobs, pods, processes
 from federation.system import tasks
 from federation.telemetry import logs, metrics
@@ -198,8 +197,13 @@ class Replica:
 
     async def _gather(self, api: client.Client, services: reconciler.ModelServices) -> server.Parts:
         own = self._own
+        ca_secret = cluster_objects.manifest(ca_keeper.secret_key(self._settings))
+        try:
+            keyring = await ca_start.load(api, ca_secret, own, self._settings.trust_domain, datetime.now(UTC))
+        except ca_start.NoAuthority as error:
+            raise server.StartFailure(str(error)) from error
         return server.Parts(
-            ca=await _load_or_create_ca(api, own, self._settings.trust_domain),
+            keyring=keyring,
             store=api,
             runtime=jobs.Jobs(api, None, owner="coordinator", platform=_platform(own)),
             apps=app_bundles.Apps(
@@ -269,38 +273,6 @@ def _platform(own: config.KubernetesConfig) -> pods.Platform:
 def _refusal(error: errors.KubernetesError) -> str:
     """Return the API server's error. The elector decides how long the API server may be unreachable."""
     return "" if isinstance(error, errors.Unreachable) else str(error)
-
-
-async def _load_or_create_ca(
-    store: stores.Store, own: config.KubernetesConfig, trust_domain: str
-) -> certificate_authority.CertificateAuthority:
-    """Return the CA in a `kubernetes.io/tls` Secret.
-
-    Raises: StartFailure; KubernetesError, also if another replica has just created it.
-    """
-    key, title = stores.Key("Secret", own.ca_secret, own.namespace), f"Secret {own.namespace}/{own.ca_secret}"
-    secret = await stores.find(store, *key)
-    if secret is None:
-        if not own.create_ca:
-            raise server.StartFailure(
-                f"{title} does not exist yet; cert-manager makes it from its Certificate, see "
-                f"`kubectl describe certificate -n {own.namespace}`"
-            )
-        material = authority.new_ca(trust_domain, datetime.now(UTC))
-        data = {name: base64.b64encode(pem).decode() for name, pem in material.files.items()}
-        secret = await store.create(
-            cluster_objects.manifest(key) | {"type": "kubernetes.io/tls", "data": data}
-        )
-        _log.info("certificate authority made", name=title)
-    data = secret.get("data") or {}
-    try:
-        chain_pem, key_pem = (base64.b64decode(data.get(name) or "") for name in ("tls.crt", "tls.key"))
-        return authority.load(chain_pem, key_pem, trust_domain)
-    except ValueError as error:
-        raise server.StartFailure(
-            f"{title} is not a CA for the federation: {error}; put tls.crt (CA:TRUE) and tls.key (ECDSA "
-            f"P-256) of trust domain {trust_domain} there, or delete it, and the hub creates one"
-        ) from error
 
 
 def _local_address(address: str) -> envoy.Address:

@@ -12,14 +12,17 @@ from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from typing import Any
 
-from coordinator.hub import config, server
-from coordinator.hub.enrollment import authority, token_secrets, tokens
-from coordinator.hub.storage import app_bundles, round_histories
+from coordinator.hub import ca_keeper, config, server
+from coordinator.hub.enrollment import authority, ca_rotation, ca_secrets, token_secrets, tokens
+from coordinator.hub.storage import app_bundles, cluster_objects, round_histories
 from coordinator.hub.trainings import process_launcher
 from federation.api import manifests, meta, training
 from federation.kube import memory, stores
 from federation.runtime import port as runtimes
 from federation.runtime import processes
+
+_ROTATED_CA = "ca.json"
+"""The data of the CA's Secret, once a rotation has changed them. The first CA is in the directory `ca`."""
 
 
 def coordinator(
@@ -56,17 +59,20 @@ def gather(
         resources[0]["metadata"]["uid"] = settings.resumed_uid
     token_uses = TokenUses(state)
     secrets = [token_uses.secret_of(token.record()) for token in settings.join_tokens]
+    ca_secret = _ca_secret(settings, state)
 
     def on_change(change: stores.Change) -> None:
         kind = change.object["kind"]
-        if kind == "Secret":
+        if stores.key_of(change.object) == stores.key_of(ca_secret):
+            processes.write_private_file(state / _ROTATED_CA, json.dumps(change.object["data"]).encode())
+        elif kind == "Secret":
             token_uses.save(change)
         elif publish is not None and kind in (*_HUB_KINDS, "Event"):
             publish({"type": "EVENT" if kind == "Event" else change.type, "object": change.object})
 
     return server.Parts(
-        ca=authority.load_or_create(state / "ca", settings.trust_domain, datetime.now(UTC)),
-        store=memory.MemoryStore([*resources, *secrets], on_change=on_change),
+        keyring=ca_secrets.read(ca_secret["data"], settings.trust_domain).keyring,
+        store=memory.MemoryStore([*resources, *secrets, ca_secret], on_change=on_change),
         runtime=runtime or processes.Processes(state / "logs", log_file=settings.aggregator_log),
         apps=app_bundles.Apps(app_bundles.BundleDirectory(state / "bundles")),
         new_launcher=process_launcher.Launcher,
@@ -74,6 +80,14 @@ def gather(
             lambda place: settings.rounds_file or state / "rounds" / f"{place.uid}.jsonl"
         ),
     )
+
+
+def _ca_secret(settings: config.CoordinatorConfig, state: pathlib.Path) -> stores.Object:
+    empty = cluster_objects.manifest(ca_keeper.secret_key(settings))
+    if (state / _ROTATED_CA).exists():
+        return empty | {"data": json.loads((state / _ROTATED_CA).read_bytes())}
+    first = authority.load_or_create(state / "ca", settings.trust_domain, datetime.now(UTC))
+    return ca_secrets.written(empty, ca_rotation.Keyring(first))
 
 
 class TokenUses:

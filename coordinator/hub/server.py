@@ -20,8 +20,8 @@ from federation.trust import tls  # noqa: F401  # before grpc
 import grpc  # isort: skip
 import grpc.aio  # isort: skip
 
-from coordinator.hub import config
-from coordinator.hub.enrollment import authority, certificate_authority, edge_clusters, service, token_store
+from coordinator.hub import ca_keeper, config
+from coordinator.hub.enrollment import authority, ca_rotation, edge_clusters, service, token_store
 from coordinator.hub.operator import controller
 from coordinator.hub.planning import model_metrics, snapshot, status_metrics
 from coordinator.hub.sessions import agents, aggregators, links
@@ -90,6 +90,7 @@ class StartFailure(Exception):
 class Parts:
     """The parts of a hub.
 
+    keyring: the CAs at the start. The store has their Secret.
     terms: settings that apply to all assignments.
     feed: reports each change of a resource to the controller; None to let it watch the store.
     on_routes: called with the aggregators' addresses by server name at each change, and whether the list is
@@ -97,7 +98,7 @@ class Parts:
     histories: where the rounds of trainings are stored.
     """
 
-    ca: certificate_authority.CertificateAuthority
+    keyring: ca_rotation.Keyring
     store: stores.Store
     runtime: runtimes.Runtime
     apps: app_bundles.Apps
@@ -129,11 +130,15 @@ class Coordinator:
         self._publish = publish
         self._parts = parts
         self._state = state = settings.state_directory.absolute()
-        self.authority = authority.Authority(parts.ca, now=_utc_now, lifetimes=settings.certificate_lifetimes)
+        self.authority = authority.Authority(
+            parts.keyring.current, now=_utc_now, lifetimes=settings.certificate_lifetimes
+        )
+        self.authority.keyring = parts.keyring
         self.identity = identities.CoordinatorIdentity(settings.trust_domain)
         self.credentials = credentials.CredentialDirectory(state / "credentials")
         self.store, self.runtime = parts.store, parts.runtime
         self._servers: list[grpc.aio.Server] = []
+        self._listen_addresses = (settings.enrollment_listen, settings.control_listen)
         self.control_address = ""
         self.enrollment_address = ""
         self._wire()
@@ -193,7 +198,20 @@ class Coordinator:
             terms=parts.terms,
         )
         self.histories = round_histories.Histories(parts.histories)
-        self._progress = aggregators.Progress(self.aggregators, self._logged, self.histories)
+        self._progress = aggregators.Progress(self.aggregators, self._logged, self.histories, self.authority)
+        self._ca_keeper = ca_keeper.Keeper(
+            ca_keeper.Hub(
+                settings=settings,
+                store=self.store,
+                issuer=self.authority,
+                tokens=self.tokens,
+                clusters=cluster_store,
+                aggregators=self.aggregators,
+                controller=self.controller,
+                use=self._use,
+                now=_utc_now,
+            )
+        )
 
     def _changed(self, uid: str) -> None:
         self.controller.notify(uid)
@@ -206,12 +224,7 @@ class Coordinator:
         """Open both listeners and write `endpoints.json`. Raises: StartFailure."""
         (self._state / ENDPOINTS).unlink(missing_ok=True)  # a hub that was killed may have left it
         self.authority.write_credentials(self.credentials.path, self.identity)
-        self.enrollment_address = await self._listen(
-            self.settings.enrollment_listen, self.enrollment_guard, require_clients=False
-        )
-        self.control_address = await self._listen(
-            self.settings.control_listen, self.control_guard, require_clients=True
-        )
+        await self._open_listeners()
         endpoints = config.Endpoints(
             trust_domain=self.settings.trust_domain,
             enrollment_address=self.enrollment_address,
@@ -232,6 +245,7 @@ class Coordinator:
             if self._parts.feed is not None:
                 group.create_task(self._parts.feed(self.controller))
             group.create_task(self._renew())
+            group.create_task(self._ca_keeper.run())
 
     async def stop(self) -> None:
         """End all sessions, end the aggregators, and close the listeners."""
@@ -264,6 +278,35 @@ class Coordinator:
         yield metrics.Sample(metrics.RECONCILES, self.controller.reconciled)
         yield metrics.Sample(metrics.RECONCILE_SECONDS, self.controller.reconcile_seconds)
 
+    async def _use(self, keyring: ca_rotation.Keyring) -> None:
+        """Sign and trust as this keyring says, and tell the peers. Raises: OSError, StartFailure."""
+        before = self.authority.keyring
+        if keyring.phase is ca_rotation.Phase.REPLACING and keyring.pin != before.pin:
+            # TLS has verified the open connections with the leaked CA.
+            await asyncio.gather(*(server.stop(None) for server in self._servers))
+            self._servers.clear()
+        self.authority.keyring = keyring
+        # No call is served between these lines: the listeners trust a CA before a certificate of it leaves.
+        if self.credentials.bundle_sha256() != keyring.bundle_sha256:
+            self.authority.write_credentials(self.credentials.path, self.identity)
+            self.agents.wake_all()
+            self.aggregators.wake_all()
+        if not self._servers:
+            await self._open_listeners()
+        if (keyring.phase, keyring.bundle_sha256) != (before.phase, before.bundle_sha256):
+            _log.info("CA changed", state=keyring.phase, previous=before.phase, sha256=keyring.pin)
+
+    async def _open_listeners(self) -> None:
+        """Listen at the same ports as before, if there were any. Raises: StartFailure."""
+        enrollment, control = self._listen_addresses
+        enrollment = await self._listen(enrollment, self.enrollment_guard, require_clients=False)
+        control = await self._listen(control, self.control_guard, require_clients=True)
+        self._listen_addresses = (enrollment, control)
+        self.enrollment_address, self.control_address = (
+            addresses.join(self.settings.advertised_host or host, port)
+            for host, port in map(addresses.split, self._listen_addresses)
+        )
+
     async def _listen(self, address: str, guard: interceptors.Guard, *, require_clients: bool) -> str:
         options = SERVER_OPTIONS if require_clients else ENROLLMENT_OPTIONS
         server = grpc.aio.server(interceptors=[guard], options=options)
@@ -280,8 +323,7 @@ class Coordinator:
                 f"cannot listen at {address}; the port is in use or the address is not ours"
             ) from error
         await server.start()
-        host = self.settings.advertised_host or addresses.split(address)[0]
-        return addresses.join(host, port)
+        return addresses.join(addresses.split(address)[0], port)
 
     async def _renew(self) -> None:
         """Renew the hub's server certificate at two thirds of its lifetime. The listeners use the
@@ -293,7 +335,8 @@ class Coordinator:
             due = rotation.renew_at(summary.not_before, summary.not_after, jitter=chance.random())
             await asyncio.sleep(1.0)
             await tasks.sleep_until(due, _utc_now)
-            await asyncio.to_thread(self.authority.write_credentials, self.credentials.path, self.identity)
+            # Not in a thread: `_use` writes the same files.
+            self.authority.write_credentials(self.credentials.path, self.identity)
             _log.info("certificate renewed", identity=self.identity.uri)
 
     def _logged(self, uid: str, source: str, lines: Sequence[str]) -> None:

@@ -7,6 +7,7 @@ Keys are generated at the edge and never leave it. Only certificate requests are
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import datetime as dt
 import pathlib
 import random
@@ -22,7 +23,7 @@ from federation.api import reasons, typing_slips
 from federation.runtime import processes
 from federation.system import backoff, failpoints, tasks, version
 from federation.telemetry import logs
-from federation.trust import bundle, certificates, credentials, directory, keys, pinning, rotation
+from federation.trust import bundle, certificates, credentials, directory, following, keys, pinning, rotation
 from federation.trust import identity as identities
 from federation.wire import assignments, denials, hanse_pb2, hanse_pb2_grpc
 
@@ -90,6 +91,16 @@ class Enrollment(pydantic.BaseModel):
     """The CA pin with which the agent joined. The hub may have renewed its CA since."""
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class _Membership:
+    """has_owners_pin: false if the owner has named another CA since. Then only the key is still of use."""
+
+    enrollment: Enrollment
+    material: directory.Material
+    expires_at: dt.datetime
+    has_owners_pin: bool
+
+
 async def no_backup() -> None:
     """Do nothing: the identity's directory is on a disk that survives restarts."""
 
@@ -101,25 +112,28 @@ async def enroll(
     rng: random.Random,
     now: Callable[[], dt.datetime],
     backup: Backup = no_backup,
+    on_other_ca: Callable[[], None] = lambda: None,
 ) -> Enrollment:
     """Return the stored membership if its certificate is valid. Otherwise join the hub.
 
-    An agent whose certificate has expired joins with its old key, which the hub knows, and needs no token.
-    `config.ca_pin` must be set.
+    An agent whose certificate has expired, or whose owner has named another CA, joins with its old key. The
+    hub knows that key, so it needs no token. `config.ca_pin` must be set.
     `backup` is awaited after each change of the directory. Retries while the hub is unreachable.
+    `on_other_ca` removes all else that trusts the old CA, whose key may have leaked.
 
     Raises: NotEnrolled when a retry cannot help.
     """
-    existing_key = None
-    if stored := await asyncio.to_thread(_read_membership, config, identity_directory):
-        enrollment, expires_at, existing_key = stored
-        if now() < expires_at:
-            _log.info("identity reused", cluster=config.cluster, address=enrollment.control_address)
-            return enrollment
+    stored = await asyncio.to_thread(_read_membership, config, identity_directory)
+    if stored is not None and stored.has_owners_pin and now() < stored.expires_at:
+        _log.info("identity reused", cluster=config.cluster, address=stored.enrollment.control_address)
+        return stored.enrollment
+    if stored is not None and not stored.has_owners_pin:
+        _log.info("the owner names another CA", sha256=config.ca_pin, previous=stored.enrollment.ca_pin)
+        await asyncio.to_thread(on_other_ca)
     failures = 0
     while True:
         try:
-            return await _join(config, identity_directory, existing_key, backup)
+            return await _join(config, identity_directory, stored, backup)
         except (pinning.HubUnreachable, grpc.aio.AioRpcError) as error:
             denial = denials.from_rpc_error(error) if isinstance(error, grpc.aio.AioRpcError) else None
             if denial is not None and not denial.may_retry:
@@ -131,27 +145,29 @@ async def enroll(
             reason = denial.message if denial else describe(error)
             _log.warning("join failed", error=reason, attempt=failures, delay_seconds=round(delay, 3))
         except (pinning.HubNotTrusted, bundle.InvalidPin, bundle.PinNotFound, OSError) as error:
-            again = await diagnose_connection(config.enrollment_address, identity_directory)
+            again = ""
+            if stored is None or stored.has_owners_pin:  # otherwise the new pin itself is wrong
+                again = await diagnose_connection(config.enrollment_address, identity_directory)
             raise NotEnrolled(again or str(error)) from error
         await asyncio.sleep(delay)
 
 
 async def _join(
-    config: configs.AgentConfig, identity_directory: pathlib.Path, existing_key: bytes | None, backup: Backup
+    config: configs.AgentConfig, identity_directory: pathlib.Path, stored: _Membership | None, backup: Backup
 ) -> Enrollment:
     # All tries use the same key. If the reply to a successful try is lost, the hub recognises the request.
-    key_pem = (
-        await asyncio.to_thread(_pending_key, identity_directory) if existing_key is None else existing_key
-    )
+    key_pem = stored.material.key_pem if stored else await asyncio.to_thread(_pending_key, identity_directory)
     await backup()
     failpoints.reach("agent.key-kept")
     try:
         token = typing_slips.pasted(await asyncio.to_thread(config.token_file.read_bytes))
     except OSError:
-        if not existing_key:
+        if stored is None:
             raise
         token = ""
-    hub = await pinning.dial(config.enrollment_address, config.ca_pin, trust_domain=config.trust_domain)
+    # The CA with which the agent joined may be retired. Its bundle has those that it has followed to.
+    pins = bundle.pins(stored.material.bundle_pem) if stored and stored.has_owners_pin else [config.ca_pin]
+    hub = await pinning.dial(config.enrollment_address, *pins, trust_domain=config.trust_domain)
     try:
         identity = identities.ClusterIdentity(hub.trust_domain, config.cluster)
         stub = hanse_pb2_grpc.EnrollmentStub(hub.channel)
@@ -168,7 +184,7 @@ async def _join(
     finally:
         await hub.channel.close()
     failpoints.reach("agent.join-answered")
-    bundle.verify_contains(reply.certificate.trust_bundle_pem, config.ca_pin)
+    bundle.verify_contains(reply.certificate.trust_bundle_pem, bundle.pins(hub.authority_pem)[0])
     enrollment = Enrollment(
         control_address=reply.control_address,
         control_server_name=reply.control_server_name,
@@ -208,8 +224,10 @@ async def renew_continually(
     rng: random.Random,
     now: Callable[[], dt.datetime],
     backup: Backup = no_backup,
+    follower: following.Follower | None = None,
 ) -> None:
-    """Renew the certificate in `path` at two thirds of its lifetime, each time with a new key. Never returns.
+    """Renew the certificate in `path` at two thirds of its lifetime, and when the hub's CAs change, each time
+    with a new key. Never returns.
 
     `backup` is awaited after each renewal.
     The request needs this certificate, so it must be renewed before it expires.
@@ -217,12 +235,13 @@ async def renew_continually(
     Raises: MembershipEnded if the certificate expired before a renewal succeeded, or if the hub refuses
     the renewal permanently; NotEnrolled if the new certificate is for another identity.
     """
-    store = credentials.CredentialDirectory(path)
+    store, follower = credentials.CredentialDirectory(path), follower or following.Follower()
+    answered = ""
     while True:
-        due = await _renewal_time(path, rng)
+        await _until_due(path, follower, answered, rng, now)
         failures = 0
         while True:
-            await tasks.sleep_until(due, now)
+            answered = follower.announced
             try:
                 await obtain(path, identity, issue)
                 failpoints.reach("agent.certificate-renewed")
@@ -244,15 +263,29 @@ async def renew_continually(
                         f"the certificate of {identity.uri} ended at {summary.not_after:%Y-%m-%d %H:%M} UTC "
                         "before it was renewed; the agent joins again with its key"
                     ) from error
-                due = again
+                await tasks.sleep_until(again, now)
             else:
                 _log.info("certificate renewed", identity=identity.uri)
                 break
 
 
-async def _renewal_time(path: pathlib.Path, rng: random.Random) -> dt.datetime:
+def hold(follower: following.Follower, path: pathlib.Path) -> None:
+    """Tell the follower which bundle these credentials have. Raises: directory.CredentialsUnusable."""
+    follower.hold(str(path), credentials.CredentialDirectory(path).bundle_sha256())
+
+
+async def _until_due(
+    path: pathlib.Path,
+    follower: following.Follower,
+    answered: str,
+    rng: random.Random,
+    now: Callable[[], dt.datetime],
+) -> None:
+    """Wait until stored credentials are to be renewed. answered: see `Follower.until_outdated`."""
     summary = await asyncio.to_thread(credentials.CredentialDirectory(path).summary)
-    return rotation.renew_at(summary.not_before, summary.not_after, jitter=rng.random())
+    hold(follower, path)
+    due = rotation.renew_at(summary.not_before, summary.not_after, jitter=rng.random())
+    await tasks.together(tasks.sleep_until(due, now), follower.until_outdated(str(path), answered))
 
 
 async def diagnose_connection(address: str, path: pathlib.Path) -> str:
@@ -262,9 +295,7 @@ async def diagnose_connection(address: str, path: pathlib.Path) -> str:
     so the agent must not end clients because of it.
     """
     try:
-        trusted_pins = {
-            bundle.pin(certificate) for certificate in certificates.load(directory.read(path).bundle_pem)
-        }
+        trusted_pins = set(bundle.pins(directory.read(path).bundle_pem))
         chain = await asyncio.to_thread(pinning.presented_chain, address, DIAGNOSIS_SECONDS)
     except pinning.ProxyRefused as refusal:
         return str(refusal)
@@ -283,8 +314,9 @@ async def diagnose_connection(address: str, path: pathlib.Path) -> str:
     if not presented_pins or trusted_pins.intersection(presented_pins):
         return ""
     return (
-        f"the hub at {address} has another CA: join again, with the line that `hanse token create` prints on "
-        f"the hub. If the hub was not installed again, ask its operator about {presented_pins[0]}"
+        f"the hub at {address} has another CA, {presented_pins[0]}. Ask its operator for the CA's hash, and "
+        "confirm that with `hanse join --ca-hash HASH --apply`. If the hub was installed again, join again "
+        "with the line that `hanse token create` prints"
     )
 
 
@@ -327,10 +359,8 @@ def _accept(
         raise NotEnrolled(f"the hub's certificate cannot be used: {error}; ask its operator") from error
 
 
-def _read_membership(
-    config: configs.AgentConfig, path: pathlib.Path
-) -> tuple[Enrollment, dt.datetime, bytes] | None:
-    """Return the stored membership of this cluster in this hub, with its certificate's end and its key."""
+def _read_membership(config: configs.AgentConfig, path: pathlib.Path) -> _Membership | None:
+    """Return the stored membership of this cluster."""
     try:
         enrollment = Enrollment.model_validate_json((path / _ENROLLMENT_NAME).read_bytes())
         material = directory.read(path)
@@ -340,10 +370,9 @@ def _read_membership(
         )
     except (OSError, ValueError, directory.CredentialsUnusable):
         return None
-    # A changed CA pin means another hub, or a new CA: the stored membership is not used.
-    same_hub = enrollment.ca_pin in ("", config.ca_pin)
-    is_own = same_hub and summary.identity == expected_identity
-    return (enrollment, summary.not_after, material.key_pem) if is_own else None
+    if summary.identity != expected_identity:
+        return None
+    return _Membership(enrollment, material, summary.not_after, enrollment.ca_pin in ("", config.ca_pin))
 
 
 def _pending_key(path: pathlib.Path) -> bytes:
@@ -369,7 +398,9 @@ class ClientCredentials:
         backend: backends.Backend,
         rng: random.Random,
         now: Callable[[], dt.datetime],
+        follower: following.Follower | None = None,
     ) -> None:
+        self._follower = follower or following.Follower()
         self._cluster = cluster
         self._trust_domain = trust_domain
         self._channel = channel
@@ -377,6 +408,7 @@ class ClientCredentials:
         self._rng = rng
         self._now = now
         self._renewals: dict[str, asyncio.Task[None]] = {}
+        self._credential_of: dict[str, str] = {}
 
     async def request(
         self, assignment: assignments.Assignment
@@ -409,6 +441,7 @@ class ClientCredentials:
         renewal = self._renewals.pop(uid, None)
         if renewal is not None:
             renewal.cancel()
+            self._follower.release(self._credential_of.pop(uid))
 
     def close(self) -> None:
         for uid in tuple(self._renewals):
@@ -417,15 +450,20 @@ class ClientCredentials:
     def _begin(self, assignment: assignments.Assignment, *, is_due: bool) -> None:
         self.end(assignment.uid)
         self._renewals[assignment.uid] = asyncio.create_task(self._renew(assignment, is_due=is_due))
+        self._credential_of[assignment.uid] = str(self._backend.paths.client_credentials(assignment))
+        if is_due:  # its bundle is not known yet
+            self._follower.hold(self._credential_of[assignment.uid], following.MIXED)
 
     async def _renew(self, assignment: assignments.Assignment, *, is_due: bool) -> None:
         # Renew until the assignment ends, even after the certificate has expired: a client resumes once it
         # has a new one. Denials are retried too, because a restarted hub may not know the assignment yet.
         path, failures = self._backend.paths.client_credentials(assignment), 0
+        answered = ""
         while True:
             try:
                 if not is_due:
-                    await tasks.sleep_until(await _renewal_time(path, self._rng), self._now)
+                    await _until_due(path, self._follower, answered, self._rng, self._now)
+                answered = self._follower.announced
                 await self._obtain(assignment)
                 failpoints.reach("agent.certificate-renewed")
             except (identities.InvalidIdentity, NotEnrolled) as error:

@@ -34,6 +34,7 @@ from federation.runtime import name_resolution, port
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
 from federation.trust import credentials as trust
+from federation.trust import following
 from federation.wire import assignments
 
 _log = logs.get_logger(__name__)
@@ -69,6 +70,7 @@ class AgentSettings:
     on_connection: Callable[[bool], None] = lambda _: None
     explain: Callable[[], Awaitable[str]] = links.not_explained
     leaving: asyncio.Event | None = None
+    follower: following.Follower = dataclasses.field(default_factory=following.Follower)
 
 
 class Agent:
@@ -107,6 +109,7 @@ class Agent:
             backend=settings.backend,
             rng=settings.rng,
             now=settings.now,
+            follower=settings.follower,
         )
         servers = settings.backend.servers
         self.link = links.Link(
@@ -119,6 +122,7 @@ class Agent:
             on_connection=self._connected,
             explain=settings.explain,
             leaving=settings.leaving,
+            follower=settings.follower,
             on_served=None if servers is None else servers.wanted,
             servings=dict if servers is None else servers.statuses,
         )

@@ -106,6 +106,11 @@ class GateAccess:
         processes.remove_tree(self.routes_directory / name)
         processes.remove_tree(routes.state_of(self.state_directory, name))
 
+    def remove_credentials(self) -> None:
+        """Remove the certificates with which the gate connects. It waits until there are new ones."""
+        for path in list(self.routes_directory.glob(f"client-*/{workloads.CREDENTIALS.name}")):
+            processes.remove_tree(path)
+
     def prune(self, is_wanted: Callable[[str], bool]) -> None:
         """Discard what an earlier agent has left."""
         for parent in (self.routes_directory, routes.state_of(self.state_directory)):

@@ -23,7 +23,7 @@ from edge_agent.policy import summaries
 from federation.api import policy, reasons
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
-from federation.trust import calls, directory
+from federation.trust import calls, directory, following
 from federation.trust import credentials as trust
 from federation.wire import (
     assignments,
@@ -123,6 +123,7 @@ class Link:
         leaving: asyncio.Event | None = None,
         on_served: OnServed | None = None,
         servings: Servings = dict,
+        follower: following.Follower | None = None,
     ) -> None:
         """`reports` returns the last report of each assignment, which each new session
         sends.
@@ -134,6 +135,7 @@ class Link:
             membership.
         on_served: None if this edge cannot serve models.
         servings: returns the last status of each model service, which each new session sends.
+        follower: learns the hub's trust bundle, and knows that of the agent and its clients.
         """
         self._channel = channel
         self._agent_version = agent_version
@@ -143,6 +145,7 @@ class Link:
         self._hub_address = hub_address
         self._on_connection = on_connection
         self._explain = explain
+        self._follower = follower or following.Follower()
         self._leaving = asyncio.Event() if leaving is None else leaving
         self._offers: list[hanse_pb2.OfferedDataset] = []
         self._offers_changed = False
@@ -235,6 +238,7 @@ class Link:
         async with self._channel.use() as channel:
             stub = hanse_pb2_grpc.ControlStub(channel)
             call = stub.Session()
+            self._follower.announce("")  # this session may be with an older hub
             try:
                 hello = hanse_pb2.AgentHello(
                     protocol=hanse_pb2.ProtocolRange(oldest=protocol.OLDEST, newest=protocol.NEWEST),
@@ -244,6 +248,7 @@ class Link:
                     verifies_aggregators=True,
                     installs_packages=True,
                     returns_when_told=True,
+                    bundle_sha256=self._follower.held,
                 )
                 async with asyncio.timeout(WELCOME_TIMEOUT_SECONDS):
                     await calls.admitted(call)
@@ -271,6 +276,7 @@ class Link:
             self._listen(call, welcome.hub),
             self._send_all(call, welcome),
             self._send_leaving(call),
+            self._send_bundles(call),
             self._send_heartbeats(call, welcome.heartbeat_interval_seconds),
         )
 
@@ -286,6 +292,8 @@ class Link:
                     self._is_asked_to_serve = True
                     self._servings = {**self._current_servings(), **self._servings}
                     self._has_pending.set()
+            elif kind == "bundle":
+                self._follower.announce(message.bundle.sha256)
             elif kind == "goodbye":
                 _handle_goodbye(message.goodbye)
 
@@ -316,6 +324,12 @@ class Link:
         await self._leaving.wait()
         await self._send(call, hanse_pb2.AgentMessage(leaving=hanse_pb2.Leaving()))
         await asyncio.Event().wait()  # the hub records the departure, then ends the session
+
+    async def _send_bundles(self, call: grpc.aio.StreamStreamCall) -> None:
+        reported = ""
+        while True:
+            reported = await self._follower.until_followed(reported)
+            await self._send(call, hanse_pb2.AgentMessage(bundle=hanse_pb2.TrustBundle(sha256=reported)))
 
     async def _send_heartbeats(self, call: grpc.aio.StreamStreamCall, interval_seconds: float) -> None:
         sequence = 0

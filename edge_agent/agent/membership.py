@@ -20,7 +20,7 @@ from edge_agent.agent import config as configs
 from edge_agent.agent import executor as agents
 from federation.api import typing_slips
 from federation.system import tasks, version
-from federation.trust import bundle
+from federation.trust import bundle, following
 from federation.trust import credentials as trust
 from federation.trust import identity as identities
 from federation.wire import hanse_pb2, hanse_pb2_grpc, keepalive, limits
@@ -72,7 +72,16 @@ async def take_part(
         )
         return cause
 
-    enrollment = await credentials.enroll(config, backend.paths.identity, rng=rng, now=now, backup=backup)
+    enrollment = await credentials.enroll(
+        config,
+        backend.paths.identity,
+        rng=rng,
+        now=now,
+        backup=backup,
+        on_other_ca=backend.gate.remove_credentials,
+    )
+    follower = following.Follower()
+    credentials.hold(follower, backend.paths.identity)
     # If the hub names no other control address, it is the address with which the agent joined.
     address = enrollment.control_address or config.enrollment_address
     channel = trust.CredentialDirectory(backend.paths.identity).reloading_channel(
@@ -91,12 +100,19 @@ async def take_part(
             on_connection=show_connection,
             explain=explain,
             leaving=leaving,
+            follower=follower,
         ),
         agent_version=version.version(),
     )
     identity = identities.ClusterIdentity(enrollment.trust_domain, config.cluster)
     renewal = credentials.renew_continually(
-        backend.paths.identity, identity, _renewer(channel), rng=rng, now=now, backup=backup
+        backend.paths.identity,
+        identity,
+        _renewer(channel),
+        rng=rng,
+        now=now,
+        backup=backup,
+        follower=follower,
     )
     try:
         returning = _return_token(channel, config.token_file, connected)

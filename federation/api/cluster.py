@@ -83,6 +83,9 @@ class AgentStatus(Model):
     protocol: Annotated[
         meta.Count | None, Doc("is the version of the protocol that agent and hub use.", Change.BY_HUB)
     ] = None
+    follows_ca: Annotated[
+        bool, Doc("is true if the agent renews its certificates at once when the CA changes.", Change.BY_HUB)
+    ] = False
 
 
 class CertificateStatus(Model):
@@ -92,6 +95,24 @@ class CertificateStatus(Model):
     expires_at: Annotated[datetime, Doc("is when the certificate expires.", Change.BY_HUB)]
     key_sha256: Annotated[
         meta.Sha256 | None, Doc("is the SHA-256 of the certificate's public key.", Change.BY_HUB)
+    ] = None
+    own_keys: Annotated[
+        Annotated[tuple[meta.Sha256, ...], Field(max_length=2)] | None,
+        meta.atomic(
+            "are the newest keys that descend by renewals from the key with which the cluster joined. After "
+            "`hanse ca replace`, only they get a certificate without a token.",
+            Change.BY_HUB,
+        ),
+    ] = None
+    ca_hash: Annotated[meta.Digest | None, Doc("is the hash of the CA that signed it.", Change.BY_HUB)] = None
+    bundle_sha256: Annotated[
+        meta.Sha256 | None, Doc("identifies the list of trusted CAs that came with it.", Change.BY_HUB)
+    ] = None
+    followed_at: Annotated[
+        datetime | None, Doc("is from when the cluster's clients have that list too.", Change.BY_HUB)
+    ] = None
+    revoked_at: Annotated[
+        datetime | None, Doc("is when the hub replaced the CA that signed it.", Change.BY_HUB)
     ] = None
 
 

@@ -526,6 +526,10 @@ class EdgeClusterReason(Documented):
     HEARTBEAT_MISSED = "HeartbeatMissed", "The session is open, but heartbeats have stopped."
     ISSUED = "Issued", "The certificate is valid."
     EXPIRED = "Expired", "The certificate has expired; the cluster gets another one when its agent is back."
+    CA_REPLACED = (
+        "CaReplaced",
+        "The hub has replaced its CA, and the owner has to confirm the new one.",
+    )
     EXPELLED = "Expelled", "spec.acceptance is Expelled; the certificate is revoked."
     LEFT = "Left", "The edge's operator ran `hanse leave`."
 

@@ -3,6 +3,7 @@
 - `identity`: the SPIFFE IDs of a federation.
 - `certificates`, `keys`, `bundle`: read and create certificates, keys and trust bundles.
 - `directory`, `credentials`: a peer's files, and the gRPC channels and servers that use them.
+- `rotation`, `following`: when a certificate is renewed, by its age or for another CA.
 - `pinning`: the first connection to a hub whose CA is known only by its hash.
 - `authorisation`, `interceptors`: check each call on the server's side.
 

@@ -8,6 +8,7 @@ when the certificate is renewed with the same key.
 
 from __future__ import annotations
 
+import hashlib
 import re
 from collections.abc import Iterable
 
@@ -40,6 +41,16 @@ def check_pin(pin: str) -> str:
 def pin(authority: x509.Certificate) -> str:
     """Return the pin of a CA certificate, in kubeadm's format."""
     return "sha256:" + certificates.key_sha256(authority.public_key())
+
+
+def pins(bundle_pem: bytes) -> list[str]:
+    """Return the pin of each CA in a bundle. Raises: certificates.InvalidCertificate."""
+    return [pin(authority) for authority in certificates.load(bundle_pem)]
+
+
+def sha256(bundle_pem: bytes) -> str:
+    """Return the hash (hex) by which hub and peers name a bundle. The order of its CAs counts."""
+    return hashlib.sha256(bundle_pem).hexdigest()
 
 
 def find_pinned(candidates: Iterable[x509.Certificate], wanted_pin: str) -> x509.Certificate:

@@ -20,7 +20,7 @@ import grpc
 import grpc.aio
 import structlog
 
-from federation.trust import certificates, directory, tls
+from federation.trust import bundle, certificates, directory, tls
 from federation.trust import identity as identities
 from federation.wire import addresses, proxies
 
@@ -79,6 +79,10 @@ class CredentialDirectory:
     def expires_at(self) -> datetime:
         """Return when the current certificate expires, in UTC. Raises: as `summary`."""
         return self.summary().not_after
+
+    def bundle_sha256(self) -> str:
+        """Return the hash of the current trust bundle. Raises: directory.CredentialsUnusable."""
+        return bundle.sha256(self.read().bundle_pem)
 
     def stamp(self) -> tuple[object, ...]:
         """Return a value that changes whenever the credentials change."""
@@ -212,20 +216,19 @@ class _ServerConfigurations:
         if self._require_clients:
             chain, roots = material.chain_pem, material.bundle_pem
         else:
-            chain, roots = _with_issuer(material), None
+            chain, roots = _with_bundle(material), None
         return grpc.ssl_server_certificate_configuration([(material.key_pem, chain)], roots)
 
 
-def _with_issuer(material: directory.Material) -> bytes:
-    """Return the chain with the CA certificate that signed its last certificate, from the trust bundle."""
+def _with_bundle(material: directory.Material) -> bytes:
+    """Return the chain, followed by each CA of the trust bundle that verifies it."""
     chain = certificates.load(material.chain_pem)
-    for authority in certificates.load(material.bundle_pem):
-        if authority in chain:
-            break
-        if certificates.is_issued_by(chain[-1], authority):
-            chain.append(authority)
-            break
-    return certificates.to_pem(*chain)
+    issuers = [
+        authority
+        for authority in certificates.load(material.bundle_pem)
+        if authority not in chain and any(certificates.is_issued_by(link, authority) for link in chain)
+    ]
+    return certificates.to_pem(*chain, *issuers)
 
 
 def _dial(

@@ -50,16 +50,18 @@ class PinnedHub:
     trust_domain: str
 
 
-async def dial(address: str, pin: str, *, trust_domain: str | None = None) -> PinnedHub:
+async def dial(address: str, pin: str, *other_pins: str, trust_domain: str | None = None) -> PinnedHub:
     """Open a channel to the enrollment listener at `address` (host:port), trusting only the CA with hash
-    `pin`.
+    `pin`, or else the first of `other_pins` that the hub shows.
 
     `trust_domain` is needed only if the CA certificate does not contain one (the URI spiffe://TD).
 
     Raises: bundle.InvalidPin; HubNotTrusted (wrong pin); HubUnreachable.
     """
-    expected_pin = bundle.check_pin(pin)
+    accepted_pins = [bundle.check_pin(accepted) for accepted in (pin, *other_pins)]
     chain = await asyncio.to_thread(presented_chain, address, TIMEOUT_SECONDS)
+    presented_pins = {bundle.pin(certificate) for certificate in chain}
+    expected_pin = next(filter(presented_pins.__contains__, accepted_pins), accepted_pins[0])
     try:
         authority = bundle.find_pinned(chain, expected_pin)
     except bundle.PinNotFound as error:

@@ -35,6 +35,7 @@ class Reason(StrEnum):
     TOKEN_USED = "TokenUsed"  # noqa: S105
     TOKEN_EXPIRED = "TokenExpired"  # noqa: S105
     TOKEN_FOR_OTHER_CLUSTER = "TokenForOtherCluster"  # noqa: S105
+    KEY_UNKNOWN = "KeyUnknown"
     CLUSTER_NAME_INVALID = "ClusterNameInvalid"
     CLUSTER_NAME_TAKEN = "ClusterNameTaken"
     CSR_INVALID = "CsrInvalid"
@@ -120,6 +121,11 @@ CATALOGUE: Final[dict[Reason, Entry]] = {
     Reason.TOKEN_FOR_OTHER_CLUSTER: Entry(
         "PERMISSION_DENIED",
         "the join token {token_id} is for another cluster than {cluster}; use the name that it was made for",
+    ),
+    Reason.KEY_UNKNOWN: Entry(
+        "PERMISSION_DENIED",
+        "the hub does not know {cluster} by this key, and there is no token; ask the hub's operator for one "
+        "(hanse token create --cluster {cluster})",
     ),
     Reason.CLUSTER_NAME_INVALID: Entry(
         "INVALID_ARGUMENT", "the cluster name is not usable: {detail}; choose another name"

@@ -88,7 +88,7 @@ class ProtocolRange(_message.Message):
     def __init__(self, oldest: _Optional[int] = ..., newest: _Optional[int] = ...) -> None: ...
 
 class AgentMessage(_message.Message):
-    __slots__ = ("hello", "datasets", "assignment", "heartbeat", "log", "leaving", "serving")
+    __slots__ = ("hello", "datasets", "assignment", "heartbeat", "log", "leaving", "serving", "bundle")
     HELLO_FIELD_NUMBER: _ClassVar[int]
     DATASETS_FIELD_NUMBER: _ClassVar[int]
     ASSIGNMENT_FIELD_NUMBER: _ClassVar[int]
@@ -96,6 +96,7 @@ class AgentMessage(_message.Message):
     LOG_FIELD_NUMBER: _ClassVar[int]
     LEAVING_FIELD_NUMBER: _ClassVar[int]
     SERVING_FIELD_NUMBER: _ClassVar[int]
+    BUNDLE_FIELD_NUMBER: _ClassVar[int]
     hello: AgentHello
     datasets: OfferedDatasets
     assignment: AssignmentStatus
@@ -103,10 +104,11 @@ class AgentMessage(_message.Message):
     log: LogLines
     leaving: Leaving
     serving: ServingStatus
-    def __init__(self, hello: _Optional[_Union[AgentHello, _Mapping]] = ..., datasets: _Optional[_Union[OfferedDatasets, _Mapping]] = ..., assignment: _Optional[_Union[AssignmentStatus, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., leaving: _Optional[_Union[Leaving, _Mapping]] = ..., serving: _Optional[_Union[ServingStatus, _Mapping]] = ...) -> None: ...
+    bundle: TrustBundle
+    def __init__(self, hello: _Optional[_Union[AgentHello, _Mapping]] = ..., datasets: _Optional[_Union[OfferedDatasets, _Mapping]] = ..., assignment: _Optional[_Union[AssignmentStatus, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., leaving: _Optional[_Union[Leaving, _Mapping]] = ..., serving: _Optional[_Union[ServingStatus, _Mapping]] = ..., bundle: _Optional[_Union[TrustBundle, _Mapping]] = ...) -> None: ...
 
 class AgentHello(_message.Message):
-    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates", "returns_when_told", "verifies_aggregators", "installs_packages")
+    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates", "returns_when_told", "verifies_aggregators", "installs_packages", "bundle_sha256")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     AGENT_VERSION_FIELD_NUMBER: _ClassVar[int]
     SERVES_MODELS_FIELD_NUMBER: _ClassVar[int]
@@ -114,6 +116,7 @@ class AgentHello(_message.Message):
     RETURNS_WHEN_TOLD_FIELD_NUMBER: _ClassVar[int]
     VERIFIES_AGGREGATORS_FIELD_NUMBER: _ClassVar[int]
     INSTALLS_PACKAGES_FIELD_NUMBER: _ClassVar[int]
+    BUNDLE_SHA256_FIELD_NUMBER: _ClassVar[int]
     protocol: ProtocolRange
     agent_version: str
     serves_models: bool
@@ -121,7 +124,8 @@ class AgentHello(_message.Message):
     returns_when_told: bool
     verifies_aggregators: bool
     installs_packages: bool
-    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ..., returns_when_told: _Optional[bool] = ..., verifies_aggregators: _Optional[bool] = ..., installs_packages: _Optional[bool] = ...) -> None: ...
+    bundle_sha256: str
+    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ..., returns_when_told: _Optional[bool] = ..., verifies_aggregators: _Optional[bool] = ..., installs_packages: _Optional[bool] = ..., bundle_sha256: _Optional[str] = ...) -> None: ...
 
 class OfferedDatasets(_message.Message):
     __slots__ = ("datasets",)
@@ -203,16 +207,24 @@ class Leaving(_message.Message):
     def __init__(self) -> None: ...
 
 class HubMessage(_message.Message):
-    __slots__ = ("welcome", "assignments", "goodbye", "served")
+    __slots__ = ("welcome", "assignments", "goodbye", "served", "bundle")
     WELCOME_FIELD_NUMBER: _ClassVar[int]
     ASSIGNMENTS_FIELD_NUMBER: _ClassVar[int]
     GOODBYE_FIELD_NUMBER: _ClassVar[int]
     SERVED_FIELD_NUMBER: _ClassVar[int]
+    BUNDLE_FIELD_NUMBER: _ClassVar[int]
     welcome: AgentWelcome
     assignments: Assignments
     goodbye: Goodbye
     served: ServedModels
-    def __init__(self, welcome: _Optional[_Union[AgentWelcome, _Mapping]] = ..., assignments: _Optional[_Union[Assignments, _Mapping]] = ..., goodbye: _Optional[_Union[Goodbye, _Mapping]] = ..., served: _Optional[_Union[ServedModels, _Mapping]] = ...) -> None: ...
+    bundle: TrustBundle
+    def __init__(self, welcome: _Optional[_Union[AgentWelcome, _Mapping]] = ..., assignments: _Optional[_Union[Assignments, _Mapping]] = ..., goodbye: _Optional[_Union[Goodbye, _Mapping]] = ..., served: _Optional[_Union[ServedModels, _Mapping]] = ..., bundle: _Optional[_Union[TrustBundle, _Mapping]] = ...) -> None: ...
+
+class TrustBundle(_message.Message):
+    __slots__ = ("sha256",)
+    SHA256_FIELD_NUMBER: _ClassVar[int]
+    sha256: str
+    def __init__(self, sha256: _Optional[str] = ...) -> None: ...
 
 class AgentWelcome(_message.Message):
     __slots__ = ("protocol", "heartbeat_interval_seconds", "hub", "knows_quota")
@@ -425,28 +437,32 @@ class BundleChunk(_message.Message):
     def __init__(self, data: _Optional[bytes] = ...) -> None: ...
 
 class AggregatorMessage(_message.Message):
-    __slots__ = ("hello", "report", "finished", "log", "rounds")
+    __slots__ = ("hello", "report", "finished", "log", "rounds", "bundle")
     HELLO_FIELD_NUMBER: _ClassVar[int]
     REPORT_FIELD_NUMBER: _ClassVar[int]
     FINISHED_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
     ROUNDS_FIELD_NUMBER: _ClassVar[int]
+    BUNDLE_FIELD_NUMBER: _ClassVar[int]
     hello: AggregatorHello
     report: ProgressReport
     finished: TrainingFinished
     log: LogLines
     rounds: RoundHistory
-    def __init__(self, hello: _Optional[_Union[AggregatorHello, _Mapping]] = ..., report: _Optional[_Union[ProgressReport, _Mapping]] = ..., finished: _Optional[_Union[TrainingFinished, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., rounds: _Optional[_Union[RoundHistory, _Mapping]] = ...) -> None: ...
+    bundle: TrustBundle
+    def __init__(self, hello: _Optional[_Union[AggregatorHello, _Mapping]] = ..., report: _Optional[_Union[ProgressReport, _Mapping]] = ..., finished: _Optional[_Union[TrainingFinished, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., rounds: _Optional[_Union[RoundHistory, _Mapping]] = ..., bundle: _Optional[_Union[TrustBundle, _Mapping]] = ...) -> None: ...
 
 class AggregatorHello(_message.Message):
-    __slots__ = ("protocol", "exchange_address", "server_name")
+    __slots__ = ("protocol", "exchange_address", "server_name", "bundle_sha256")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     EXCHANGE_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     SERVER_NAME_FIELD_NUMBER: _ClassVar[int]
+    BUNDLE_SHA256_FIELD_NUMBER: _ClassVar[int]
     protocol: ProtocolRange
     exchange_address: str
     server_name: str
-    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., exchange_address: _Optional[str] = ..., server_name: _Optional[str] = ...) -> None: ...
+    bundle_sha256: str
+    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., exchange_address: _Optional[str] = ..., server_name: _Optional[str] = ..., bundle_sha256: _Optional[str] = ...) -> None: ...
 
 class ProgressReport(_message.Message):
     __slots__ = ("round", "rounds_total", "phase", "message", "round_started_at", "clusters", "metrics", "bytes_sent", "bytes_received", "phase_seconds", "reason", "diverged", "asked", "reported", "awaited")
@@ -567,16 +583,18 @@ class TrainingFinished(_message.Message):
     def __init__(self, succeeded: _Optional[bool] = ..., reason: _Optional[str] = ..., message: _Optional[str] = ..., model_uri: _Optional[str] = ..., model_sha256: _Optional[str] = ..., model_round: _Optional[int] = ..., log_tail: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class AggregatorDirective(_message.Message):
-    __slots__ = ("welcome", "roster", "stop", "rules")
+    __slots__ = ("welcome", "roster", "stop", "rules", "bundle")
     WELCOME_FIELD_NUMBER: _ClassVar[int]
     ROSTER_FIELD_NUMBER: _ClassVar[int]
     STOP_FIELD_NUMBER: _ClassVar[int]
     RULES_FIELD_NUMBER: _ClassVar[int]
+    BUNDLE_FIELD_NUMBER: _ClassVar[int]
     welcome: AggregatorWelcome
     roster: Roster
     stop: StopTraining
     rules: RoundRules
-    def __init__(self, welcome: _Optional[_Union[AggregatorWelcome, _Mapping]] = ..., roster: _Optional[_Union[Roster, _Mapping]] = ..., stop: _Optional[_Union[StopTraining, _Mapping]] = ..., rules: _Optional[_Union[RoundRules, _Mapping]] = ...) -> None: ...
+    bundle: TrustBundle
+    def __init__(self, welcome: _Optional[_Union[AggregatorWelcome, _Mapping]] = ..., roster: _Optional[_Union[Roster, _Mapping]] = ..., stop: _Optional[_Union[StopTraining, _Mapping]] = ..., rules: _Optional[_Union[RoundRules, _Mapping]] = ..., bundle: _Optional[_Union[TrustBundle, _Mapping]] = ...) -> None: ...
 
 class AggregatorWelcome(_message.Message):
     __slots__ = ("protocol", "recorded")

@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import contextlib
-import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from coordinator.hub import config
 from coordinator.hub.enrollment import token_secrets
 from coordinator.hub.planning import prerequisites
 from federation.api import training as training_api
@@ -16,7 +14,7 @@ from federation.models.training_view import Training
 from federation.runtime import pods
 from federation.system import version
 from hanse.backup import archives
-from hanse.session import kube_api
+from hanse.hub import hub_settings
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 
@@ -32,8 +30,8 @@ _OF_THE_APP = ("runConfig", "parameters", "selector")
 
 async def read(session: Session, namespace: str) -> archives.Archive:
     """Raises: Refused, KubernetesError."""
-    settings = await settings_of(session.api, namespace)
-    ca_name = kubernetes_setting(settings, "ca_secret")
+    settings = await hub_settings.read(session.api, namespace)
+    ca_name = hub_settings.kubernetes_setting(settings, "ca_secret")
     if (authority := await stores.find(session.api, "Secret", ca_name, namespace)) is None:
         raise Refused(f"the hub has no CA (Secret {ca_name}); see `hanse doctor --cluster`")
     declared = [*await _existing(session.api, SERVICE), *await _existing(session.api, TRAINING)]
@@ -65,25 +63,12 @@ async def _existing(api: client.Client, kind: str, labels: str = "") -> list[cli
     return [resource for resource in listing.items if "deletionTimestamp" not in resource["metadata"]]
 
 
-async def settings_of(api: client.Client, namespace: str) -> dict[str, Any]:
-    """Return a hub's config.json, of any release. Raises: Refused."""
-    if (config_map := await stores.find(api, "ConfigMap", kube_api.COORDINATOR, namespace)) is None:
-        raise Refused(
-            f"there is no hub in namespace {namespace} here; choose it with --context, or install it"
-        )
-    try:
-        return {**json.loads(config_map["data"]["config.json"])}
-    except (KeyError, TypeError, ValueError) as error:
-        raise Refused("the hub's config.json cannot be read; see `hanse doctor --cluster`") from error
-
-
-def kubernetes_setting(settings: Mapping[str, Any], name: str) -> Any:
-    return (settings.get("kubernetes") or {}).get(name, getattr(config.KubernetesConfig(), name))
-
-
 def journal_claim(training: client.Object, settings: Mapping[str, Any]) -> stores.Key:
     """Return the claim with a training's journal, and with its models unless they are in an object store."""
-    name, (spec, _) = kubernetes_setting(settings, "models_claim"), training_api.read_spec(training["spec"])
+    name, (spec, _) = (
+        hub_settings.kubernetes_setting(settings, "models_claim"),
+        training_api.read_spec(training["spec"]),
+    )
     with contextlib.suppress(prerequisites.UnusableStore):
         name = prerequisites.model_store(spec, name, settings.get("model_store", "")).claim or name
     return stores.Key(CLAIM, name, training["metadata"]["namespace"])

@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from coordinator.hub import config
+from coordinator.hub.enrollment import ca_secrets
 from coordinator.hub.planning import runs, snapshot
 from coordinator.hub.storage import cluster_objects, restored_trainings
 from federation.api import cluster
@@ -23,6 +24,7 @@ from federation.system import version
 from hanse.backup import archives, contents, exporting
 from hanse.backup.exporting import CLUSTER, TRAINING
 from hanse.doctor import findings, requirements
+from hanse.hub import hub_settings
 from hanse.session import kube_api, pods
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
@@ -46,8 +48,8 @@ class Plan:
 
 async def plan(session: Session, archive: archives.Archive, namespace: str, *, may_restart: bool) -> Plan:
     """Check that the hub can take the archive. Changes nothing. Raises: Refused, KubernetesError."""
-    settings = await exporting.settings_of(session.api, namespace)
-    authority = stores.Key("Secret", exporting.kubernetes_setting(settings, "ca_secret"), namespace)
+    settings = await hub_settings.read(session.api, namespace)
+    authority = stores.Key("Secret", hub_settings.kubernetes_setting(settings, "ca_secret"), namespace)
     await _check_hub(session.api, archive, authority)
     _check_names(archive.settings, settings)
     restarted = []
@@ -69,8 +71,10 @@ async def plan(session: Session, archive: archives.Archive, namespace: str, *, m
             restarted.append(key)
     missing = [key for key in exporting.not_included(archive) if await stores.find(session.api, *key) is None]
     notes = _changed_settings(archive.settings, settings)
-    if not exporting.kubernetes_setting(settings, "create_ca"):
+    if not hub_settings.kubernetes_setting(settings, "create_ca"):
         notes.append("cert-manager manages this hub's CA; its Certificate must keep the imported key")
+    if "next.key" in archive.authority:
+        notes.append("the exported hub was rotating its CA; this hub continues with that")
     return Plan(authority, restarted, missing, notes)
 
 
@@ -89,7 +93,8 @@ async def _check_hub(api: client.Client, archive: archives.Archive, authority: s
         if joined := [edge["metadata"]["name"] for edge in edges if _has_own_state(edge)]:
             raise Refused(
                 f"this hub has another CA, on which these clusters depend: {findings.some(joined)}; choose a "
-                "newly installed hub with --context"
+                "newly installed hub with --context. If this hub has changed its CA since the export, "
+                "its edges no longer trust the one in the file"
             )
 
 
@@ -134,7 +139,9 @@ async def carry_out(session: Session, archive: archives.Archive, steps: Plan) ->
     )
     try:
         await _wait_for_stop(session.api, deployment)
-        if not await kube_api.existed(session.api.patch(*steps.authority, {"data": archive.authority})):
+        # The state of a rotation belongs to its CA, so none of this hub's may stay.
+        data = dict.fromkeys(ca_secrets.OWN_KEYS) | archive.authority
+        if not await kube_api.existed(session.api.patch(*steps.authority, {"data": data})):
             secret = {"type": "kubernetes.io/tls", "data": archive.authority}
             await session.api.create(cluster_objects.manifest(steps.authority) | secret)
         await _write_objects(session, archive, steps)

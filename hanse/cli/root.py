@@ -115,6 +115,9 @@ COMMANDS = {
         "membership.memberships:app", "List, approve and expel the clusters of the federation."
     ),
     "token": Entry("membership.join_tokens:app", "Create, list and revoke the tokens with which edges join."),
+    "ca": Entry(
+        "membership.authority:app", "Show, rotate and replace the federation's certificate authority."
+    ),
     "app": Entry("training.apps:app", "Flower apps: lock, pack and sign them."),
 }
 

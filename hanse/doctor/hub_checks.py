@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import collections
 
+from coordinator.hub.enrollment import ca_rotation
+from coordinator.hub.enrollment.certificate_records import Standing
 from coordinator.hub.planning import snapshot
 from federation.api import cluster, conditions
 from federation.kube import stores
@@ -13,7 +15,7 @@ from federation.wire import addresses
 from hanse.doctor import common_checks, findings, probes
 from hanse.doctor.common_checks import Findings
 from hanse.doctor.installations import Installation
-from hanse.hub import invitations
+from hanse.hub import ca_state, invitations
 from hanse.lab import port
 from hanse.lab.bare import layout
 from hanse.session import kube_api
@@ -47,14 +49,26 @@ async def _admission(hub: Installation) -> Findings:
 
 async def _certificates(hub: Installation) -> Findings:
     name = await hub.setting("ca_secret", invitations.CA_SECRET)
-    if (authority := await common_checks.certificate_in(hub, name)) is None:
-        yield findings.failed(
-            f"Secret {name} is missing or has no certificate",
-            "restore it from a backup before the coordinator restarts; with a new CA every edge joins again",
-        )
-    else:
-        renewal = f"renew the certificate in Secret {name} with the same key, and restart the coordinator"
-        yield common_checks.validity("the CA", authority, renewal)
+    try:
+        state = await ca_state.status(hub.session, hub.namespace)
+    except Refused as error:
+        is_missing = await hub.find("Secret", name) is None
+        yield findings.failed(f"Secret {name} is missing" if is_missing else str(error), ca_state.WAY_BACK)
+        return
+    phase, show = state.keyring.phase, f"see `{hub.session.command('ca', 'status')}`"
+    if phase in (ca_rotation.Phase.PREPARED, ca_rotation.Phase.REPLACING):
+        yield findings.warning(f"the CA waits in phase {phase}", "check that the coordinator runs")
+    if unconfirmed := [member.name for member in state.members if member.standing is Standing.UNCONFIRMED]:
+        yield findings.warning(f"the new CA is not confirmed by {findings.some(unconfirmed)}", show)
+    elif state.keyring.successor is not None and state.behind:
+        behind = findings.some([member.name for member in state.behind])
+        yield findings.warning(f"the rotation of the CA has not reached {behind}", show)
+    if unproven := [member.name for member in state.members if member.needs_token_after_leak]:
+        yield findings.warning(f"after a leak of the CA, these need a token: {findings.some(unproven)}", show)
+    renewal = f"run `{hub.session.command('ca', 'rotate')}`"
+    if not state.place.rotates_itself:
+        renewal = f"see why cert-manager does not renew it: {hub.kubectl('describe certificates')}"
+    yield common_checks.validity("the CA", state.keyring.signer.certificate, renewal)
 
 
 async def _address(hub: Installation) -> Findings:
@@ -79,7 +93,7 @@ async def _address(hub: Installation) -> Findings:
     except (pinning.HubNotTrusted, bundle.PinNotFound):
         yield findings.failed(
             f"{address} answers without this hub's CA",
-            "let proxies and load balancers pass TLS through; with a new CA, restart the coordinator",
+            "let proxies and load balancers pass TLS through; after a restore, restart the coordinator",
         )
     yield findings.ok(f"this machine reaches the hub at {address}")
 

@@ -49,7 +49,7 @@ def settings(settings_class: str, text: str) -> dict[str, Any]:
 
 def hub(settings_class: str, settings_file: str) -> dict[str, Any]:
     """Connect to the hub as the agent does."""
-    from federation.trust import bundle, pinning
+    from federation.trust import bundle, certificates, pinning
 
     text = Path(settings_file).read_bytes()
     config = pkgutil.resolve_name(settings_class).model_validate_json(text)
@@ -59,7 +59,12 @@ def hub(settings_class: str, settings_file: str) -> dict[str, Any]:
             proxy = getattr(config, "proxy_with_login", lambda: config.proxy)()
             os.environ.clear()
             os.environ["HTTPS_PROXY"] = proxy
-        bundle.find_pinned(pinning.presented_chain(address, pinning.TIMEOUT_SECONDS), config.pin())
+        chain = pinning.presented_chain(address, pinning.TIMEOUT_SECONDS)
+        # After a rotation, the agent trusts another CA than the one with which it joined.
+        followed = config.state_directory / "identity" / "ca.crt"
+        trusted = certificates.load(followed.read_bytes()) if followed.exists() else []
+        if set(map(bundle.pin, trusted)).isdisjoint(map(bundle.pin, chain)):
+            bundle.find_pinned(chain, config.pin())
     except (pinning.HubUnreachable, pinning.HubNotTrusted, bundle.PinNotFound, OSError, ValueError) as error:
         return {"address": address, "error": str(error)}
     return {"address": address, "error": ""}

@@ -7,7 +7,6 @@ from __future__ import annotations
 import base64
 import binascii
 import dataclasses
-import datetime as dt
 import json
 from collections.abc import Mapping
 from typing import Any
@@ -29,13 +28,13 @@ class Installed:
     settings: its config.json.
     registry: the registry of its images; None if unknown.
     version: the tag of its image; empty if it has none.
-    member_until: when its certificate expires; None if it has not joined.
+    has_joined: it has a key and a certificate.
     lacks_proxy_mount: its Deployment is older than the proxy's Secret.
     """
 
     settings: Mapping[str, Any] = dataclasses.field(default_factory=dict)
     registry: str | None = None
-    member_until: dt.datetime | None = None
+    has_joined: bool = False
     lacks_proxy_mount: bool = False
     version: str = ""
 
@@ -62,10 +61,11 @@ class Installed:
         """Whether it uses the proxy at HOST:PORT, with any login. address: empty for no proxy."""
         return proxies.without_login(self.proxy) == proxies.without_login(address)
 
-    def is_member(self, ca_hash: str, cluster: str, now: dt.datetime) -> bool:
-        """Whether it has a valid certificate of this hub for this name, so that it needs no token."""
-        same = (self.ca_hash, self.cluster) == (ca_hash, cluster)
-        return same and self.member_until is not None and now < self.member_until
+    def is_member(self, cluster: str) -> bool:
+        """Whether it has joined with this name. Its key then takes the place of a token, also after its
+        certificate has expired or the hub has replaced its CA.
+        """
+        return self.has_joined and self.cluster == cluster
 
 
 async def find(api: client.Client, namespace: str) -> Installed:
@@ -88,7 +88,7 @@ async def find(api: client.Client, namespace: str) -> Installed:
     return Installed(
         settings,
         registry=_registry(agent),
-        member_until=_member_until(identity),
+        has_joined=_has_certificate(identity),
         lacks_proxy_mount=_lacks_proxy_mount(agent),
         version=_version(agent),
     )
@@ -119,9 +119,10 @@ def _lacks_proxy_mount(agent: client.Object | None) -> bool:
     return all(volume.get("secret", {}).get("secretName") != proxies.LOGIN_SECRET for volume in volumes)
 
 
-def _member_until(identity: client.Object | None) -> dt.datetime | None:
+def _has_certificate(identity: client.Object | None) -> bool:
     try:
         chain = base64.b64decode(((identity or {}).get("data") or {}).get("tls.crt") or "")
-        return certificates.summarise(chain).not_after
+        certificates.summarise(chain)
     except (binascii.Error, certificates.InvalidCertificate):
-        return None
+        return False
+    return True

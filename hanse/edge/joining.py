@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
-import datetime as dt
 from collections.abc import Mapping
 
 from federation.api import typing_slips
@@ -78,7 +77,7 @@ def plan(request: Request, installation: installed.Installed) -> Plan:
         ca_hash or installation.ca_hash,
         name or installation.cluster,
     )
-    is_member = installation.is_member(ca_hash, name, dt.datetime.now(dt.UTC))
+    is_member = installation.is_member(name)
     required = {"HUB": hub, "--token": token or is_member, "--ca-hash": ca_hash, "--name": name}
     if absent := [option for option, value in required.items() if not value]:
         raise Refused(f"missing {', '.join(absent)}; use the whole line that `hanse token create` prints")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import base64
 import dataclasses
 import secrets
 from datetime import UTC, datetime, timedelta
@@ -10,9 +9,9 @@ from typing import Any
 
 from coordinator.hub.enrollment import token_secrets, tokens
 from federation.kube import client, errors
-from federation.trust import bundle, certificates
 from federation.wire import addresses
 from hanse.edge import edge_manifests
+from hanse.hub import ca_state
 from hanse.session import kube_api
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -60,19 +59,6 @@ def document(record: tokens.TokenRecord, now: datetime) -> dict[str, Any]:
         "usedBy": record.used_by,
         "expiresAt": record.expires_at.isoformat(),
     }
-
-
-async def _ca_hash(api: client.Client, namespace: str) -> str:
-    secret = await kube_api.absent_is_none(api.get("Secret", CA_SECRET, namespace))
-    if secret is None:
-        raise Refused(
-            f"the hub has no CA yet (Secret {CA_SECRET} in {namespace}); it makes one at its first start: "
-            f"see `kubectl -n {namespace} get pods`"
-        )
-    try:
-        return bundle.pin(certificates.load(base64.b64decode(secret["data"]["tls.crt"]))[0])
-    except (KeyError, ValueError, certificates.InvalidCertificate) as error:
-        raise Refused(f"Secret {CA_SECRET} in {namespace} holds no CA certificate: {error}") from error
 
 
 async def external_address(api: client.Client, namespace: str) -> str:
@@ -145,13 +131,13 @@ async def create(
     random_bytes = secrets.token_bytes(tokens.ID_BYTES + tokens.SECRET_BYTES)
     token, record = tokens.create(random_bytes, expires_at=expires_at, cluster=cluster, approves=approves)
     address = hub or await external_address(api, namespace)
-    ca_hash = await _ca_hash(api, namespace)
+    ca_hash = (await ca_state.keyring(api, namespace)).pin
     try:  # report errors here that the edge would report later
         edge_manifests.Invitation(address, token.text, ca_hash, cluster or "any")
     except edge_manifests.InvalidInvitation as error:
         raise Refused(str(error).replace("--name", "--cluster")) from error
     deployment = await kube_api.absent_is_none(api.get("Deployment", kube_api.COORDINATOR, namespace))
-    await api.create(token_secrets.secret_of(record, namespace))
+    await api.create(token_secrets.secret_of(record, namespace, ca_hash))
     registry = registry_of(deployment) if deployment else ""
     command = command_line(address, token.text, ca_hash, cluster, registry)
     return Invitation(record, token.text, address, ca_hash, command)

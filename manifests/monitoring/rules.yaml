@@ -27,6 +27,15 @@ spec:
       annotations:
         summary: '{{ $labels.cluster }} has not been connected for 15 minutes. The
           log of its agent has the cause.'
+    - alert: HanseAuthorityExpires
+      expr: hanse_certificate_expiry_timestamp_seconds{identity=~"spiffe://[^/]+"}
+        - time() < 60 * 86400
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: The CA of {{ $labels.identity }} expires within 60 days and was not
+          renewed. Run `hanse ca status`.
     - alert: HanseCertificateExpires
       expr: hanse_certificate_expiry_timestamp_seconds - time() < 86400
       for: 5m

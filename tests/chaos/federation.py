@@ -103,6 +103,8 @@ class RunProcesses:
         self._children: dict[str, Child] = {}
         self._tasks: list[asyncio.Task[None]] = []
         self._pin = ""
+        self._switched_off: set[str] = set()
+        self.hub_module = HUB if plan.edits else MODULES["coordinator"]
 
     @property
     def edges(self) -> list[str]:
@@ -110,7 +112,7 @@ class RunProcesses:
 
     def module(self, role: str) -> str:
         """What a process of a role runs as."""
-        return HUB if role == "coordinator" and self._plan.edits else MODULES[role]
+        return self.hub_module if role == "coordinator" else MODULES[role]
 
     @property
     def _needs_sitecustomize(self) -> bool:
@@ -134,6 +136,19 @@ class RunProcesses:
         for edge in self._scenario.edges:
             self._write_agent(edge)
             await self._start(edge.name)
+
+    async def switch_off(self, edge: str) -> None:
+        """Kill an edge's agent, with which its gate and clients end, and do not restart it."""
+        self._switched_off.add(edge)
+        self._children[edge].process.kill()
+        await self._children[edge].process.wait()
+
+    async def switch_on(self, edge: str, **settings: str) -> None:
+        """Start an edge's agent again, with these changes of its settings."""
+        path = self._places.edge(edge) / "config.json"
+        changed = json.loads(path.read_text()) | {"keeps_earlier_clients": True} | settings
+        _write_private(path, json.dumps(changed))
+        await self._start(edge)
 
     async def ended(self) -> None:
         """Return when the training's status is final. Raises: FederationLost."""
@@ -213,7 +228,10 @@ class RunProcesses:
 
     async def _watch_agent(self, name: str) -> None:
         await self._children[name].process.wait()
-        await self._start_again("agent", name)
+        if name in self._switched_off:
+            self._switched_off.remove(name)
+        else:
+            await self._start_again("agent", name)
 
     async def _watch_hub(self) -> None:
         child = self._children["coordinator"]

@@ -132,10 +132,12 @@ class Agent:
         self.stub = pb_grpc.ControlStub(channel)
         self.call = self.stub.Session()
 
-    async def hello(self) -> pb.AgentWelcome:
+    async def hello(self, **fields: Any) -> pb.AgentWelcome:
         await self.call.write(
             pb.AgentMessage(
-                hello=pb.AgentHello(protocol=pb.ProtocolRange(oldest=1, newest=1), agent_version="0.1")
+                hello=pb.AgentHello(
+                    protocol=pb.ProtocolRange(oldest=1, newest=1), agent_version="0.1", **fields
+                )
             )
         )
         welcome = await self.read()

@@ -31,4 +31,5 @@ rules:
   verbs:
   - get
   - list
+  - watch
   - update

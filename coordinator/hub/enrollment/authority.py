@@ -6,6 +6,7 @@ It stores the private key on which all trust depends, readable only by this user
 from __future__ import annotations
 
 import collections
+import dataclasses
 import pathlib
 from collections.abc import Callable
 from datetime import datetime, timedelta
@@ -13,12 +14,25 @@ from datetime import datetime, timedelta
 from cryptography import x509
 
 from coordinator.hub import config
-from coordinator.hub.enrollment import certificate_authority
-from federation.trust import bundle, certificates, directory, keys
+from coordinator.hub.enrollment import ca_rotation, certificate_authority
+from federation.trust import certificates, directory, keys
 from federation.trust import identity as identities
 from federation.wire import denials
+from federation.wire import hanse_pb2 as pb
 
 CA_LIFETIME = timedelta(days=3650)
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Issued:
+    """A certificate with its chain, and the CAs of the moment at which it was signed."""
+
+    chain_pem: bytes
+    keyring: ca_rotation.Keyring
+
+    @property
+    def reply(self) -> pb.CertificateReply:
+        return pb.CertificateReply(chain_pem=self.chain_pem, trust_bundle_pem=self.keyring.bundle_pem)
 
 
 class Authority:
@@ -31,44 +45,46 @@ class Authority:
         now: Callable[[], datetime],
         lifetimes: config.CertificateLifetimes,
     ) -> None:
-        self._authority = ca
+        self.keyring = ca_rotation.Keyring(ca)
+        """Its CAs. The hub sets another keyring at each step of a rotation."""
         self._now = now
-        self._lifetimes = lifetimes
+        self.lifetimes = lifetimes
         self.issued: collections.Counter[str] = collections.Counter()
         """How many certificates were issued, by kind of identity."""
 
     @property
     def trust_domain(self) -> str:
-        return self._authority.trust_domain
+        return self.keyring.current.trust_domain
 
     @property
     def expires_at(self) -> datetime:
-        """When the CA's own certificate expires."""
-        return self._authority.certificate.not_valid_after_utc
+        """When the certificate of the CA that signs expires."""
+        return self.keyring.signer.certificate.not_valid_after_utc
 
     @property
     def bundle_pem(self) -> bytes:
-        return self._authority.certificate_pem
+        return self.keyring.bundle_pem
 
     @property
     def pin(self) -> str:
         """The value with which a joining edge identifies the hub: sha256:HEX of the CA's public key."""
-        return bundle.pin(self._authority.certificate)
+        return self.keyring.pin
 
-    def issue(self, csr_pem: bytes, identity: identities.Identity) -> bytes:
-        """Return a certificate (PEM chain) for an identity. Raises: denials.Denied for an invalid request."""
+    def issue(self, csr_pem: bytes, identity: identities.Identity) -> Issued:
+        """Return a certificate for an identity. Raises: denials.Denied for an invalid request."""
+        keyring = self.keyring  # another thread may set the next one meanwhile
         issued = certificate_authority.issue(
-            self._authority,
+            keyring.signer,
             csr_pem,
             identity,
             now=self._now(),
-            lifetime=timedelta(seconds=getattr(self._lifetimes, f"{identity.kind}_seconds")),
+            lifetime=timedelta(seconds=getattr(self.lifetimes, f"{identity.kind}_seconds")),
             serial=x509.random_serial_number(),
         )
         if isinstance(issued, denials.Denial):
             raise denials.Denied(issued)
         self.issued[identity.kind] += 1
-        return issued
+        return Issued(issued + keyring.intermediates_pem, keyring)
 
     def write_credentials(self, path: pathlib.Path, identity: identities.Identity) -> None:
         """Write a key and a certificate for the hub, or for a process that it starts, into a credential
@@ -79,15 +95,31 @@ class Authority:
     def material(self, identity: identities.Identity) -> directory.Material:
         """Return a key and a certificate for the hub, or for a process that it starts."""
         key = keys.generate()
-        chain = self.issue(keys.request(key, identity), identity)
-        return directory.Material(keys.to_pem(key), chain, self.bundle_pem)
+        issued = self.issue(keys.request(key, identity), identity)
+        return directory.Material(keys.to_pem(key), issued.chain_pem, issued.keyring.bundle_pem)
+
+
+def generate(
+    trust_domain: str, now: datetime, subject: x509.Name | None = None
+) -> certificate_authority.CertificateAuthority:
+    """Return a new CA with a new key."""
+    key, serial = keys.generate(), x509.random_serial_number()
+    return certificate_authority.create(
+        trust_domain, key, now=now, lifetime=CA_LIFETIME, serial=serial, subject=subject
+    )
+
+
+def successor(
+    current: certificate_authority.CertificateAuthority, now: datetime
+) -> certificate_authority.CertificateAuthority:
+    """Return a new CA with a new key and the same name."""
+    return generate(current.trust_domain, now, current.certificate.subject)
 
 
 def new_ca(trust_domain: str, now: datetime) -> directory.Material:
     """Return the files of a new CA, for a Secret or a directory."""
-    key, serial = keys.generate(), x509.random_serial_number()
-    ca = certificate_authority.create(trust_domain, key, now=now, lifetime=CA_LIFETIME, serial=serial)
-    return directory.Material(keys.to_pem(key), ca.certificate_pem, ca.certificate_pem)
+    ca = generate(trust_domain, now)
+    return directory.Material(keys.to_pem(ca.key), ca.certificate_pem, ca.certificate_pem)
 
 
 def load_or_create(
@@ -97,9 +129,5 @@ def load_or_create(
     if not (path / directory.KEY_NAME).exists():
         directory.write(path, new_ca(trust_domain, now))
     material = directory.read(path)
-    return load(material.chain_pem, material.key_pem, trust_domain)
-
-
-def load(chain_pem: bytes, key_pem: bytes, trust_domain: str) -> certificate_authority.CertificateAuthority:
-    """Raises: ValueError unless they are those of a CA for this trust domain."""
-    return certificate_authority.load(certificates.load(chain_pem)[0], keys.from_pem(key_pem), trust_domain)
+    certificate = certificates.load(material.chain_pem)[0]
+    return certificate_authority.load(certificate, keys.from_pem(material.key_pem), trust_domain)

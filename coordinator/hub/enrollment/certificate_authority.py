@@ -59,16 +59,18 @@ def create(
     lifetime: timedelta,
     serial: int,
     constrain_names: bool = False,
+    subject: x509.Name | None = None,
 ) -> CertificateAuthority:
     """Return a self-signed CA for one trust domain. It can only sign leaf certificates (pathlen 0).
 
     constrain_names: limit it to DNS names and URIs of the trust domain, in case others also trust this CA.
+    subject: that of the CA which it is to follow.
 
     Raises: identity.InvalidIdentity; AuthorityUnusable (key not on P-256); ValueError (serial, lifetime).
     """
     identities.check_trust_domain(trust_domain)
     _check_curve(key.public_key())
-    name = x509.Name(
+    name = subject or x509.Name(
         [
             x509.NameAttribute(NameOID.ORGANIZATION_NAME, "hanse"),
             x509.NameAttribute(NameOID.COMMON_NAME, f"hanse CA {serial:x}"[:64]),
@@ -91,6 +93,29 @@ def create(
         permitted = [x509.DNSName(trust_domain), x509.UniformResourceIdentifier(trust_domain)]
         builder = builder.add_extension(x509.NameConstraints(permitted, None), critical=True)
     return CertificateAuthority(builder.sign(key, hashes.SHA256()), key, trust_domain)
+
+
+def bridge(
+    current: CertificateAuthority, successor: CertificateAuthority, *, now: datetime, serial: int
+) -> x509.Certificate | None:
+    """Return the successor's certificate as the current CA signs it, for peers that trust only that one.
+
+    None if the current CA has expired or has another name. See `ca_rotation`.
+    """
+    name, remaining = current.certificate.subject, current.certificate.not_valid_after_utc - now
+    if successor.certificate.subject != name or remaining <= timedelta(0):
+        return None
+    builder = (
+        _dated(now, remaining, serial)
+        .subject_name(name)
+        .issuer_name(name)
+        .public_key(successor.key.public_key())
+        .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        .add_extension(_key_usage(signs_certificates=True), critical=True)
+        .add_extension(_key_identifier(successor), critical=False)
+        .add_extension(_issuer_identifier(current), critical=False)
+    )
+    return builder.sign(current.key, hashes.SHA256())
 
 
 def load(
@@ -151,7 +176,6 @@ def issue(
         names += [x509.DNSName(name) for name in dict.fromkeys((*identity.server_names, *dns_names))]
     elif dns_names:
         raise ValueError(f"{identity.uri} serves nothing and gets no DNS names")
-    issuer_key = authority.key.public_key()
     remaining = authority.certificate.not_valid_after_utc - now
     builder = (
         _dated(now, min(lifetime, remaining), serial, not_before=authority.certificate.not_valid_before_utc)
@@ -170,7 +194,7 @@ def issue(
         .add_extension(x509.ExtendedKeyUsage(usages), critical=False)
         .add_extension(x509.SubjectAlternativeName(names), critical=False)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)
-        .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(issuer_key), critical=False)
+        .add_extension(_issuer_identifier(authority), critical=False)
     )
     return certificates.to_pem(builder.sign(authority.key, hashes.SHA256()))
 
@@ -198,6 +222,18 @@ def _requested_key(csr_pem: bytes) -> ec.EllipticCurvePublicKey | denials.Denial
     if not request.is_signature_valid:
         return _invalid("its signature does not fit its key")
     return key
+
+
+def _key_identifier(authority: CertificateAuthority) -> x509.SubjectKeyIdentifier:
+    """TLS tells CAs of one name apart by this value, and other programs derive it in other ways."""
+    try:
+        return authority.certificate.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
+    except x509.ExtensionNotFound:
+        return x509.SubjectKeyIdentifier.from_public_key(authority.key.public_key())
+
+
+def _issuer_identifier(authority: CertificateAuthority) -> x509.AuthorityKeyIdentifier:
+    return x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(_key_identifier(authority))
 
 
 def _invalid(detail: str) -> denials.Denial:

@@ -224,6 +224,12 @@ def certificate_condition(
             reason=Reason.LEFT,
             message=f"The certificate is no longer valid. {snapshot.left_message(name)}",
         )
+    if "revokedAt" in status["certificate"]:
+        message = (
+            "The hub has replaced its CA. The owner confirms the new one with the line that `hanse ca "
+            "status` prints."
+        )
+        return Certificate(valid=False, reason=Reason.CA_REPLACED, message=message)
     ends_at = datetime.fromisoformat(expires).timestamp()
     if now >= ends_at:
         message = (

@@ -1,6 +1,6 @@
 """Handles the gRPC calls of Enrollment: Join with a one-time token, and Renew with the current certificate.
 
-A cluster whose certificate has expired joins with the key of that certificate, without a token.
+A cluster whose certificate has expired, or whose CA was replaced, joins with its key, without a token.
 
 If an edge did not receive the answer, it repeats the request with the same key and gets the same result,
 because the token and the name are bound to that key. If the cluster was removed or has left, or its name now
@@ -11,10 +11,18 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, TypeVar
 
-from coordinator.hub.enrollment import authority, certificate_authority, edge_clusters, token_store, tokens
+from coordinator.hub.enrollment import (
+    authority,
+    ca_rotation,
+    certificate_authority,
+    certificate_records,
+    edge_clusters,
+    token_store,
+    tokens,
+)
 from coordinator.hub.planning import snapshot
 from federation.api import cluster as api
 from federation.api import meta
@@ -57,6 +65,8 @@ class Enrollment(pb_grpc.EnrollmentServicer):
     async def Join(self, request: pb.JoinRequest, context: Any) -> pb.JoinReply:
         """Redeem the token, sign the certificate, and write the cluster."""
         name = request.cluster
+        if self._issuer.keyring.phase is ca_rotation.Phase.REPLACING:
+            raise denials.Denied(denials.Reason.BUSY, detail="it is replacing its CA")
         try:
             identity = identities.ClusterIdentity(self._issuer.trust_domain, name)
         except identities.InvalidIdentity as error:
@@ -66,83 +76,83 @@ class Enrollment(pb_grpc.EnrollmentServicer):
         if isinstance(key_sha256, denials.Denial):
             raise denials.Denied(key_sha256)
         if await self._has_certified_key(name, key_sha256):
-            chain = await self._certify_again(identity, labels, request.csr_pem)
-            return self._reply(chain)
+            return self._reply(await self._certify_again(identity, labels, request.csr_pem, key_sha256))
+        if not request.token:
+            raise denials.Denied(denials.Reason.KEY_UNKNOWN, cluster=name)
         used = await self._tokens.redeem(request.token, name, key_sha256, self._now())
         failpoints.reach("coordinator.token-used")
         # One join at a time: if two tokens are used for one new name, the second one finds the name taken.
         async with self._joining:
-            chain = await self._release_on_error(used, self._admit(used, identity, request.csr_pem))
+            issued = await self._release_on_error(used, self._admit(used, identity, request.csr_pem))
             # From here on the token stays bound to its key. If the hub ends at any line, the edge can repeat
             # the join.
-            await self._store_cluster(used, name, labels, chain)
+            await self._store_cluster(used, name, labels, issued)
             failpoints.reach("coordinator.member-written")
             await self._tokens.certify(used)
             failpoints.reach("coordinator.member-certified")
         _log.info("cluster joined", cluster=name, token_id=used.token_id, peer=identity.uri)
-        return self._reply(chain)
+        return self._reply(issued)
 
     async def _has_certified_key(self, name: str, key_sha256: str) -> bool:
-        """Whether the cluster's last certificate has this key, and the cluster has neither left nor been
-        expelled.
+        """Whether the hub knows the cluster by this key, and the cluster has neither left nor been expelled.
 
         The request is signed with that key, which proves as much as a token. So a cluster that was off until
         its certificate expired returns without an operator.
         """
         edge_cluster = await self._cluster_store.find(name)
         status = {} if edge_cluster is None else edge_cluster.get("status") or {}
-        certified = (status.get("certificate") or {}).get("keySha256")
-        if edge_cluster is None or certified != key_sha256 or snapshot.has_left(status):
+        is_known = certificate_records.knows(certificate_records.of(status), key_sha256)
+        if edge_cluster is None or not is_known or snapshot.has_left(status):
             return False
         if edge_cluster["spec"].get("acceptance") == api.Acceptance.EXPELLED:
             raise denials.Denied(denials.Reason.EXPELLED, cluster=name)
         return True
 
     async def _certify_again(
-        self, identity: identities.ClusterIdentity, labels: dict[str, str], csr_pem: bytes
-    ) -> bytes:
-        chain = self._issuer.issue(csr_pem, identity)
-        certificate = certificates.summarise(chain)
+        self, identity: identities.ClusterIdentity, labels: dict[str, str], csr_pem: bytes, key_sha256: str
+    ) -> authority.Issued:
+        issued = self._issuer.issue(csr_pem, identity)
 
         def back(status: edge_clusters.Status) -> None:
             status["agentLabels"] = labels
-            self._certificate(status, certificate)
+            self._record(status, issued, key_sha256)
 
         await self._cluster_store.update(identity.cluster, back)
         _log.info("cluster is back with its key", cluster=identity.cluster, peer=identity.uri)
-        return chain
+        return issued
 
-    def _reply(self, chain: bytes) -> pb.JoinReply:
+    def _reply(self, issued: authority.Issued) -> pb.JoinReply:
         return pb.JoinReply(
-            certificate=pb.CertificateReply(chain_pem=chain, trust_bundle_pem=self._issuer.bundle_pem),
+            certificate=issued.reply,
             control_address=self._control_address(),
             control_server_name=identities.CoordinatorIdentity(self._issuer.trust_domain).server_name,
         )
 
     async def Renew(self, request: pb.RenewRequest, context: Any) -> pb.CertificateReply:
         """Return a new certificate for the caller's identity."""
-        identity = interceptors.peer_identity(context)
+        identity, caller = interceptors.peer_identity(context), interceptors.peer(context)
+        assert caller is not None  # it has an identity
         if isinstance(identity, identities.ClusterIdentity):
             edge_cluster = await self._cluster_store.find(identity.cluster)
             if edge_cluster is None:
                 raise denials.Denied(
                     denials.Reason.UNKNOWN_IDENTITY, detail=f"{identity.cluster} has no EdgeCluster"
                 )
-            check_membership(edge_cluster, identity, interceptors.peer(context))
+            check_membership(edge_cluster, identity, caller)
+            record = certificate_records.of(edge_cluster.get("status") or {})
+            if "ownKeys" in record and caller.key_sha256 not in record["ownKeys"]:
+                _log.warning("cluster renews with an unknown key; see `hanse ca status`", peer=identity.uri)
         elif isinstance(identity, identities.AggregatorIdentity):
-            caller = interceptors.peer(context)
-            assert caller is not None  # it has an identity
             issued_at = certificates.issued_at(caller)
             self._running(identity.namespace, identity.training, issued_at)
-        chain = self._issuer.issue(request.csr_pem, identity)
+        issued = self._issuer.issue(request.csr_pem, identity)
         if isinstance(identity, identities.ClusterIdentity):
-            renewed = certificates.summarise(chain)
             await self._cluster_store.update(
-                identity.cluster, lambda status: self._certificate(status, renewed)
+                identity.cluster, lambda status: self._record(status, issued, caller.key_sha256)
             )
         failpoints.reach("coordinator.certificate-renewed")
         _log.info("certificate renewed", peer=identity.uri)
-        return pb.CertificateReply(chain_pem=chain, trust_bundle_pem=self._issuer.bundle_pem)
+        return issued.reply
 
     async def ReturnToken(self, request: pb.ReturnTokenRequest, context: Any) -> pb.ReturnTokenReply:
         """Mark a join token as used that a cluster received but did not need, so that it becomes invalid."""
@@ -158,23 +168,27 @@ class Enrollment(pb_grpc.EnrollmentServicer):
             return pb.ReturnTokenReply()  # the token is already unusable, or is for another cluster
         if not used.is_certified:  # otherwise the member has joined with it
             _log.info("join token returned", cluster=name, token_id=used.token_id)
+            if used.cluster == name:
+                await self._cluster_store.update(
+                    name, lambda status: certificate_records.vouch(status, caller.key_sha256)
+                )
         return pb.ReturnTokenReply()
 
     async def _admit(
         self, used: tokens.TokenRecord, identity: identities.ClusterIdentity, csr_pem: bytes
-    ) -> bytes:
+    ) -> authority.Issued:
         check_name_available(await self._cluster_store.find(identity.cluster), used)
         return self._issuer.issue(csr_pem, identity)
 
     async def _store_cluster(
-        self, used: tokens.TokenRecord, name: str, labels: dict[str, str], chain: bytes
+        self, used: tokens.TokenRecord, name: str, labels: dict[str, str], issued: authority.Issued
     ) -> None:
         # The token's approval applies once. Later decisions of the operator take precedence.
         approves = used.approves and not used.is_certified
         stored = await self._cluster_store.ensure(name, api.Acceptance.PENDING)
         pending = stored["spec"].get("acceptance") == api.Acceptance.PENDING and not approves
 
-        certificate = certificates.summarise(chain)
+        certificate = certificates.summarise(issued.chain_pem)
 
         def joined(status: edge_clusters.Status) -> None:
             # Use the time of its certificate: earlier certificates belong to a previous cluster with this
@@ -182,7 +196,7 @@ class Enrollment(pb_grpc.EnrollmentServicer):
             status["joinedAt"] = snapshot.timestamp(certificates.issued_at(certificate))
             status["agentLabels"] = labels
             self._cluster_store.set_joined(status, name, is_pending=pending)
-            self._certificate(status, certificate)
+            self._record(status, issued, None)
 
         await self._cluster_store.update(name, joined)
         if approves:
@@ -196,14 +210,17 @@ class Enrollment(pb_grpc.EnrollmentServicer):
             await asyncio.shield(self._tokens.release(used))
             raise
 
-    def _certificate(self, status: edge_clusters.Status, summary: certificates.Summary) -> None:
-        expires = meta.timestamp(summary.not_after)
-        status["certificate"] = {
-            "sha256": summary.fingerprint.removeprefix("sha256:"),
-            "expiresAt": expires,
-            "keySha256": summary.key_sha256,
-        }
-        self._cluster_store.set_certificate(status, edge_clusters.issued(expires))
+    def _record(
+        self, status: edge_clusters.Status, issued: authority.Issued, caller_key_sha256: str | None
+    ) -> None:
+        record = status["certificate"] = certificate_records.issued(
+            certificate_records.of(status),
+            certificates.summarise(issued.chain_pem),
+            issued.keyring,
+            caller_key_sha256=caller_key_sha256,
+            client_lifetime=timedelta(seconds=self._issuer.lifetimes.client_seconds),
+        )
+        self._cluster_store.set_certificate(status, edge_clusters.issued(record["expiresAt"]))
 
 
 def check_name_available(edge_cluster: stores.Object | None, used: tokens.TokenRecord) -> None:

@@ -27,6 +27,9 @@ from federation.api import meta
 LABEL: Final = "hanse.dev/join-token"
 """The label of every join token's Secret. Its value is the token's id, and its key selects all tokens."""
 
+CA_HASH: Final = "hanse.dev/ca-hash"
+"""An annotation with the CA's hash that was handed out with the token. Releases up to 0.2.0 set none."""
+
 TYPE: Final = "hanse.dev/join-token"
 NAME_PREFIX: Final = "hanse-join-token-"
 
@@ -43,7 +46,7 @@ def name_of(token_id: str) -> str:
     return NAME_PREFIX + token_id
 
 
-def secret_of(record: tokens.TokenRecord, namespace: str) -> dict[str, Any]:
+def secret_of(record: tokens.TokenRecord, namespace: str, ca_hash: str = "") -> dict[str, Any]:
     """Return the Secret for a record, to be created in the hub's namespace."""
     return {
         "apiVersion": "v1",
@@ -53,6 +56,7 @@ def secret_of(record: tokens.TokenRecord, namespace: str) -> dict[str, Any]:
             "name": name_of(record.token_id),
             "namespace": namespace,
             "labels": {LABEL: record.token_id},
+            **({"annotations": {CA_HASH: ca_hash}} if ca_hash else {}),
         },
         "data": data_of(record),
     }

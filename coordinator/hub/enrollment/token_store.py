@@ -11,7 +11,7 @@ import contextlib
 from collections.abc import Callable
 from datetime import datetime, timedelta
 
-from coordinator.hub.enrollment import token_secrets, tokens
+from coordinator.hub.enrollment import ca_rotation, token_secrets, tokens
 from federation.kube import errors, stores
 from federation.telemetry import logs
 from federation.wire import denials
@@ -64,6 +64,26 @@ class TokenStore:
                     )
                     removed += 1
         return removed
+
+    async def delete_all(self) -> None:
+        """Raises: KubernetesError."""
+        for secret in (await self._store.list("Secret", self._namespace, labels=token_secrets.LABEL)).items:
+            with contextlib.suppress(errors.NotFound):
+                await self._store.delete(*stores.key_of(secret))
+
+    async def holders(self, keyring: ca_rotation.Keyring, now: datetime) -> list[ca_rotation.Holder]:
+        """Return the unused tokens that need the old CA of a rotation. Raises: KubernetesError."""
+        if keyring.phase is not ca_rotation.Phase.SIGNING or keyring.bridge is None:
+            return []
+        listing = await self._store.list("Secret", self._namespace, labels=token_secrets.LABEL)
+        return [
+            ca_rotation.Holder(record.token_id, is_told=False, until=record.expires_at)
+            for secret in listing.items
+            if (secret["metadata"].get("annotations") or {}).get(token_secrets.CA_HASH) != keyring.pin
+            and (record := _record_of(secret))
+            and record.used_at is None
+            and now < record.expires_at
+        ]
 
     async def _update(self, token_id: str, rule: _Rule) -> tokens.TokenRecord | None:
         name = token_secrets.name_of(token_id)

@@ -169,6 +169,10 @@ class Controller:
     def cached(self, kind: str) -> Collection[stores.Object]:
         return self._caches[kind].values()
 
+    async def end_aggregators(self, cause: str) -> None:
+        """See `Workloads.end_all`."""
+        await self._workloads.end_all(cause)
+
     def notify(self, uid: str = "") -> None:
         """Plan a training again; without a uid, plan all. Call it only on the event loop's thread."""
         if uid:

@@ -12,13 +12,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import functools
 import pathlib
 import random
 import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Any, NoReturn
 
-from coordinator.hub.enrollment import authority, edge_clusters, service
+from coordinator.hub.enrollment import authority, certificate_records, edge_clusters, service
 from coordinator.hub.planning import snapshot
 from coordinator.hub.sessions import admission, links
 from coordinator.hub.storage import app_bundles
@@ -170,7 +171,7 @@ class Control(pb_grpc.ControlServicer):
         )
         try:
             _log.info("agent connected", cluster=name, protocol=version)
-            await self._opened(name, hello.agent_version, version, interceptors.peer(context))
+            await self._opened(name, hello, version, interceptors.peer(context))
             await end_turn()
             failpoints.reach("coordinator.session-written")
             welcome = pb.AgentWelcome(
@@ -181,7 +182,9 @@ class Control(pb_grpc.ControlServicer):
             )
             await context.write(pb.HubMessage(welcome=welcome))
             await tasks.together(
-                self._read(name, requests), self._write(link, context), links.until_closed(link.ending)
+                self._read(name, requests),
+                self._write(link, context, hello.bundle_sha256),
+                links.until_closed(link.ending),
             )
         except links.SilentError as error:
             reason = Reason.HEARTBEAT_MISSED
@@ -207,9 +210,9 @@ class Control(pb_grpc.ControlServicer):
                 identity = identities.ClientIdentity(
                     self._issuer.trust_domain, name, request.namespace, request.name, request.dataset
                 )
-                chain = self._issuer.issue(request.csr_pem, identity)
+                issued = self._issuer.issue(request.csr_pem, identity)
                 _log.info("client certificate issued", cluster=name, peer=identity.uri)
-                return pb.CertificateReply(chain_pem=chain, trust_bundle_pem=self._issuer.bundle_pem)
+                return issued.reply
         raise denials.Denied(
             denials.Reason.UNKNOWN_ASSIGNMENT,
             cluster=name,
@@ -279,12 +282,17 @@ class Control(pb_grpc.ControlServicer):
                     key, serving = served_models.status_from_wire(message.serving)
                     text = untrusted_text.text(serving.message, MAXIMUM_SERVING_CHARACTERS)
                     self._registry.report_serving(name, key, dataclasses.replace(serving, message=text))
+                case "bundle":
+                    confirm = functools.partial(
+                        certificate_records.confirm, bundle_sha256=message.bundle.sha256, now=self._now()
+                    )
+                    await self._cluster_store.update(name, confirm)
                 case "leaving":
                     await self._left(name)
                 case _:  # a second hello, or a message of a newer agent
                     raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="unexpected message in a session")
 
-    async def _write(self, link: links.Link, context: Any) -> None:
+    async def _write(self, link: links.Link, context: Any, told_bundle: str) -> None:
         sent: tuple[assignments.Assignment, ...] | None = None
         served: tuple[served_models.ServedModel, ...] | None = None
         await self._registry.released()
@@ -298,6 +306,9 @@ class Control(pb_grpc.ControlServicer):
                 )
                 await context.write(pb.HubMessage(goodbye=goodbye))
                 return
+            if told_bundle not in ("", current_bundle := self._issuer.keyring.bundle_sha256):
+                told_bundle = current_bundle
+                await context.write(pb.HubMessage(bundle=pb.TrustBundle(sha256=told_bundle)))
             models = self._registry.served(link.name)
             if models is not None and models != served:
                 served = models
@@ -309,7 +320,7 @@ class Control(pb_grpc.ControlServicer):
                 await context.write(pb.HubMessage(assignments=_to_wire(assigned, self._terms)))
 
     async def _opened(
-        self, name: str, agent_version: str, version: int, caller: certificates.Summary | None = None
+        self, name: str, hello: pb.AgentHello, version: int, caller: certificates.Summary | None = None
     ) -> None:
         def change(status: edge_clusters.Status) -> None:
             if caller is not None:
@@ -317,9 +328,12 @@ class Control(pb_grpc.ControlServicer):
                 joined_at = snapshot.timestamp(certificates.issued_at(caller))
                 status.setdefault("joinedAt", joined_at)
             status["agent"] = {
-                "version": untrusted_text.text(agent_version, 128) or "unknown",
+                "version": untrusted_text.text(hello.agent_version, 128) or "unknown",
                 "protocol": version,
             }
+            if hello.bundle_sha256:
+                status["agent"]["followsCa"] = True
+                certificate_records.confirm(status, hello.bundle_sha256, self._now())
             self._set_heartbeat(status)
             self._cluster_store.set_condition(
                 status,

@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any
 
 from coordinator.aggregator import hub_messages
+from coordinator.hub.enrollment import authority
 from coordinator.hub.sessions import links
 from coordinator.hub.storage import round_histories
 from federation.api import untrusted_text
@@ -41,7 +42,9 @@ class Progress(pb_grpc.ProgressServicer):
         registry: links.AggregatorLinks,
         on_log: Callable[[str, str, Sequence[str]], None],
         histories: round_histories.Histories,
+        issuer: authority.Authority,
     ) -> None:
+        self._issuer = issuer
         self._registry = registry
         self._on_log = on_log
         self._histories = histories
@@ -70,6 +73,7 @@ class Progress(pb_grpc.ProgressServicer):
         # Clients receive the name in its certificate, not the one that it reports, so they cannot be led to
         # another server.
         link = self._registry.open(entry, first.hello.exchange_address, identity.server_name)
+        entry.bundle_sha256 = first.hello.bundle_sha256
         training = f"{identity.namespace}/{identity.training}"
         _log.info("aggregator connected", training=training, address=first.hello.exchange_address)
         try:
@@ -107,6 +111,8 @@ class Progress(pb_grpc.ProgressServicer):
                     else:
                         records = hub_messages.rounds_from_wire(message.rounds)
                     await self._histories.add(place, records)
+                case "bundle":
+                    entry.bundle_sha256 = message.bundle.sha256
                 case "log":
                     self._on_log(entry.uid, AGGREGATOR, untrusted_text.lines(message.log.lines))
                 case _:
@@ -114,11 +120,15 @@ class Progress(pb_grpc.ProgressServicer):
 
     async def _write(self, entry: Any, link: links.Link, context: Any) -> None:
         sent: tuple[object, ...] = ((), None, None)
+        told_bundle = entry.bundle_sha256
         while True:
             await link.has_updates.wait()
             link.has_updates.clear()
             if link.close_reason is not None:
                 return
+            if told_bundle not in ("", current_bundle := self._issuer.keyring.bundle_sha256):
+                told_bundle = current_bundle
+                await context.write(pb.AggregatorDirective(bundle=pb.TrustBundle(sha256=told_bundle)))
             desired = (entry.roster, entry.rules, entry.stop)
             if entry.rules is not None and desired[1] != sent[1]:
                 await context.write(pb.AggregatorDirective(rules=hub_messages.rules_to_wire(entry.rules)))

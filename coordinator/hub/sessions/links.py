@@ -136,6 +136,12 @@ class AgentLinks:
             if agent.link is not None:
                 agent.link.end(reason)
 
+    def wake_all(self) -> None:
+        """Let each session look whether it has something to send."""
+        for agent in self._agents.values():
+            if agent.link is not None:
+                agent.link.has_updates.set()
+
     def offered(self, cluster: str) -> None:
         """The cluster has sent the list of its data sets, which may be empty."""
         agent = self._agents[cluster]
@@ -263,6 +269,8 @@ class _Aggregator:
     link: Link | None = None
     address: str = ""
     server_name: str = ""
+    bundle_sha256: str = ""
+    """The trust bundle that it has reported; empty for an older release."""
     progress: hub_messages.Progress = dataclasses.field(default_factory=hub_messages.Progress)
     roster: tuple[desired.RosterMember, ...] = ()
     rules: round_rules.RoundRules | None = None
@@ -280,7 +288,7 @@ class AggregatorLinks:
         self._on_change = on_change
         self._now = now
         self._expected: dict[tuple[str, str], _Aggregator] = {}
-        self._complete = False
+        self._complete = asyncio.Event()
 
     def expect(self, uid: str, namespace: str, name: str, since: float | None = None) -> None:
         """An aggregator of this training is being started, or was since that time (Unix seconds). Delete the
@@ -303,7 +311,11 @@ class AggregatorLinks:
         """When a hub starts to act, the aggregators of all existing trainings are expected now. Before this
         call, an unknown aggregator is asked to retry, because it would end if it were denied.
         """
-        self._complete = True
+        self._complete.set()
+
+    async def completed(self) -> None:
+        """Wait for `complete`."""
+        await self._complete.wait()
 
     def has_connected(self, uid: str) -> bool:
         """Whether the aggregator of a training has connected since it was expected."""
@@ -336,7 +348,7 @@ class AggregatorLinks:
         try:
             entry = self._expected[namespace, name]
         except KeyError:
-            if not self._complete:
+            if not self._complete.is_set():
                 raise denials.Denied(denials.Reason.BUSY, detail=NOT_YET) from None
             raise denials.Denied(denials.Reason.UNKNOWN_TRAINING, training=f"{namespace}/{name}") from None
         if issued_at is not None and issued_at < math.floor(entry.expected_at):
@@ -365,6 +377,22 @@ class AggregatorLinks:
         for entry in self._expected.values():
             if entry.link is not None:
                 entry.link.end(reason)
+
+    def wake_all(self) -> None:
+        """Let each session look whether it has something to send."""
+        for entry in self._expected.values():
+            if entry.link is not None:
+                entry.link.has_updates.set()
+
+    def without_bundle(self, bundle_sha256: str) -> dict[str, bool]:
+        """Return the trainings whose aggregators have not reported this trust bundle, and whether each can be
+        told of it.
+        """
+        return {
+            "/".join(key): entry.link is not None and bool(entry.bundle_sha256)
+            for key, entry in self._expected.items()
+            if entry.bundle_sha256 != bundle_sha256
+        }
 
     def addresses(self) -> dict[str, str]:
         """The addresses of the aggregators, by the server name that their clients use."""

@@ -7,6 +7,7 @@ over with their credentials, or stops them if no training needs them.
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import functools
 import pathlib
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine
@@ -117,6 +118,8 @@ class Workloads:
         self._running: set[str] = set()
         self._ending: set[asyncio.Task[None]] = set()
         self._sweeping: set[str] = set()
+        self._disruptions: dict[str, str] = {}
+        """Why `end_all` has stopped workloads, by name."""
         self._exits: dict[str, snapshot.Exit] = {}
         self._waits: dict[str, snapshot.Problem] = {}
         """Why workloads do not run, by name. The runtime may report that before they are taken over."""
@@ -295,6 +298,17 @@ class Workloads:
             why = f"what is left of {workload_name(process.uid)} does not go; remove its pod's finalizers"
             raise runtimes.RuntimeUnavailable(why) from error
 
+    async def end_all(self, cause: str) -> None:
+        """End each aggregator that was started so far. It is restarted, and that does not count as a crash.
+
+        Raises: RuntimeFailure.
+        """
+        while any(process.launching for process in self._processes.values()):  # noqa: ASYNC110
+            await asyncio.sleep(0.1)
+        names = [entry.name for entry in await self._runtime.list() if entry.name.startswith(NAME_PREFIX)]
+        self._disruptions |= dict.fromkeys(names, cause)
+        await asyncio.gather(*(self._runtime.stop(name, 0.0) for name in names))
+
     def terminate(self, process: aggregator_state.Process, wait_seconds: float) -> None:
         """Give an aggregator time to end by itself, then stop it. A second call does not extend the time."""
         if process.terminating is not None:
@@ -369,6 +383,8 @@ class Workloads:
             process = next((p for p in self._processes.values() if workload_name(p.uid) == event.name), None)
             self._waits.pop(event.name, None)
             if isinstance(event, runtimes.Exited):
+                if cause := self._disruptions.pop(event.name, ""):
+                    event = dataclasses.replace(event, disrupted=True, message=cause)
                 self._running.discard(event.name)
                 self._sweeping.discard(event.name)
                 if event.name.startswith(CLEANUP_PREFIX):

@@ -111,7 +111,7 @@ def join(
     your data; --only-setup prints those.
 
     On an edge that has joined, `hanse join --apply` upgrades the agent. It needs no token and keeps all
-    settings that you do not give.
+    settings that you do not give. With --ca-hash, it confirms the hub's new CA.
 
     Example: `hanse join hub.example.org:443 --token hanse_… --ca-hash sha256:… --name zurich --apply`
     """

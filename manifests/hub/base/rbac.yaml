@@ -138,10 +138,10 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [patch]
-  # Reads the CA and join tokens, and marks a token as used.
+  # Follows and rotates the CA, reads join tokens, and marks a token as used.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get, list, update]
+    verbs: [get, list, watch, update]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

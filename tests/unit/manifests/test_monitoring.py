@@ -76,6 +76,13 @@ CASES = {
         [('hanse_cluster_connected{cluster="c"}', "0x600")],
         [('hanse_cluster_connected{cluster="c"}', "0x5 1x5 0x5 1x600")],
     ),
+    "HanseAuthorityExpires": (
+        [('hanse_certificate_expiry_timestamp_seconds{identity="spiffe://a"}', "5100000x600")],
+        [
+            ('hanse_certificate_expiry_timestamp_seconds{identity="spiffe://a"}', "5300000x600"),
+            ('hanse_certificate_expiry_timestamp_seconds{identity="spiffe://a/cluster/c"}', "600000x600"),
+        ],
+    ),
     "HanseCertificateExpires": (
         [('hanse_certificate_expiry_timestamp_seconds{identity="i"}', "90000x600")],
         [('hanse_certificate_expiry_timestamp_seconds{identity="i"}', "900000x600")],

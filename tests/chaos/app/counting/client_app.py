@@ -14,13 +14,15 @@ app = ClientApp()
 
 
 def count(message: Message, context: Context, phase: str) -> int:
-    """Write down the call with the count that it met; then count it."""
+    """Write down the call with the count that it met; wait while a test holds its round; then count it."""
     number = message.content["config"]["server-round"]
     state = context.state.setdefault("count", ConfigRecord({"calls": 0}))
     line = f"{context.node_config['name']} {phase}-{number} {state['calls']}\n"
     file = os.open(context.run_config["calls"], os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     os.write(file, line.encode())
     os.close(file)
+    while os.path.exists(f"{context.run_config['calls']}.hold-{number}"):  # noqa: PTH110
+        time.sleep(0.02)
     state["calls"] += 1
     context.state["noise"] = ArrayRecord({"n": Array(np.full(2000, state["calls"], np.float64))})
     time.sleep(0.02)  # an instant that is drawn may fall into the work

@@ -1,0 +1,146 @@
+"""`hanse ca`: shows, rotates and replaces the federation's certificate authority, for the hub's operator."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from typing import Annotated
+
+import typer
+
+from coordinator.hub.enrollment import ca_rotation
+from coordinator.hub.enrollment.ca_rotation import Phase
+from coordinator.hub.enrollment.certificate_records import Standing
+from federation.api import sentences
+from hanse.cli.common import groups, options, output, times
+from hanse.display import tables
+from hanse.hub import ca_changes, ca_state
+from hanse.session import kube_api
+from hanse.session.errors import Refused
+
+app = groups.group(
+    "ca", "Show, rotate and replace the federation's certificate authority.", "hanse ca status"
+)
+
+Timeout = Annotated[float, times.option("How long to wait for the hub, such as 90s or 10m (default: 2m).")]
+
+_PHASES = {
+    Phase.STABLE: "the hub trusts one CA",
+    Phase.PREPARED: "step 1 of 4, a new CA waits until a coordinator publishes it",
+    Phase.PUBLISHED: "step 2 of 4, both CAs are trusted and the old one signs",
+    Phase.SIGNING: "step 3 of 4, the new CA signs, and the old one is retired when all have followed",
+    Phase.REPLACING: "the coordinator has not yet ended all that the old key could have forged",
+}
+
+_NEXT_STEPS = {
+    Standing.RENEWING: "it renews its certificates now",
+    Standing.DISCONNECTED: "it follows when it connects, until {expires}",
+    Standing.OLDER_RELEASE: "it follows with its next renewal before {expires}, or when it is upgraded",
+    Standing.EXPIRED: "it has expired; if its agent does not know this CA, its owner confirms it",
+    Standing.UNCONFIRMED: "its owner confirms the new CA",
+}
+
+_CONSEQUENCES = """\
+This replaces the hub's CA at once, and cannot be undone:
+  - Every edge is disconnected until its owner confirms the new CA with one line.
+  - Running trainings resume from their journals, with the edges that are back. Confidential ones begin again.
+  - All join tokens are deleted.
+If the key has not leaked, use `hanse ca rotate`, which disconnects nobody."""
+
+
+@app.command("status", connects=True)
+def status(
+    namespace: options.HubNamespace = kube_api.HUB_NAMESPACE, form: output.Form = output.Output.TEXT
+) -> None:
+    """Show the CA, the step of its rotation, and the clusters that are behind.
+
+    Example: `hanse ca status`
+    """
+    _show(options.session().run(ca_state.status, namespace), form)
+
+
+@app.command("rotate", connects=True)
+def rotate(
+    namespace: options.HubNamespace = kube_api.HUB_NAMESPACE,
+    timeout: Timeout = 120.0,
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """Start the change to a new CA. Trainings continue, and owners do nothing.
+
+    The hub publishes the new CA beside the old one, signs with it, and retires the old one when all have
+    followed. It does the same by itself after two thirds of the CA's life. The command returns when the
+    rotation has begun. If the key has leaked, use `hanse ca replace`.
+
+    Example: `hanse ca rotate`
+    """
+    _show(options.session().run(ca_changes.rotate, namespace, timeout=timeout), form)
+
+
+@app.command("replace", connects=True)
+def replace(
+    yes: Annotated[bool, typer.Option("-y", "--yes", help="Do not ask.")] = False,
+    namespace: options.HubNamespace = kube_api.HUB_NAMESPACE,
+    timeout: Timeout = 120.0,
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """Replace a CA whose key has leaked or is lost. Each owner then confirms the new one with one line.
+
+    The hub refuses all that the old key has signed, restarts its aggregators, and deletes all join tokens.
+    Clusters keep their names, state, budgets and audit logs, and need no token.
+
+    Example: `hanse ca replace`
+    """
+    session = options.session()
+    if not yes:
+        session.run(ca_changes.check_hub, namespace)
+        typer.echo(_CONSEQUENCES, err=True)
+        if not sys.stdin.isatty():
+            raise Refused("nothing was changed, because there is no terminal to ask at; add --yes")
+        if not typer.confirm("Replace the CA?", err=True):
+            raise Refused("nothing was changed")
+    _show(session.run(ca_changes.replace, namespace, timeout=timeout), form)
+
+
+def _show(state: ca_state.Status, form: output.Output) -> None:
+    if form.is_document:
+        output.show(form, state.document())
+    else:
+        typer.echo("\n".join(_lines(state)))
+
+
+def _lines(state: ca_state.Status) -> Iterator[str]:
+    keyring = state.keyring
+    yield f"Phase:    {keyring.phase}: {_PHASES[keyring.phase]}"
+    yield f"CA hash:  {keyring.pin}"
+    expires = f"Expires:  {keyring.signer.certificate.not_valid_after_utc:%Y-%m-%d}"
+    if keyring.successor is not None:
+        yield expires
+    elif state.place.rotates_itself:
+        yield f"{expires}; the hub rotates it from {ca_rotation.due_at(keyring):%Y-%m-%d}"
+    else:
+        yield f"{expires}; the hub leaves its renewal to cert-manager or to you"
+    yield f"Clusters: {len(state.members) - len(state.behind)} of {len(state.members)} have followed"
+    if state.behind:
+        yield ""
+        yield tables.of_rows([_row(member) for member in state.behind])
+    if state.trainings:
+        yield f"\nThe aggregators of these trainings have not followed: {sentences.listed(state.trainings)}."
+    if state.tokens:
+        yield (
+            f"\nThese join tokens need the old CA until they are used, expire or are revoked: "
+            f"{sentences.listed(state.tokens)}."
+        )
+    if unproven := [member.name for member in state.members if member.needs_token_after_leak]:
+        yield (
+            f"\nThe hub cannot trace these clusters' keys back to their join: {sentences.listed(unproven)}. "
+            "Either the hub was restored, or somebody has forged their certificates. After a leak they need "
+            "a token. To mend that, send their owners the line of `hanse token create --cluster NAME`."
+        )
+    if any(member.standing in (Standing.UNCONFIRMED, Standing.EXPIRED) for member in state.members):
+        yield "\nOwners confirm the CA with this line. Send it over a channel that they trust:"
+        yield state.confirmation
+
+
+def _row(member: ca_state.Member) -> tables.Row:
+    next_step = _NEXT_STEPS[member.standing].format(expires=f"{member.expires_at:%Y-%m-%d %H:%M} UTC")
+    return {"BEHIND": member.name, "STATE": str(member.standing), "NEXT": next_step}

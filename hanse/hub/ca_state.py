@@ -1,0 +1,145 @@
+"""Reads a hub's CAs from their Secret, and says which holders are behind."""
+
+from __future__ import annotations
+
+import dataclasses
+from datetime import UTC, datetime
+from typing import Any
+
+from coordinator.hub import config
+from coordinator.hub.enrollment import ca_rotation, ca_secrets, certificate_records, token_store
+from coordinator.hub.enrollment.certificate_records import Standing
+from federation.api import meta
+from federation.kube import client, stores
+from federation.trust import bundle
+from hanse.hub import clusters, hub_settings
+from hanse.session import kube_api
+from hanse.session.errors import Refused
+from hanse.session.session import Session
+
+WAY_BACK = "restore it from a backup, or run `hanse ca replace`, after which each owner confirms the new CA"
+
+
+@dataclasses.dataclass(frozen=True)
+class Place:
+    """Where a hub keeps its CA. rotates_itself: false if cert-manager renews the CA."""
+
+    secret: stores.Key
+    trust_domain: str
+    rotates_itself: bool
+
+    def read(self, secret: client.Object | None) -> ca_secrets.Stored:
+        """Raises: Refused."""
+        _, name, namespace = self.secret
+        if secret is None:
+            raise Refused(
+                f"the hub has no CA yet (Secret {name} in {namespace}); it makes one at its first start: "
+                f"see `kubectl -n {namespace} get pods`. If it had one, {WAY_BACK}"
+            )
+        try:
+            return ca_secrets.read(secret.get("data") or {}, self.trust_domain)
+        except ValueError as error:
+            raise Refused(f"Secret {name} in {namespace} holds no CA certificate: {error}") from error
+
+
+@dataclasses.dataclass(frozen=True)
+class Member:
+    """needs_token_after_leak: the hub cannot trace its newest key back to its join."""
+
+    name: str
+    standing: Standing
+    is_of_older_release: bool
+    needs_token_after_leak: bool
+    expires_at: datetime
+
+
+@dataclasses.dataclass(frozen=True)
+class Status:
+    """trainings, tokens: those for which the present phase waits."""
+
+    place: Place
+    keyring: ca_rotation.Keyring
+    members: tuple[Member, ...]
+    trainings: tuple[str, ...]
+    tokens: tuple[str, ...]
+
+    @property
+    def behind(self) -> list[Member]:
+        return [member for member in self.members if member.standing is not Standing.CURRENT]
+
+    @property
+    def confirmation(self) -> str:
+        """The line with which an owner confirms the CA."""
+        return f"hanse join --ca-hash {self.keyring.pin} --apply"
+
+    def document(self) -> dict[str, Any]:
+        """Return the fields of `-o json`."""
+        keyring = self.keyring
+        is_planned = self.place.rotates_itself and keyring.successor is None
+        return {
+            "phase": str(keyring.phase),
+            "since": keyring.since and meta.timestamp(keyring.since),
+            "caHash": keyring.pin,
+            "expiresAt": meta.timestamp(keyring.signer.certificate.not_valid_after_utc),
+            "rotatesAt": meta.timestamp(ca_rotation.due_at(keyring)) if is_planned else None,
+            "trusted": bundle.pins(keyring.bundle_pem),
+            "command": self.confirmation,
+            "clusters": [
+                {
+                    "name": member.name,
+                    "state": str(member.standing),
+                    "needsTokenAfterLeak": member.needs_token_after_leak,
+                    "certificateExpiresAt": meta.timestamp(member.expires_at),
+                }
+                for member in self.members
+            ],
+            "trainingsBehind": list(self.trainings),
+            "tokensBehind": list(self.tokens),
+        }
+
+
+async def place_of(api: client.Client, namespace: str) -> Place:
+    """Raises: Refused if the hub's settings cannot be read."""
+    has_settings = await stores.find(api, "ConfigMap", kube_api.COORDINATOR, namespace) is not None
+    settings = await hub_settings.read(api, namespace) if has_settings else {}
+    return Place(
+        stores.Key("Secret", hub_settings.kubernetes_setting(settings, "ca_secret"), namespace),
+        settings.get("trust_domain", config.CoordinatorConfig.model_fields["trust_domain"].default),
+        hub_settings.kubernetes_setting(settings, "create_ca"),
+    )
+
+
+async def keyring(api: client.Client, namespace: str) -> ca_rotation.Keyring:
+    """Raises: Refused."""
+    place = await place_of(api, namespace)
+    return place.read(await stores.find(api, *place.secret)).keyring
+
+
+async def members(session: Session, current: ca_rotation.Keyring) -> tuple[Member, ...]:
+    now = datetime.now(UTC)
+    return tuple(
+        Member(
+            name=edge_cluster["metadata"]["name"],
+            standing=certificate_records.standing(edge_cluster["status"], current, now),
+            is_of_older_release=certificate_records.is_of_older_release(edge_cluster["status"]),
+            needs_token_after_leak=not certificate_records.is_proven(
+                certificate_records.of(edge_cluster["status"])
+            ),
+            expires_at=certificate_records.ends_at(edge_cluster["status"], current, now),
+        )
+        for edge_cluster in filter(certificate_records.is_member, await clusters.listed(session))
+    )
+
+
+async def status(session: Session, namespace: str) -> Status:
+    """Raises: Refused."""
+    place = await place_of(session.api, namespace)
+    stored = place.read(await stores.find(session.api, *place.secret))
+    tokens = await token_store.TokenStore(session.api, namespace).holders(stored.keyring, datetime.now(UTC))
+    return Status(
+        place,
+        stored.keyring,
+        await members(session, stored.keyring),
+        stored.trainings,
+        tuple(token.name for token in tokens),
+    )
