@@ -8,6 +8,7 @@ import os
 import pathlib
 import secrets
 import tempfile
+from collections.abc import Callable
 
 from federation.masks import keys
 from federation.system import durable, operating_system
@@ -30,6 +31,20 @@ def load(state_directory: pathlib.Path) -> bytes:
     if len(key) != keys.SECRET_BYTES:
         raise OSError(errno.EIO, "the gate's key is damaged; restore or remove it", str(path))
     return key
+
+
+def replace(state_directory: pathlib.Path, record: Callable[[str], None]) -> str:
+    """Store a new key, and return its fingerprint. `record` gets that first, and may raise to prevent it.
+
+    Raises: OSError.
+    """
+    key = secrets.token_bytes(keys.SECRET_BYTES)
+    new_fingerprint = keys.fingerprint(keys.verifying_key(key))
+    with durable.replacing(state_directory / _FILE, synced=True) as partial:
+        partial.touch(0o600)
+        partial.write_bytes(key)
+        record(new_fingerprint)
+    return new_fingerprint
 
 
 def fingerprint(state_directory: pathlib.Path) -> str:

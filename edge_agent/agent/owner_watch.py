@@ -115,8 +115,9 @@ class Owner:
         """Publish the log's end and the gate's key in the policies' statuses until cancelled."""
         while True:
             try:
-                if self._gate_key is None:
-                    self._gate_key = await asyncio.to_thread(gate_key.fingerprint, gate_state_directory)
+                fingerprint = await asyncio.to_thread(gate_key.fingerprint, gate_state_directory)
+                if fingerprint != self._gate_key:  # the owner can replace it
+                    self._gate_key = fingerprint
                     self._statuses_stale.set()
             except OSError as error:
                 _log.warning("key of the gate not read", error=str(error))

@@ -3,6 +3,7 @@
 - `events`: an event, and its signed line in the format OCSF.
 - `files`: where the log is in the gate's state directory, and its head.
 - `writer`: appends lines and rotates files. Gate and agent both use it.
+- `handovers`: the line with which one key hands over to the next.
 - `verification`: finds changed, removed and cut-off lines.
 
 Start reading in `events`.

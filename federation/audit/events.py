@@ -45,6 +45,7 @@ class Kind(enum.StrEnum):
     SENT, STOPPED: the gate let a message leave, or kept it back.
     ALLOWED, REFUSED, WAITING: the agent decided about a training, or the gate about an aggregator's evidence.
     REPAIRED: a writer removed a line that a crash had left incomplete.
+    KEY_REPLACED: the owner replaced the key of the log (see `handovers`), or the gate's key for masks.
     """
 
     SENDING = "Sending"
@@ -54,6 +55,7 @@ class Kind(enum.StrEnum):
     REFUSED = "Refused"
     WAITING = "Waiting"
     REPAIRED = "Repaired"
+    KEY_REPLACED = "KeyReplaced"
 
 
 _ACTIONS = {
@@ -64,6 +66,7 @@ _ACTIONS = {
     Kind.REFUSED: (2, "Denied"),
     Kind.WAITING: (2, "Denied"),
     Kind.REPAIRED: (3, "Observed"),
+    Kind.KEY_REPLACED: (3, "Observed"),
 }
 
 

@@ -4,6 +4,7 @@ audit/000000000001.jsonl   lines; a file is named after the number of its first 
 audit/key.pub              the public key, as PEM
 audit/head.json            the last line that is known to be on the disk
 audit.key                  the private key; it is outside, so that owners can hand out the directory
+audit.key.next             its successor, only while it is being replaced
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from federation.audit import events
 
 DIRECTORY = "audit"
 PRIVATE_KEY = "audit.key"
+NEXT_KEY = "audit.key.next"
 PUBLIC_KEY = "key.pub"
 HEAD = "head.json"
 HEAD_BYTES = 256

@@ -10,7 +10,7 @@ from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
-from federation.audit import events
+from federation.audit import events, handovers
 
 MOST_FINDINGS = 20
 
@@ -53,6 +53,16 @@ def public_key(pem: str) -> ed25519.Ed25519PublicKey:
     return key
 
 
+def first_key(lines: Iterable[bytes], key: ed25519.Ed25519PublicKey) -> ed25519.Ed25519PublicKey:
+    """Return the key with which these lines begin, as far back as `key` and its predecessors endorse it."""
+    mark = f'"{events.Kind.KEY_REPLACED}"'.encode()
+    entries = filter(None, (events.from_line(line) for line in lines if mark in line))
+    for handover in reversed(list(filter(None, map(handovers.read, entries)))):
+        if handover.next_key == key:
+            key = handover.previous_key
+    return key
+
+
 def verify(
     lines: Iterable[bytes],
     key: ed25519.Ed25519PublicKey,
@@ -61,6 +71,7 @@ def verify(
 ) -> Report:
     """Check lines, oldest first and with their line breaks. The log must contain each of the `heads`.
 
+    key: that of the first line, see `first_key`. A valid line may hand over to another one.
     after: the lines are a piece of a log, and must continue this line.
     """
     report = Report() if after is None else Report(first=after.sequence + 1, last=after)
@@ -93,6 +104,8 @@ def verify(
         ):
             report.findings.append(_changed(position.sequence, "is not the head: the log was written again"))
         report.last, invalid_lines = position, 0
+        if handover := handovers.read(entry):
+            key = handover.next_key
     if report.has_torn_end:
         report.findings.pop()
         invalid_lines -= 1

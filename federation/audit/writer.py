@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
-from federation.audit import events, files
+from federation.audit import events, files, handovers
 from federation.system import durable
 
 MAXIMUM_BYTES = 256 * 1024 * 1024
@@ -44,6 +44,7 @@ class AuditLog:
     ) -> None:
         self._directory = state_directory / files.DIRECTORY
         self._key_path = state_directory / files.PRIVATE_KEY
+        self._next_key_path = state_directory / files.NEXT_KEY
         self._cluster = cluster
         self._segment_bytes = maximum_bytes // _SEGMENTS
         self._clock = clock
@@ -59,13 +60,27 @@ class AuditLog:
         Raises: AuditError.
         """
         with self._locked() as head_descriptor:
-            torn_bytes = self._catch_up(head_descriptor)
-            if torn_bytes:
-                message = f"removed {torn_bytes} bytes of a line that was not written completely"
-                self._write(events.Event(events.Kind.REPAIRED, message=message))
+            self._repair(self._catch_up(head_descriptor))
             self._write(event)
         if synced:
             self.sync()
+
+    def replace_key(self) -> str:
+        """Sign all later lines with a new key, and return it as PEM. Raises: AuditError.
+
+        The line with the handover decides: after a crash, the next writer completes or discards the rest.
+        """
+        with self._locked() as head_descriptor:
+            self._repair(self._catch_up(head_descriptor))
+            self._key, next_key = self._load_key(), ed25519.Ed25519PrivateKey.generate()
+            _store(self._next_key_path, next_key.private_bytes_raw(), 0o600)
+            try:
+                self._write(handovers.event(self._key.public_key(), next_key, self._position.fingerprint))
+            finally:
+                self._key = None
+            self._key = self._load_key()
+        self.sync()
+        return _public_pem(next_key).decode()
 
     def sync(self) -> None:
         """Wait until this writer's lines are on the disk, and move the head. Raises: AuditError."""
@@ -108,6 +123,7 @@ class AuditLog:
         segments = files.segments(self._directory)
         if segments and self._end == (segments[-1], segments[-1].stat().st_size):
             return 0
+        self._key = None  # another writer may have replaced it
         positions = [self._position, _stored_head(head_descriptor)]
         torn_bytes = 0
         for segment in reversed(segments):  # the last is empty after a crash during rotation
@@ -119,6 +135,11 @@ class AuditLog:
         self._position = max(positions, key=lambda position: position.sequence)
         self._end = (segments[-1], segments[-1].stat().st_size) if segments else None
         return torn_bytes
+
+    def _repair(self, torn_bytes: int) -> None:
+        if torn_bytes:
+            message = f"removed {torn_bytes} bytes of a line that was not written completely"
+            self._write(events.Event(events.Kind.REPAIRED, message=message))
 
     def _write(self, event: events.Event) -> None:
         key = self._key = self._key or self._load_key()
@@ -146,16 +167,30 @@ class AuditLog:
         durable.sync(self._directory)
         return segment, segment.stat().st_size
 
+    def _settle_handover(self) -> None:
+        """Put the next key in place if the last line hands over to it. Otherwise remove it."""
+        next_key = ed25519.Ed25519PrivateKey.from_private_bytes(self._next_key_path.read_bytes())
+        segments = files.segments(self._directory)
+        entry = events.from_line(_trim(segments[-1])[0]) if segments else None
+        handover = handovers.read(entry) if entry else None
+        if handover is None or handover.next_key != next_key.public_key():
+            self._next_key_path.unlink()
+            return
+        durable.sync(segments[-1])
+        _store(self._directory / files.PUBLIC_KEY, _public_pem(next_key), 0o644)
+        self._next_key_path.replace(self._key_path)
+        durable.sync(self._key_path.parent)
+
     def _load_key(self) -> ed25519.Ed25519PrivateKey:
+        if self._next_key_path.exists():
+            self._settle_handover()
         if not self._key_path.exists():
             _store(self._key_path, ed25519.Ed25519PrivateKey.generate().private_bytes_raw(), 0o600)
         try:
             key = ed25519.Ed25519PrivateKey.from_private_bytes(self._key_path.read_bytes())
         except ValueError as error:
             raise AuditError(f"the audit log's key {self._key_path} is damaged; restore it") from error
-        public_key = key.public_key().public_bytes(
-            serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
-        )
+        public_key = _public_pem(key)
         public_path = self._directory / files.PUBLIC_KEY
         if not public_path.exists():
             _store(public_path, public_key, 0o644)
@@ -165,6 +200,12 @@ class AuditLog:
                 f"or move {self._directory} to an archive to start a new log"
             )
         return key
+
+
+def _public_pem(key: ed25519.Ed25519PrivateKey) -> bytes:
+    return key.public_key().public_bytes(
+        serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
+    )
 
 
 def _stored_head(descriptor: int) -> events.Position:

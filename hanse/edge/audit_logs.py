@@ -87,7 +87,8 @@ def _verify(
             )
         if earlier is not None and earlier.sequence <= after.sequence:
             raise Refused("--head must name a later line than --after")
-    report = verification.verify(files.lines(source.segments), public_key, heads, after)
+    first_key = verification.first_key(files.lines(source.segments), public_key)
+    report = verification.verify(files.lines(source.segments), first_key, heads, after)
     if not report.findings:
         if not report.first or report.last == after:
             raise Failed(f"{source.title} has no audit lines")

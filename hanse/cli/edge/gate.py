@@ -9,7 +9,7 @@ import typer
 
 from hanse.cli.common import groups, options, output
 from hanse.display import tables
-from hanse.edge import edge_manifests, gates
+from hanse.edge import edge_manifests, gate_keys, gates
 
 app = groups.group("gate", "Your edge's gate, through which all replies leave.", "hanse gate key")
 
@@ -21,13 +21,43 @@ def key(
     """Print the fingerprint of your gate's key, for secure aggregation and attestation.
 
     Run it with the kubeconfig of the edge. Give the line to the other owners, but not through the hub or its
-    operator. They add it to their ConfigMap hanse-known-members. The key lasts as long as the gate's volume.
+    operator. They add it to their ConfigMap hanse-known-members. The key lasts as long as the gate's volume,
+    or until `hanse gate replace-keys`.
 
     Example: `hanse gate key`
     """
     session = options.session()
     fingerprint = session.run(gates.key, namespace)
     output.result(form, fingerprint, {"gateKey": fingerprint})
+
+
+@app.command("replace-keys", connects=True)
+def replace_keys(
+    only: Annotated[
+        gate_keys.Purpose | None, typer.Option(help="Replace only this key (default: both).")
+    ] = None,
+    namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """Replace your gate's keys for the audit log and for masks, for example after a leak.
+
+    The audit log continues, and both its old and its new key verify all of it. The other owners have to list
+    the new key for masks before your next training with masks or attestation. Budgets and state stay.
+
+    Example: `hanse gate replace-keys --only audit`
+    """
+    replaced = options.session().run(
+        gate_keys.replace, namespace, [only] if only else list(gate_keys.Purpose)
+    )
+    lines = []
+    if "publicKey" in replaced:
+        lines += ["The audit log has a new key. Give it to your auditors:", replaced["publicKey"].strip()]
+    if "gateKey" in replaced:
+        lines += [
+            "The gate has a new key for masks. Give it to the other owners, but not through the hub:",
+            replaced["gateKey"],
+        ]
+    output.result(form, "\n".join(lines), replaced)
 
 
 @app.command("evidence")

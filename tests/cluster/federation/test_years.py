@@ -115,6 +115,10 @@ def replace_the_ca_after_a_leak(years: Years) -> None:
         years.hanse(edge, *status["command"].split()[1:])
 
     assert standings(years.ca("status")) == dict.fromkeys(EDGES, "Current")
+    old_key = years.hanse(STAYING, "gate", "key")
+    new_key = json.loads(years.hanse(STAYING, "gate", "replace-keys", "-o", "json"))["gateKey"]
+    assert new_key != old_key.strip()
+    eventually(lambda: years.hanse(STAYING, "gate", "key").strip() == new_key, "the published key")
     bundle_pem = years.ca_secret().keyring.bundle_pem
     assert not years.admits(ca_changes.forged(leaked, STAYING, bundle_pem, years.directory / "forged"))
 
