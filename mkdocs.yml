@@ -45,6 +45,8 @@ nav:
       - operate/storage.md
       - operate/resilience.md
       - operate/backup-upgrade.md
+      - operate/certificate-authority.md
+      - operate/leak.md
       - operate/monitoring.md
       - operate/gitops.md
   - Data owners:

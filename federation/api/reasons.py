@@ -301,6 +301,7 @@ class ClusterReason(Documented):
     NOT_SELECTED = "NotSelected", "Its labels do not match spec.clusters.selector."
     DATASET_NOT_OFFERED = "DatasetNotOffered", "It does not offer the data set."
     NOT_ACCEPTED = "NotAccepted", "The hub's operator has not approved it yet."
+    CA_REPLACED = "CaReplaced", "The hub has replaced its CA, and the owner has to confirm the new one."
     NOT_CONNECTED = (
         "NotConnected",
         "Its agent is not connected to the hub. Its operator finds the cause with `kubectl -n hanse logs "

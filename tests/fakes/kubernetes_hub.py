@@ -43,6 +43,9 @@ class Scene:
     async def prepare(self) -> None:
         for name in (self.system, self.namespace):
             await self.api.create(resources.namespace(name))
+        # A hub does not make a CA for the members that other tests have left.
+        for left in (await self.api.list("EdgeCluster")).items:
+            await self.api.delete("EdgeCluster", left["metadata"]["name"])
 
     def start(self, pod: str, **changes: Any) -> None:
         self.probed[pod] = f"127.0.0.1:{controlplane.free_ports(1)[0]}"

@@ -249,6 +249,7 @@ def test_a_hub_moves_to_another_api_server(hub: Terminal, tmp_path: pathlib.Path
     part["metadata"]["ownerReferences"] = [restored_trainings.owner_reference(before)]
     hub.put(part | {"binaryData": {round_history.KEY: base64.b64encode(gzip.compress(b"{}\n")).decode()}})
     run(hub, "operator", "token", "create", "--hub", "hub.example:443")
+    run(hub, "operator", "ca", "rotate", "--timeout", "1s", code=1)  # no coordinator publishes it
     file, passphrase = tmp_path / "hub.hanse", tmp_path / "passphrase"
     options = (file, "--passphrase-file", passphrase)
 
@@ -296,6 +297,7 @@ def test_a_hub_moves_to_another_api_server(hub: Terminal, tmp_path: pathlib.Path
         names = {config_map["metadata"]["name"] for config_map in config_maps}
         assert names == {"tides-app", "hanse-finished-1", round_history.part_name(uid, 0)}
         assert target.get("ModelService", "forecast", TEAM)
+        assert "Prepared" in run(target, "admin", "ca", "status")
         assert target.get("Secret", "hanse-ca", HUB)["data"] == hub.get("Secret", "hanse-ca", HUB)["data"]
         assert run(target, "admin", "token", "list", "-o", "json") == run(
             hub, "admin", "token", "list", "-o", "json"

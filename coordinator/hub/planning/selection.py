@@ -330,6 +330,8 @@ def _membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Membershi
             previous.get("message", ""),
             assigned=True,
         )
+    if cluster.lacks_ca:  # an owner may need days, and a lost cluster would end the training after minutes
+        return _with_slot(name, State.WAITING, Reason.CA_REPLACED, _LACKS_CA, agreed=False, expected=False)
     # The clients of a paused training end, so what its ending aggregator reports about them is not a loss.
     progress = None if was_paused(snap.training) else snap.aggregator.progress.clusters.get(name)
     # A restarted aggregator does not know the client's state yet, but the previous one did.
@@ -376,6 +378,7 @@ _CLIENT_CONNECTED = frozenset({State.READY, State.TRAINING, State.REPORTED})
 _AGENT_DISCONNECTED = (
     "Its client takes part; its agent's link to the hub broke, and the agent reconnects by itself."
 )
+_LACKS_CA = "The hub has replaced its CA; send its owner the line that `hanse ca status` prints."
 _DEFAULT_REFUSED_MESSAGE = "Its policy does not allow this training; ask its owner which rule would."
 _DEFAULT_FAILED_MESSAGE = "Its client could not be started; its owner finds the cause in the agent's log."
 _DEFAULT_WAITING_MESSAGE = "It cannot take part now; ask its owner when it can."

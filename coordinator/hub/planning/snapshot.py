@@ -152,6 +152,7 @@ class Cluster:
     keeps_results: the names of the data sets whose owner keeps the results of ClientApps.
     cannot_mask, cannot_verify: its last agent had no secure aggregation, or no attestation.
     cannot_install: its last agent did not install the packages of apps.
+    lacks_ca: the hub has replaced its CA, and the owner has not confirmed the new one.
     """
 
     name: str
@@ -167,6 +168,7 @@ class Cluster:
     cannot_mask: bool = False
     cannot_verify: bool = False
     cannot_install: bool = False
+    lacks_ca: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -376,6 +378,7 @@ def cluster_of(
         cannot_mask=cannot_mask,
         cannot_verify=cannot_verify,
         cannot_install=cannot_install,
+        lacks_ca="revokedAt" in (status.get("certificate") or {}),
     )
 
 

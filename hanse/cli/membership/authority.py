@@ -43,7 +43,7 @@ _NEXT_STEPS = {
 _CONSEQUENCES = """\
 This replaces the hub's CA at once, and cannot be undone:
   - Every edge is disconnected until its owner confirms the new CA with one line.
-  - Running trainings resume from their journals, with the edges that are back. Confidential ones begin again.
+  - Running trainings pause until enough edges are back, and then resume. Confidential ones begin again.
   - All join tokens are deleted.
 If the key has not leaked, use `hanse ca rotate`, which disconnects nobody."""
 

@@ -141,6 +141,11 @@ def until_held(clusters: Clusters, edge: str, number: int) -> None:
     eventually(lambda: f"works on round {number} " in client.log(), lambda: str(clusters.status(TRAINING)))
 
 
+def all_train(status: trainings.Manifest) -> bool:
+    states = [trainings.of_cluster(status, edge).get("state") for edge in EDGES]
+    return status["phase"] == "Running" and states == ["Training"] * len(EDGES)
+
+
 def print_logs(clusters: Clusters) -> None:
     for place in (HUB, *EDGES):
         print(place, clusters.kubectl(place, "get", "pods,events", "-A", check=False)[-6000:])
@@ -163,6 +168,7 @@ def test_a_training_lasts_through_the_years(clusters: Clusters, tmp_path: Path) 
                 until_held(clusters, edge, number)
             cluster.print_step("years", step.__name__)
             step(years)
+            clusters.until(TRAINING, all_train)
             clusters.release(TRAINING)
         status = clusters.ended(TRAINING)
         assert status["phase"] == "Completed", trainings.condition(status, "Failed")

@@ -357,6 +357,14 @@ def test_who_waits_is_waited_for() -> None:
     assert desired.plan(enough).stage is desired.Stage.STARTING
 
 
+def test_a_training_pauses_until_owners_confirm_a_replaced_ca() -> None:
+    unconfirmed = scene.cluster("b", connected=False, disconnected_at=scene.NOW - 86_400, lacks_ca=True)
+    snap = scene.snap(THREE[0], unconfirmed, reports=scene.running("a", "b"), aggregator=IN_ROUND_3)
+    plan = desired.plan(snap)
+    assert (plan.stage, plan.failure, plan.members[1].reason) == (desired.Stage.WAITING, None, "CaReplaced")
+    assert plan.assignments.keys() == {"a", "b"}
+
+
 def test_a_training_pauses_while_too_few_may_take_part() -> None:
     """The aggregator ends as for a suspension, before its quorum is lost. State is kept."""
     reports = {**scene.running("a"), "b": CLOSED}
