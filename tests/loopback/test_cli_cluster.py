@@ -63,7 +63,7 @@ def hub(cluster: Terminal) -> Iterator[str]:
             "kind": "Secret",
             "type": "kubernetes.io/tls",
             "metadata": {"name": "hanse-ca", "namespace": "hub"},
-            "data": {"tls.crt": pem, "tls.key": pem},
+            "data": {"tls.crt": pem, "tls.key": base64.b64encode(keys.to_pem(ca.key)).decode()},
         },
         {
             "apiVersion": "v1",

@@ -137,4 +137,4 @@ async def test_an_edge_of_an_earlier_release_works_with_the_new_ca(
         agent, gate = disturbed.credentials("edge-2")
         assert (is_signed_by(agent, signing), is_signed_by(gate, signing)) == (False, True)
         assert await disturbed.model() == undisturbed_model
-        assert await disturbed.until_phase(Phase.SIGNING) == signing
+        assert (await disturbed.until_phase(Phase.SIGNING)).pin == signing.pin

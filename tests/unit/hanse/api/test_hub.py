@@ -5,10 +5,9 @@ import datetime as dt
 import json
 
 import pytest
-from cryptography.hazmat.primitives.asymmetric import ec
 
 import hanse
-from coordinator.hub.enrollment import certificate_authority
+from coordinator.hub.enrollment import authority
 from federation.kube import client, errors
 from hanse.session import bundled
 from tests.fakes import controlplane
@@ -98,16 +97,9 @@ def test_a_token_is_created_listed_and_revoked(control_plane, request_api):
     hub = hanse.Hub(control_plane.kubeconfig, hub_namespace="python-hub")
     with pytest.raises(hanse.Refused, match="the hub has no CA yet"):
         hub.create_token("zurich", address="hub.example.org:443")
-    certificate = certificate_authority.create(
-        "hanse.local",
-        ec.generate_private_key(ec.SECP256R1()),
-        now=dt.datetime.now(dt.UTC),
-        lifetime=dt.timedelta(days=1),
-        serial=1,
-    ).certificate_pem.decode()
-    request_api(
-        "apply", resource("Secret", "hanse-ca", "python-hub", "v1", stringData={"tls.crt": certificate})
-    )
+    files = authority.new_ca("hanse.local", dt.datetime.now(dt.UTC)).files
+    texts = {name: pem.decode() for name, pem in files.items()}
+    request_api("apply", resource("Secret", "hanse-ca", "python-hub", "v1", stringData=texts))
 
     created = hub.create_token("zurich", expires="1h", approve=True, address="hub.example.org:443")
     assert f"--token {created['token']} --ca-hash {created['caHash']} --name zurich" in created["command"]
