@@ -1339,6 +1339,15 @@ spec:
                             1024 characters. Set by the hub.
                           maxLength: 1024
                           type: string
+                        processors:
+                          description: processors are those of the hub, which comes first, and of the selected clusters.
+                            At most 8 items. Set by the hub.
+                          items:
+                            maxLength: 128
+                            type: string
+                          maxItems: 8
+                          type: array
+                          x-kubernetes-list-type: atomic
                       required:
                         - claim
                         - image

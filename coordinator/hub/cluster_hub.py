@@ -15,6 +15,7 @@ import functools
 import os
 import random
 import socket
+import time
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 
@@ -25,8 +26,8 @@ from coordinator.hub.operator import handlers
 from coordinator.hub.planning import prerequisites
 from coordinator.hub.sessions import agents
 from coordinator.hub.sni_router import envoy, files
-from coordinator.hub.storage import app_bundles, cluster_objects, round_histories
-from coordinator.hub.trainings import package_pods, pod_launcher
+from coordinator.hub.storage import app_bundles, cluster_objects, package_claims, round_histories
+from coordinator.hub.trainings import index_fetches, pod_launcher
 from federation.kube import client, errors, leases
 from federation.runtime import jobs, pods, processes
 from federation.system import tasks
@@ -202,16 +203,20 @@ class Replica:
             keyring = await ca_start.load(api, ca_secret, own, self._settings.trust_domain, datetime.now(UTC))
         except ca_start.NoAuthority as error:
             raise server.StartFailure(str(error)) from error
+        runtime = jobs.Jobs(api, None, owner="coordinator", platform=_platform(own))
+        bundles = app_bundles.BundleDirectory(self._settings.state_directory.absolute() / "bundles")
+        fetches = index_fetches.IndexFetches(api, runtime, own, bundles, time.time)
         return server.Parts(
             keyring=keyring,
             store=api,
-            runtime=jobs.Jobs(api, None, owner="coordinator", platform=_platform(own)),
+            runtime=runtime,
+            fetches=fetches if own.package_indexes else None,
             apps=app_bundles.Apps(
-                app_bundles.BundleDirectory(self._settings.state_directory.absolute() / "bundles"),
+                bundles,
                 functools.partial(cluster_objects.config_map, api),
                 self._images.refusal,
                 functools.partial(pod_launcher.app_of_aggregator, api),
-                package_store_of=functools.partial(package_pods.store_of, api, self._settings),
+                package_store_of=functools.partial(package_claims.store_of, api, self._settings),
             ),
             histories=round_histories.ConfigMaps(api),
             new_launcher=functools.partial(

@@ -13,7 +13,8 @@ from typing import Annotated, Literal
 import pydantic
 
 from coordinator.hub.enrollment import tokens
-from federation.api import model_urls
+from federation.api import meta, model_urls
+from federation.api.package_indexes import Indexes
 from federation.trust import identity
 
 Pattern = Annotated[str, pydantic.Field(min_length=1, max_length=1024)]
@@ -126,6 +127,11 @@ class KubernetesConfig(_Model):
     """The size of this claim."""
     models_class: str = ""
     """The StorageClass of this claim; empty: the cluster's default."""
+
+    package_indexes: Indexes = ()
+    """Where the hub fetches the wheels of apps that nobody uploads, in this order; empty: nowhere."""
+    package_fetch_size: meta.Quantity = "10Gi"
+    """How many bytes the wheels of one app may have for that."""
 
     lease: str = "hanse-coordinator"
     """The Lease that decides which replica leads."""

@@ -26,7 +26,7 @@ from coordinator.hub.operator import controller
 from coordinator.hub.planning import model_metrics, snapshot, status_metrics
 from coordinator.hub.sessions import agents, aggregators, links
 from coordinator.hub.storage import app_bundles, round_histories
-from coordinator.hub.trainings import workloads
+from coordinator.hub.trainings import index_fetches, workloads
 from federation.kube import events, stores
 from federation.runtime import port as runtimes
 from federation.runtime import processes
@@ -96,6 +96,7 @@ class Parts:
     on_routes: called with the aggregators' addresses by server name at each change, and whether the list is
         complete.
     histories: where the rounds of trainings are stored.
+    fetches: None if the hub has no package index.
     """
 
     keyring: ca_rotation.Keyring
@@ -107,6 +108,7 @@ class Parts:
     terms: agents.Terms = agents.ONE_ADDRESS_EACH
     feed: Feed | None = None
     on_routes: Callable[[Mapping[str, str], bool], None] = lambda routes, is_complete: None
+    fetches: index_fetches.IndexFetches | None = None
 
 
 class Coordinator:
@@ -177,6 +179,7 @@ class Coordinator:
             certificate_seconds=max(lifetimes.aggregator_seconds, lifetimes.client_seconds),
             finished_kept=settings.finished_trainings_kept,
             hub_namespace=kubernetes.namespace,
+            fetches=parts.fetches,
         )
         self._enrollment = service.Enrollment(
             self.tokens,

@@ -57,7 +57,7 @@ async def _export(settings: config.TrackerConfig, trained: Record) -> export.Log
     directory = await asyncio.to_thread(_directory, settings)
     target = export.Target.of(trained.training.full_name, settings.experiment, settings.registered_model)
     async with mlflow_client.connect(settings.url, texts) as client:
-        return await export.export(client, target, trained, directory, settings.configuration)
+        return await export.export(client, target, trained, directory, settings.configuration, settings.blobs)
 
 
 def _directory(settings: config.TrackerConfig) -> pathlib.Path:

@@ -32,6 +32,8 @@ class TrackerConfig(pydantic.BaseModel):
     model_endpoint: str = ""
     model_credentials: Path | None = None
     """The endpoint and the Secret of the model store."""
+    blobs: Path | None = None
+    """The directory with the files of the app's lock, by hash."""
     work_directory: Path
     """For the unpacked history, and a copy of the model if its store is not a directory."""
     termination_log: Path | None = None

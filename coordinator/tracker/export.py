@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from coordinator.tracker import mlflow_client, mlflow_records, model_loader, run_files
 from federation.api import reasons, sentences
+from federation.apps import lock as locks
 from federation.models import stored_models
 from federation.models.runs import Record
 from federation.telemetry import logs
@@ -30,6 +31,9 @@ _METRICS_PER_REQUEST: Final = mlflow_client.MAXIMUM_ENTRIES - 1
 """One entry is the tag with the last complete round."""
 
 MODEL_FILES: Final = (stored_models.MODEL, stored_models.CARD, stored_models.APP)
+
+MAXIMUM_DECLARED_BYTES: Final = 10**9
+"""Of the app's declared files that are logged with a model."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -74,11 +78,13 @@ async def export(
     trained: Record,
     directory: pathlib.Path,
     configuration: Mapping[str, Any],
+    blobs: pathlib.Path | None = None,
 ) -> Logged:
     """Log what is missing: the configuration, the metrics of further rounds, and after the end the model.
 
     directory: see `run_files`.
     configuration: what the run consists of (federation/apps/run_record.py), unless the model's card has it.
+    blobs: the directory that has the files of the app's lock, by hash.
 
     Raises: TrackerFailed, OSError.
     """
@@ -103,7 +109,7 @@ async def export(
     last = await _log_rounds(client, run, trained, directory)
     version, note = "", ""
     if (ended_at := run_files.ended_at(trained)) is not None:
-        version, note = await _log_model(client, target, run, trained, directory)
+        version, note = await _log_model(client, target, run, trained, directory, blobs)
         await client.end_run(run, _STATUSES.get(trained.training.phase, "FINISHED"), ended_at)  # type: ignore[call-overload]
     url = f"{client.url}/#/experiments/{run.experiment}/runs/{run.id}"
     log.info("training logged in MLflow", uri=url, round=last)
@@ -174,6 +180,7 @@ async def _log_model(
     run: mlflow_client.Run,
     trained: Record,
     directory: pathlib.Path,
+    blobs: pathlib.Path | None,
 ) -> tuple[str, str]:
     """Upload the model and register it. Return its version, and a sentence about what was not possible."""
     card = run_files.card(directory)
@@ -198,6 +205,9 @@ async def _log_model(
             f"the model's requirements.txt lacks {sentences.listed(left_out)}, because it names only "
             "packages of an index; install what the predictor imports where you load the model"
         )
+    lock = run_files.lock(directory) if loader else None
+    declared_files = _declared_files(lock, blobs)
+    notes += _about_lock(lock, declared_files)
     place = mlflow_records.MODEL_DIRECTORY
     if run.tags.get(mlflow_records.MODEL_TAG) != card.get("sha256"):
         for name in files:
@@ -205,8 +215,10 @@ async def _log_model(
         await client.upload(run, f"{place}/README.md", mlflow_records.read_me(card))
         if loader:
             configuration = card.get("configuration") or {}
-            for name, content in mlflow_records.pyfunc_files(project, configuration, loader).items():
+            for name, content in mlflow_records.pyfunc_files(project, configuration, loader, lock).items():
                 await client.upload(run, f"{place}/{name}", content)
+        for name, file in declared_files.items():
+            await client.upload(run, f"{place}/{stored_models.DECLARED_FILES}/{name}", file)
         described = mlflow_records.ml_model(
             run.id, card, files, declared, run_files.ended_at(trained) or 0.0, loader=loader
         )
@@ -215,3 +227,27 @@ async def _log_model(
     description = f"Round {card.get('round')} of {trained.training.full_name}."
     version = await client.register(run, target.registered_model, f"{run.artifacts}/{place}", description)
     return version, "; ".join(notes)
+
+
+def _declared_files(lock: locks.Lock | None, blobs: pathlib.Path | None) -> dict[str, pathlib.Path]:
+    """Return the app's files that can be logged, by their paths in the app."""
+    if lock is None or blobs is None or sum(file.size for file in lock.files) > MAXIMUM_DECLARED_BYTES:
+        return {}
+    return {file.name: blobs / file.sha256 for file in lock.files if (blobs / file.sha256).is_file()}
+
+
+def _about_lock(lock: locks.Lock | None, logged: Mapping[str, pathlib.Path]) -> Iterator[str]:
+    """Yield what the model's folder lacks of the app's lock."""
+    if lock is None:
+        return
+    if absent := [file.name for file in lock.files if file.name not in logged]:
+        yield (
+            f"the model lacks the app's files {sentences.listed(absent, 3)}, which are no longer stored or "
+            f"have more than {sentences.size(MAXIMUM_DECLARED_BYTES)} together; copy them to "
+            f"{stored_models.DECLARED_FILES} in the model's folder"
+        )
+    if pretrained := [f"{model.name} (commit {model.commit[:12]})" for model in lock.models]:
+        yield (
+            f"the model lacks the pretrained {sentences.listed(pretrained, 3)}, which the predictor "
+            "downloads where you load it; `hanse serve` has the locked commit"
+        )

@@ -15,6 +15,7 @@ from typing import Any, Final
 import yaml
 
 from coordinator.tracker import model_loader
+from federation.apps import lock as locks
 from federation.models import round_history
 
 RUN_TAG: Final = "hanse.run"
@@ -140,12 +141,26 @@ def dependencies(project: Mapping[str, Any]) -> tuple[list[str], list[str]]:
     return installable, left_out
 
 
+def locked_versions(lock: locks.Lock | None) -> list[str]:
+    """Return a requirement for each package of a lock. A build such as `+cpu` is on no public index."""
+    if lock is None:
+        return []
+    return [
+        f"{package.name}=={package.version.partition('+')[0]}"
+        + ("" if package.machines == lock.machines else f"; platform_machine == '{package.machines[0]}'")
+        for package in lock.packages
+    ]
+
+
 def pyfunc_files(
-    project: Mapping[str, Any], configuration: Mapping[str, Any], loader: model_loader.Loader
+    project: Mapping[str, Any],
+    configuration: Mapping[str, Any],
+    loader: model_loader.Loader,
+    lock: locks.Lock | None = None,
 ) -> dict[str, bytes]:
     """Return the files with which MLflow builds an environment and loads the model in it, by path."""
     versions = configuration.get("versions") or {}
-    requirements = [_MLFLOW, *model_loader.REQUIREMENTS, *dependencies(project)[0]]
+    requirements = [_MLFLOW, *model_loader.REQUIREMENTS, *dependencies(project)[0], *locked_versions(lock)]
     python = {
         "python": versions.get("python", "3.11"),
         "build_dependencies": ["pip"],

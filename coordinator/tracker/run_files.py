@@ -19,6 +19,7 @@ from typing import Any, Final
 
 from federation.apps import bundle
 from federation.apps import errors as app_errors
+from federation.apps import lock as locks
 from federation.models import round_history, stored_models, training_status
 from federation.models.runs import Record
 
@@ -118,6 +119,15 @@ def _number(line: bytes) -> int | None:
 def card(directory: pathlib.Path) -> dict[str, Any]:
     """Return the model's card; empty without a model. Raises: OSError."""
     return _json(directory / stored_models.CARD)
+
+
+def lock(directory: pathlib.Path) -> locks.Lock | None:
+    """Return the lock of the app that is stored with the model; None without one. Raises: OSError."""
+    file = directory / stored_models.APP
+    try:
+        return locks.of_bundle(file.read_bytes()) if file.is_file() else None
+    except app_errors.AppError:
+        return None
 
 
 def project(directory: pathlib.Path) -> dict[str, Any]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import abc
 import dataclasses
 import functools
+import platform
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
@@ -56,6 +57,8 @@ class Backend(abc.ABC):
     bundle_store: app_bundles.BundleStore
     default_image = ""
     """The image of clients whose training names none. Empty where clients need no image."""
+    processor = platform.machine()
+    """That of the clients' machines, for which the hub needs an app's wheels."""
     servers: model_servers.ModelServers | None = None
     """Runs model servers; None where there can be none."""
     reviewed_apps: owner_apps.ReviewedApps | owner_report.Writer | None = None

@@ -12,7 +12,7 @@ from typing import Annotated, Literal
 import pydantic
 
 from edge_agent.client import config as client_config
-from federation.api import typing_slips
+from federation.api import package_indexes, typing_slips
 from federation.wire import proxies
 
 DEFAULT_NAMESPACE = "hanse"
@@ -82,6 +82,10 @@ class KubernetesConfig(pydantic.BaseModel):
     packages_size: str = "20Gi"
     """The size of the claim hanse-packages, which the agent creates for the first app that brings packages or
     files. What no training needs is removed when the claim is half full."""
+    package_mirrors: package_indexes.Indexes = ()
+    """Package indexes from which the wheels of apps come instead of from the hub, in this order."""
+    package_mirror_fallback: bool = False
+    """Whether a wheel that no mirror gives comes from the hub; false: the training waits for the mirror."""
     gate_directory: str = ""
     """The volume that the agent shares with the gate's container; empty: HANSE_GATE_DIRECTORY."""
     audit_to_stdout: bool = False

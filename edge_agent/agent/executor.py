@@ -115,6 +115,7 @@ class Agent:
         self.link = links.Link(
             settings.channel,
             agent_version=agent_version,
+            processor=settings.backend.processor,
             rng=settings.rng,
             on_assignments=self._assigned,
             reports=self._table.reports,

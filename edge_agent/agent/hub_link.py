@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import collections
 import contextlib
+import json
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 
@@ -124,6 +125,7 @@ class Link:
         on_served: OnServed | None = None,
         servings: Servings = dict,
         follower: following.Follower | None = None,
+        processor: str = "",
     ) -> None:
         """`reports` returns the last report of each assignment, which each new session
         sends.
@@ -139,6 +141,7 @@ class Link:
         """
         self._channel = channel
         self._agent_version = agent_version
+        self._processor = processor
         self._rng = rng
         self._on_assignments = on_assignments
         self._current_reports = reports
@@ -247,6 +250,7 @@ class Link:
                     masks_updates=True,
                     verifies_aggregators=True,
                     installs_packages=True,
+                    processor=self._processor,
                     returns_when_told=True,
                     bundle_sha256=self._follower.held,
                 )
@@ -394,6 +398,10 @@ def _offered(offer: offers.Offer, policies: Sequence[policy.EdgePolicy]) -> hans
         examples=offer.examples,
         labels=offer.labels,
         rules=summaries.of_dataset(offer.name, policies, offer.protection),
+        requirements_json=[
+            json.dumps(entry.manifest(defaults=False))
+            for entry in summaries.requirements(offer.name, policies)
+        ],
         schema_digest=offer.schema_digest or "",
         keeps_results=offer.results is not None or offer.results_mount is not None,
     )

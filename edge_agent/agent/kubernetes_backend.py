@@ -13,7 +13,14 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from edge_agent.agent import backends, kube_objects, owner_apps, owner_files, owner_watch
-from edge_agent.agent.clients import app_bundles, environments, package_pods, state_claims, workloads
+from edge_agent.agent.clients import (
+    app_bundles,
+    environment_mounts,
+    environments,
+    package_pods,
+    state_claims,
+    workloads,
+)
 from edge_agent.agent.copies import copy_workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.serving import model_servers
@@ -35,6 +42,9 @@ from federation.wire import addresses, assignments, proxies
 _log = logs.get_logger(__name__)
 
 GATE_SERVICE = "hanse-gate"
+
+_ARCHITECTURE_LABEL = "kubernetes.io/arch"
+_PROCESSORS = {"amd64": "x86_64", "arm64": "aarch64"}
 
 
 class KubernetesBackend(backends.Backend):
@@ -66,6 +76,7 @@ class KubernetesBackend(backends.Backend):
         self.servers = servers
         self.reviewed_apps = owner_apps.ReviewedApps(api, settings.namespace)
         self.default_image = settings.default_image
+        self.processor = _PROCESSORS.get(settings.node_selector.get(_ARCHITECTURE_LABEL, ""), self.processor)
         self._stop_grace_seconds = stop_grace_seconds
         self.bundle_store: app_bundles.Archives = app_bundles.Archives(
             paths.bundles
@@ -138,7 +149,9 @@ class KubernetesBackend(backends.Backend):
             except directory.CredentialsUnusable as error:
                 raise port.RuntimeUnavailable(f"the client has no certificate yet: {error}") from error
             proxy = proxies.choose(self._settings.hub_address, os.environ)
-            return package_pods.Prepared(lock, identity.files, await self._exit_addresses(), proxy)
+            return package_pods.Prepared(
+                lock, identity.files, await self._exit_addresses(), proxy, await self._mirror_ips()
+            )
 
         await self._packages.provide(assignment, prepare, report)
 
@@ -176,17 +189,17 @@ class KubernetesBackend(backends.Backend):
         )
         name = workloads.name_of(assignment.uid, assignment.name)
         state, state_key = await self._state(name, assignment, needs_claim=offer.protection is None)
+        key = "" if self._packages is None else self._packages.key_of(assignment)
         models = (
             None
             if self.servers is None
-            else await self.servers.kept_model(assignment, is_filtered=allowed.release is not None)
+            else await self.servers.kept_model(assignment, key, is_filtered=allowed.release is not None)
         )
         prepared = workloads.Prepared(pass_files, archive, gate, state_key, state, models, exit_addresses)
         if allowed.queue is not None and not await runtime_jobs.has_kueue(self._api, name):
             allowed = dataclasses.replace(allowed, queue=None)  # copies then need no reservation
         workload = workloads.pod(hub, assignment, allowed, offer, prepared, self._settings)
-        key = "" if self._packages is None else self._packages.key_of(assignment)
-        return package_pods.with_environment(workload, key) if key else workload
+        return environment_mounts.with_environment(workload, key) if key else workload
 
     async def _on_reserved_nodes(self, client: port.Workload) -> port.Workload:
         """Return the client for the nodes whose quota Kueue has reserved. Raises: RuntimeFailure."""
@@ -261,6 +274,17 @@ class KubernetesBackend(backends.Backend):
             raise name_resolution.NameNotResolved(
                 f"the address {address} cannot be found: {error}; check the edge's name server"
             ) from error
+
+    async def _mirror_ips(self) -> dict[str, tuple[str, ...]]:
+        """Return the addresses of the mirrors' hosts. The pod reports a host that has none."""
+        ips = {}
+        for host, number in (place for mirror in self._settings.package_mirrors for place in mirror.exits):
+            try:
+                async with self._resolving:
+                    ips[host] = await name_resolution.ips(host, number)
+            except OSError as error:
+                _log.warning("mirror's name not resolved", name=host, error=str(error))
+        return ips
 
     async def show_use(
         self, in_use: Mapping[str, Sequence[str]], waiting: Mapping[str, Sequence[approvals.ApprovalRequest]]

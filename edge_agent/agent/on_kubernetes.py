@@ -185,6 +185,8 @@ async def _run(
         scratch_size=kubernetes.scratch_size,
         exit_address=addresses.join(*proxies.place(proxy)) if proxy else hub,
         hub_address=hub,
+        package_mirrors=kubernetes.package_mirrors,
+        package_mirror_fallback=kubernetes.package_mirror_fallback,
     )
     claims = _claim_settings(kubernetes)
     servers = (
@@ -194,9 +196,13 @@ async def _run(
     )
     packages = (
         None
-        if claims is None
+        if claims is None or servers is None
         else environments.Environments(
-            api, building, settings, dataclasses.replace(claims, size=kubernetes.packages_size)
+            api,
+            building,
+            settings,
+            dataclasses.replace(claims, size=kubernetes.packages_size),
+            servers.environment_keys,
         )
     )
     backend = kubernetes_backend.KubernetesBackend(

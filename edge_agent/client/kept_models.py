@@ -21,6 +21,7 @@ from edge_agent.client import config as client_config
 from edge_agent.client import shutdown
 from federation.api import kept_models as api
 from federation.apps import bundle
+from federation.apps import lock as locks
 from federation.flower import model_files
 from federation.models import stored_models
 from federation.system import durable, version
@@ -104,6 +105,7 @@ class KeptModels:
             if packed is not None:
                 (fresh / stored_models.APP).write_bytes(packed)
             digest = model_files.write(arrays, fresh / stored_models.MODEL)
+            lock = None if packed is None else locks.of_bundle(packed)
             card = model_files.Card(
                 training=self._model.training,
                 round=int(self._model.name.partition(".")[2].partition("-")[0]),
@@ -115,6 +117,7 @@ class KeptModels:
                 arrays=model_files.describe(arrays),
                 array_names=list(arrays),
                 hanse_version=version.version(),
+                packages={} if lock is None else lock.versions,
             )
             (fresh / stored_models.CARD).write_bytes(card.to_json())
             (fresh / EVALUATION).write_text(json.dumps(evaluation))

@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import sys
-import time
 from collections.abc import Callable, Sequence
 from typing import BinaryIO
 
 from edge_agent.packages import order as orders
-from edge_agent.packages import probe
 from federation.api import reasons, sentences
-from federation.apps import bundle, contents, errors, package_store
+from federation.apps import bundle, contents, errors, fetch_progress, image_probe, package_store
 from federation.apps import lock as locks
 from federation.system import durable
 from federation.trust import credentials
@@ -43,20 +40,19 @@ def build(order: orders.Order) -> str:
     """Return the key of the app's environment, which is then in the store. Raises: NotBuilt."""
     store = package_store.Store(order.store)
     try:
-        lock, image = locks.parse(order.lock.read_bytes()), probe.Image.read(order.image)
+        lock, image = locks.parse(order.lock.read_bytes()), image_probe.Image.read(order.image)
         assert lock is not None  # the agent has read it
-        needed = contents.choose(lock, image.target, image.packages)
+        needed = contents.choose(lock, image.target, {} if order.is_complete else image.packages)
+        kept = {*order.needed, needed.key, *(blob.sha256 for blob in needed.blobs)}
         with store.locked():
             for key, used_at in order.last_uses.items():
                 store.mark_used(key, used_at)
-            if store.environment(needed.key) is None:
-                kept = {*order.needed, needed.key, *(blob.sha256 for blob in needed.blobs)}
-                lacking = store.lacking(needed.blobs)
-                store.shrink(order.limit_bytes - sum(blob.size for blob in lacking), kept)
-                asyncio.run(_fetch(order, store, lacking))
-                _show(f"unpacking the app's packages and files ({sentences.size(needed.size)})")
-                store.build(needed)
-                store.shrink(order.limit_bytes, kept)
+            while store.environment(needed.key) is None:
+                try:
+                    _fill(order, store, needed, kept)
+                except OSError as error:
+                    if not (durable.is_full(error) and store.shrink(0, kept)):
+                        raise
     except errors.AppError as error:
         raise NotBuilt(Reason.APP_NOT_LOADABLE, str(error), may_retry=False) from error
     except OSError as error:
@@ -70,26 +66,56 @@ def left(order: orders.Order) -> list[str]:
     return list(filter(package_store.Store(order.store).has_environment, order.last_uses))
 
 
-async def _fetch(order: orders.Order, store: package_store.Store, blobs: Sequence[locks.Blob]) -> None:
-    total, done, shown_at = sum(blob.size for blob in blobs), sum(map(store.received_bytes, blobs)), 0.0
+def _fill(order: orders.Order, store: package_store.Store, needed: contents.Contents, kept: set[str]) -> None:
+    lacking = store.lacking(needed.blobs)
+    store.make_room(lacking, order.limit_bytes, kept)
+    asyncio.run(_fetch(order, store, lacking, {package.wheels[0].sha256 for package in needed.packages}))
+    fetch_progress.show(f"unpacking the app's packages and files ({sentences.size(needed.size)})")
+    store.build(needed)
+    store.shrink(order.limit_bytes, kept)
 
-    def advance(count: int) -> None:
-        nonlocal done, shown_at
-        done += count
-        if time.monotonic() - shown_at >= 1:
-            shown_at = time.monotonic()
-            _show(f"fetching the app's packages and files: {sentences.size(done)} of {sentences.size(total)}")
 
+async def _fetch(
+    order: orders.Order, store: package_store.Store, blobs: Sequence[locks.Blob], wheel_hashes: set[str]
+) -> None:
+    counter = fetch_progress.Counter(
+        "fetching the app's packages and files",
+        sum(map(store.received_bytes, blobs)),
+        sum(blob.size for blob in blobs),
+    )
     identity = credentials.CredentialDirectory(order.credentials)
     channel = identity.reloading_channel(order.address, order.server_name)
     try:
         for blob in blobs:
-            with store.receiving(blob) as target:
-                await _fetch_blob(channel, blob, target, advance)
+            if order.mirrors and blob.sha256 in wheel_hashes:
+                await _from_mirrors(order, store, blob, counter.advance)
+            if not store.has(blob):
+                with store.receiving(blob) as target:
+                    await _fetch_blob(channel, blob, target, counter.advance)
     except errors.InvalidBlob as error:
         raise NotBuilt(Reason.DIGEST_MISMATCH, f"{error}; {_APPLY_AGAIN}") from error
     finally:
         await channel.close()
+
+
+async def _from_mirrors(
+    order: orders.Order, store: package_store.Store, wheel: locks.Blob, advance: Callable[[int], None]
+) -> None:
+    """Store a wheel, unless the hub may give it instead. Raises: NotBuilt, OSError."""
+    from federation import index_downloads  # an edge without mirrors does not wait for aiohttp
+
+    try:
+        with store.receiving(wheel) as target:
+            await index_downloads.Indexes(order.mirrors, order.mirror_secrets, is_private=True).fetch(
+                wheel, target, advance
+            )
+    except (index_downloads.NotFetched, errors.InvalidBlob) as error:
+        if not order.falls_back:
+            is_changed = isinstance(error, errors.InvalidBlob)
+            raise NotBuilt(
+                Reason.DIGEST_MISMATCH if is_changed else Reason.FETCHING_PACKAGES,
+                f"{error}; this edge takes wheels only from its mirror, so ask its owner",
+            ) from error
 
 
 async def _fetch_blob(
@@ -104,7 +130,9 @@ async def _fetch_blob(
             denial = denials.from_rpc_error(error) if isinstance(error, grpc.aio.AioRpcError) else None
             name = bundle.shown(blob.name)
             if denial is not None and denial.reason is denials.Reason.UNKNOWN_BLOB:
-                raise NotBuilt(Reason.FETCHING_PACKAGES, f"the hub lacks {name}; {_APPLY_AGAIN}") from error
+                is_compiled = blob.name.endswith(".whl") and not blob.name.endswith("-any.whl")
+                step = f"{_APPLY_AGAIN}, with --all-processors" if is_compiled else _APPLY_AGAIN
+                raise NotBuilt(Reason.FETCHING_PACKAGES, f"the hub lacks {name}; {step}") from error
             failures = 1 if target.tell() > offset else failures + 1
             if failures >= TRIES:
                 why = "the connection to the hub broke" if denial is None else denial.message
@@ -128,8 +156,3 @@ async def _receive(
                 advance(target.write(chunk.data[: blob.size - target.tell()]))
         finally:
             call.cancel()
-
-
-def _show(text: str) -> None:
-    sys.stdout.write(f"{orders.PROGRESS}{text}\n")
-    sys.stdout.flush()

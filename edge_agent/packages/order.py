@@ -1,8 +1,8 @@
 """What the agent tells the pod that builds an environment, and what the pod answers.
 
-The pod writes its progress to its log, in lines that begin with PROGRESS. Its termination message has the
-reason BUILT, or a ClusterReason with a sentence. BUILT has the environment's key, and then the keys of
-`Order.last_uses` that the store still has, separated by spaces.
+The pod writes its progress to its log, with `fetch_progress`. Its termination message has the reason BUILT,
+or a ClusterReason with a sentence. BUILT has the environment's key, and then the keys of `Order.last_uses`
+that the store still has, separated by spaces.
 """
 
 from __future__ import annotations
@@ -11,7 +11,8 @@ import pathlib
 
 import pydantic
 
-PROGRESS = "progress: "
+from federation.api import package_indexes
+
 BUILT = "Built"
 
 TRY_AGAIN = 75
@@ -19,10 +20,13 @@ TRY_AGAIN = 75
 
 
 class Order(pydantic.BaseModel):
-    """lock: the app's pylock.toml. image: the file that `probe` has written.
+    """lock: the app's pylock.toml. image: the file that `image_probe` has written.
     needed, limit_bytes: see `Store.shrink`.
     last_uses: when environments were last used without such a pod, by key, in Unix seconds.
     address, server_name: of the training's aggregator. proxy: the HTTP proxy to it, with its login.
+    is_complete: the environment also gets the packages that the image has. That of a model must still be
+        right after the edge's image has changed.
+    mirrors, mirror_secrets: see `index_downloads.Indexes`. falls_back: the hub gives what they do not.
     """
 
     model_config = pydantic.ConfigDict(extra="forbid", frozen=True)
@@ -37,4 +41,8 @@ class Order(pydantic.BaseModel):
     address: str
     server_name: str
     proxy: str = pydantic.Field(default="", repr=False)
+    is_complete: bool = False
+    mirrors: package_indexes.Indexes = ()
+    mirror_secrets: pathlib.Path = pathlib.Path()
+    falls_back: bool = False
     termination_log: pathlib.Path

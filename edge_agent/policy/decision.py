@@ -20,8 +20,6 @@ import decimal
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from packaging import utils as package_names
-
 from edge_agent.policy import rules
 from edge_agent.policy.privacy import budget
 from federation.api import app_packages, approvals, globs, images, meta, queues, reasons, sentences
@@ -533,9 +531,8 @@ def _image(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | N
 
 
 def _image_beside_apps(request: Request, rule: rules.Rule) -> _Finding | None:
-    """An image contains code, too. An owner who allows only approved apps does not allow other images."""
     is_own = images.full_name(request.image) == images.full_name(request.own_image)
-    if _denies(request, rule) or (rule.digests is None and rule.signers is None) or is_own:
+    if _denies(request, rule) or not rule.needs_own_image or is_own:
         return None
     proof = "signature" if rule.digests is None else "digest"
     return _Finding(
@@ -591,22 +588,14 @@ def _packages(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding 
 
 
 def _package_problem(packages: app_packages.Summary, rule: rules.Rule) -> str:
-    if rule.packages is None:
-        # Whoever chose these images or signers may have relied on the images' packages. A digest covers the
-        # lock, and a rule without any of the three allows every image.
-        if rule.digests is None and (rule.images is not None or rule.signers is not None):
-            named = "signers" if rule.images is None else "images"
-            return (
-                f"names {named} and no packages, and this app brings packages or files; ask its owner to add "
-                "`packages` to the rule"
-            )
-        return ""
-    if rule.packages.names is not None:
-        patterns = [package_names.canonicalize_name(pattern) for pattern in rule.packages.names]
-        others = [name for name in packages.names if not any(globs.matches(p, name) for p in patterns)]
-        if others:
-            return f"does not allow the packages {sentences.listed(others, 5)}; ask its owner to list them"
-    if rule.package_bytes is not None and (packages.size > rule.package_bytes or not rule.package_bytes):
+    if rule.relies_on_images:
+        return (
+            f"names {'signers' if rule.images is None else 'images'} and no packages, and this app brings "
+            "packages or files; ask its owner to add `packages` to the rule"
+        )
+    if others := packages.not_among(None if rule.packages is None else rule.packages.names):
+        return f"does not allow the packages {sentences.listed(others, 5)}; ask its owner to list them"
+    if rule.package_bytes is not None and packages.exceeds(rule.package_bytes):
         return (
             f"allows {sentences.size(rule.package_bytes)} of packages and files, and this app brings "
             f"{sentences.size(packages.size)}; remove a dependency or ask its owner"

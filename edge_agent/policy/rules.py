@@ -171,6 +171,21 @@ class Rule:
     approved: frozenset[str] = frozenset()
     verdicts: tuple[approvals.Verdict, ...] = dataclasses.field(default=(), repr=False)
 
+    @property
+    def needs_own_image(self) -> bool:
+        """An image contains code, too. An owner who allows only approved apps does not allow other images."""
+        return self.images is None and (self.digests is not None or self.signers is not None)
+
+    @property
+    def relies_on_images(self) -> bool:
+        """Whether it allows no packages although it does not say so.
+
+        Whoever chose these images or signers may have relied on the images' packages. A digest covers the
+        lock, and a rule without any of the three allows every image.
+        """
+        is_chosen = self.images is not None or self.signers is not None
+        return self.packages is None and self.digests is None and is_chosen
+
 
 def read(policy: api.EdgePolicy) -> tuple[Rule, ...]:
     """Return the policy's rules. If one cannot be enforced, no rule of the policy allows anything."""

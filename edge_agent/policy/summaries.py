@@ -1,7 +1,8 @@
 """Summarises an owner's rules for the hub, where all data scientists can read them.
 
 A summary has what an app must adapt to: what may leave, and which kinds of conditions exist. It has no names
-of rules, trainings, keys or images, no digests, no hours, and no rule that denies.
+of rules, trainings, keys or images, no digests, no hours, and no rule that denies. Only with
+`publish: Requirements` does the hub also learn the allowed images and packages.
 """
 
 from __future__ import annotations
@@ -19,21 +20,57 @@ def of_dataset(
     dataset: str, policies: Sequence[api.EdgePolicy], protection: budget.Protection | None = None
 ) -> tuple[str, ...]:
     """Return one sentence for each published rule that can allow a training on the data set."""
-    if any(_denies_all(rule, dataset) for policy in policies for rule in rules.read(policy)):
-        return ()
     summaries = sorted(
         {
             sentences.bounded(_of_rule(rule, protection), cluster.MAXIMUM_RULE_CHARACTERS)
-            for policy in policies
-            if policy.spec.publish is not api.Publication.NOTHING
-            for rule in rules.read(policy)
-            if _covers(rule, dataset) and not rule.denies and not rule.unusable
+            for _, rule in _published(dataset, policies)
         }
     )
     if len(summaries) > cluster.MAXIMUM_RULES:
         listed_count = cluster.MAXIMUM_RULES - 1
         summaries[listed_count:] = [f"There are {len(summaries) - listed_count} more rules."]
     return tuple(summaries)
+
+
+def requirements(dataset: str, policies: Sequence[api.EdgePolicy]) -> tuple[cluster.Requirements, ...]:
+    """Return what `hanse apply` can check of the published rules; nothing if they are too many."""
+    entries = dict.fromkeys(
+        _requirements(rule, is_detailed=policy.spec.publish is api.Publication.REQUIREMENTS)
+        for policy, rule in _published(dataset, policies)
+    )
+    return tuple(sorted(entries, key=repr)) if len(entries) <= cluster.MAXIMUM_RULES else ()
+
+
+def _published(dataset: str, policies: Sequence[api.EdgePolicy]) -> list[tuple[api.EdgePolicy, rules.Rule]]:
+    if any(_denies_all(rule, dataset) for policy in policies for rule in rules.read(policy)):
+        return []
+    return [
+        (policy, rule)
+        for policy in policies
+        if policy.spec.publish is not api.Publication.NOTHING
+        for rule in rules.read(policy)
+        if _covers(rule, dataset) and not rule.denies and not rule.unusable
+    ]
+
+
+def _requirements(rule: rules.Rule, *, is_detailed: bool) -> cluster.Requirements:
+    """Without details, it has only what follows from the rule's sentence."""
+
+    def shown(patterns: tuple[str, ...] | None) -> tuple[str, ...] | None:
+        fits = len(patterns or ()) <= cluster.MAXIMUM_PATTERNS and all(len(p) <= 256 for p in patterns or ())
+        return patterns if is_detailed and fits else None
+
+    names = None if rule.packages is None else rule.packages.names
+    size = rule.package_bytes if is_detailed else None
+    return cluster.Requirements(
+        signature=rule.signers is not None,
+        own_image=rule.needs_own_image,
+        images=shown(rule.images),
+        package_names=shown(names),
+        package_bytes=0 if rule.relies_on_images else size and min(size, 2**53),
+        hides_images=shown(rule.images) != rule.images,
+        hides_packages=(shown(names), size) != (names, rule.package_bytes),
+    )
 
 
 def of_release(release: release_api.Release | None) -> str:

@@ -7,6 +7,11 @@ compares it with the lock in the app. `federation.apps.lock_summary` derives it.
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Sequence
+
+from packaging import utils as package_names
+
+from federation.api import globs
 
 MAXIMUM_PACKAGES = 500
 
@@ -19,3 +24,12 @@ class Summary:
 
     names: tuple[str, ...] = ()
     size: int = 0
+
+    def not_among(self, patterns: Sequence[str] | None) -> list[str]:
+        """Return the names that match no pattern. None allows all."""
+        normalised = [package_names.canonicalize_name(p) for p in (["*"] if patterns is None else patterns)]
+        return [name for name in self.names if not any(globs.matches(p, name) for p in normalised)]
+
+    def exceeds(self, limit_bytes: int) -> bool:
+        """A limit of 0 also forbids empty files."""
+        return self.size > limit_bytes or not limit_bytes

@@ -50,6 +50,29 @@ class EdgeClusterSpec(Model):
 
 MAXIMUM_RULES = 8
 MAXIMUM_RULE_CHARACTERS = 512
+MAXIMUM_PATTERNS = 64
+
+_Patterns = Annotated[tuple[meta.ShortText, ...], Field(max_length=MAXIMUM_PATTERNS)] | None
+
+
+class Requirements(Model):
+    """What one published rule asks of a training's image, signatures and packages."""
+
+    signature: Annotated[bool, Doc("is true if the app must be signed.", Change.BY_HUB)] = False
+    own_image: Annotated[bool, Doc("is true if clients run in the edge's image only.", Change.BY_HUB)] = False
+    images: Annotated[_Patterns, meta.atomic("are patterns of the allowed images.", Change.BY_HUB)] = None
+    package_names: Annotated[
+        _Patterns, meta.atomic("are patterns of the allowed packages.", Change.BY_HUB)
+    ] = None
+    package_bytes: Annotated[
+        meta.BigCount | None, Doc("is the limit for wheels and files; 0 forbids them.", Change.BY_HUB)
+    ] = None
+    hides_images: Annotated[
+        bool, Doc("is true if the rule lists images and does not publish them.", Change.BY_HUB)
+    ] = False
+    hides_packages: Annotated[
+        bool, Doc("is true if the rule limits packages and does not publish how.", Change.BY_HUB)
+    ] = False
 
 
 class ClusterDataset(Model):
@@ -66,6 +89,11 @@ class ClusterDataset(Model):
         tuple[Annotated[str, Field(max_length=MAXIMUM_RULE_CHARACTERS)], ...],
         Field(max_length=MAXIMUM_RULES),
         meta.atomic("say what trainings may send, as far as the owner publishes it.", Change.BY_HUB),
+    ] = ()
+    requirements: Annotated[
+        tuple[Requirements, ...],
+        Field(max_length=MAXIMUM_RULES),
+        meta.atomic("has an entry for each published rule that allows trainings.", Change.BY_HUB),
     ] = ()
     schema_digest: Annotated[
         meta.Digest | None,
@@ -86,6 +114,10 @@ class AgentStatus(Model):
     follows_ca: Annotated[
         bool, Doc("is true if the agent renews its certificates at once when the CA changes.", Change.BY_HUB)
     ] = False
+    processor: Annotated[
+        meta.Word | None,
+        Doc("is that of its clients, such as x86_64; absent if it cannot install packages.", Change.BY_HUB),
+    ] = None
 
 
 class CertificateStatus(Model):

@@ -346,6 +346,7 @@ class Publication(StrEnum):
     """What the hub learns about a policy's rules."""
 
     SUMMARY = "Summary"
+    REQUIREMENTS = "Requirements"
     NOTHING = "Nothing"
 
 
@@ -356,7 +357,8 @@ class EdgePolicySpec(Model):
         Publication | None,
         Doc(
             "specifies what the hub shows of these rules. Summary, the default: what may leave, and the "
-            "kinds of conditions, without the trainings, apps, keys, images and hours that they name.",
+            "kinds of conditions, without the trainings, apps, keys, images and hours that they name. "
+            "Requirements: also the allowed images and packages, so that `hanse apply` can check them.",
             _ANY,
         ),
     ] = None

@@ -225,6 +225,7 @@ class TrainingReason(Documented):
         "JournalOfAnotherApp",
         "The journal belongs to another app than the aggregator was given; the training waits for that app.",
     )
+    FETCHING_PACKAGES = "FetchingPackages", "The hub fetches the app's wheels from its operator's index."
     PACKAGES_MISSING = (
         "PackagesMissing",
         "The hub lacks a wheel or a file of the app's lock; the training waits. Run `hanse apply`.",

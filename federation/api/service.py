@@ -243,6 +243,10 @@ class ModelInService(Model):
     app_digest: Annotated[
         meta.Digest | None, Doc("is the SHA-256 of its training's packed app.", Change.BY_HUB)
     ] = None
+    package_claim: Annotated[
+        meta.ShortText | None,
+        Doc("is the claim with its app's wheels and files, if the app brings any.", Change.BY_HUB),
+    ] = None
     metrics: Annotated[
         dict[str, Annotated[str, Field(max_length=32)]],
         Field(max_length=64),

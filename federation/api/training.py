@@ -1102,6 +1102,11 @@ class PackageStoreStatus(Model):
         Annotated[str, Field(max_length=1024)],
         Doc("is the image of the pod through which `hanse apply` uploads.", Change.BY_HUB),
     ]
+    processors: Annotated[
+        tuple[meta.Word, ...],
+        Field(max_length=8),
+        meta.atomic("are those of the hub, which comes first, and of the selected clusters.", Change.BY_HUB),
+    ] = ()
 
 
 class AppStatus(Model):

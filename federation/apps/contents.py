@@ -6,6 +6,7 @@ contents = choose(lock, Target.here(), installed())
 from __future__ import annotations
 
 import dataclasses
+import functools
 import hashlib
 import importlib.metadata
 import json
@@ -60,9 +61,13 @@ class Target:
     def __str__(self) -> str:
         return f"Python {self.python} on {self.system} {self.machine}"
 
+    @functools.cached_property
+    def _ranks(self) -> dict[wheel_tags.Tag, int]:
+        return {tag: -rank for rank, tag in reversed(list(enumerate(self.tags)))}
+
     def best(self, file_names: Iterable[str]) -> str | None:
         """Return the wheel that an installer would take; None if none fits."""
-        ranks = {tag: -rank for rank, tag in reversed(list(enumerate(self.tags)))}
+        ranks = self._ranks
         candidates = [
             (ranks[tag], build, name)
             for name in file_names
@@ -114,6 +119,20 @@ def choose(lock: locks.Lock, target: Target, present: Mapping[str, str]) -> Cont
         )
     packages = [package for package in lock.packages if target.machine in package.machines]
     return Contents(target.python, lacking(packages, target, present), lock.files, lock.models)
+
+
+def blobs_for(lock: locks.Lock, machines: Iterable[str]) -> tuple[locks.Blob, ...]:
+    """Return the files of a lock, and its wheels for these processors, whatever an image already has."""
+    targets = [Target.of_image(machine, lock.python) for machine in machines if machine in lock.machines]
+    wheels = [
+        wheel
+        for target in targets
+        for package in lock.packages
+        if target.machine in package.machines
+        for wheel in package.wheels
+        if target.best([wheel.name])
+    ]
+    return locks.distinct([*wheels, *dataclasses.replace(lock, packages=()).blobs])
 
 
 def fits(lock: locks.Lock, target: Target) -> bool:

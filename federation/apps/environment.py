@@ -17,9 +17,9 @@ import pathlib
 import site
 import sys
 
-from federation.apps import errors
+from federation.apps import errors, layout
 
-VARIABLE = "HANSE_APP_ENVIRONMENT"
+VARIABLE = layout.ENVIRONMENT_VARIABLE
 PREFIX, FILES, MODELS = "python", "files", "huggingface"
 
 

@@ -4,6 +4,7 @@
     blobs/SHA256.partial      the beginning of one; a transfer resumes at its end
     environments/KEY/         see `environment`
     environments/KEY.json     its size and its blobs
+    pins/USER.KEY             a model service uses this environment
 
 The modification time of a blob, or of an environment's record, is its last use. Whoever adds or removes
 something holds `Store.locked`. Readers need no lock, because entries appear complete, and because those that
@@ -23,15 +24,18 @@ import shutil
 from collections.abc import Collection, Iterator, Sequence
 from typing import BinaryIO
 
-from federation.apps import bundle, errors, installing
+from federation.apps import bundle, errors, installing, layout
 from federation.apps import contents as app_contents
 from federation.apps import lock as locks
 from federation.system import durable
 
-BLOBS, ENVIRONMENTS = "blobs", "environments"
+BLOBS, ENVIRONMENTS, PINS = "blobs", layout.ENVIRONMENTS, "pins"
 
-ON_MODELS_CLAIM = ".packages"
-"""The store's directory on a hub's claim for models."""
+PINS_OF_A_USER = 5
+"""Pods of earlier versions keep answering while those of a later one do not start."""
+
+UNPACKED_FACTOR = 4
+"""An environment rarely has more than this many times the bytes of its blobs."""
 
 
 @dataclasses.dataclass(frozen=True, order=True)
@@ -132,26 +136,57 @@ class Store:
             record.write_text(json.dumps({"size": size, "blobs": [blob.sha256 for blob in contents.blobs]}))
         return directory
 
-    def shrink(self, limit_bytes: int, needed: Collection[str]) -> None:
-        """Remove the least recently used entries until the store is within the limit, or only needed ones are
-        left.
+    def pin(self, user: str, key: str) -> None:
+        """Keep an environment as long as this user is needed. user: a name without dots."""
+        pins = self.directory / PINS
+        pins.mkdir(parents=True, exist_ok=True)
+        (pins / f"{user}.{key}").touch()
+        for old in sorted(pins.glob(f"{user}.*"), key=os.path.getmtime)[:-PINS_OF_A_USER]:
+            old.unlink(missing_ok=True)
 
-        needed: hashes of blobs and keys of environments. An environment of needed blobs is needed too.
+    def shrink(self, limit_bytes: int, needed: Collection[str], free_bytes: int = 0) -> int:
+        """Remove the least recently used entries until the store is within the limit and its disk has this
+        many free bytes, or only needed entries are left. Return how many bytes they had.
+
+        needed: hashes of blobs, keys of environments and users of pins. An environment of needed blobs is
+            needed too.
         """
+        needed = set(needed)
+        for pin in self.directory.glob(f"{PINS}/*"):
+            if pin.stem in needed or pin.stem.startswith(layout.LASTING_USER):
+                needed.add(pin.suffix.removeprefix("."))
+            else:
+                pin.unlink(missing_ok=True)
         for directory in self._environments.iterdir():
             if directory.is_dir() and not _record(directory).is_file():  # its build or removal was killed
                 shutil.rmtree(directory)
         entries = sorted(self._entries())
-        size = sum(entry.size for entry in entries)
+        excess = max(sum(entry.size for entry in entries) - limit_bytes, free_bytes - self.free_bytes())
+        removed = 0
         for entry in entries:
-            if size <= limit_bytes:
-                return
+            if removed >= excess:
+                break
             if entry.name in needed or all(sha256 in needed for sha256 in entry.blobs):
                 continue
             entry.path.unlink()
             if entry.path.parent == self._environments:
                 shutil.rmtree(self._environments / entry.name, ignore_errors=True)
-            size -= entry.size
+            removed += entry.size
+        return removed
+
+    def make_room(
+        self, lacking: Sequence[locks.Blob], limit_bytes: int, needed: Collection[str] | None
+    ) -> int:
+        """Prepare for these blobs and their environment. Return how many bytes are still to be received.
+
+        needed: see `shrink`; None if that is unknown, so that nothing is removed.
+        """
+        whole = sum(blob.size for blob in lacking)
+        size = whole - sum(map(self.received_bytes, lacking))
+        if needed is not None:
+            kept = {*needed, *(blob.sha256 for blob in lacking)}
+            self.shrink(limit_bytes - size, kept, size + UNPACKED_FACTOR * whole)
+        return size
 
     def free_bytes(self) -> int:
         return shutil.disk_usage(self.directory).free

@@ -28,6 +28,8 @@ from federation.apps import errors as app_errors
 MODEL = "model.safetensors"
 CARD = "card.json"
 APP = "app.fab"
+DECLARED_FILES = "declared-files"
+"""Only in MLflow: the directory with the files that the app's lock lists, by their paths in the app."""
 
 NUMPY = "numpy.ndarray"
 """The serialisation of arrays that numpy can read."""

@@ -325,7 +325,7 @@ def _label_name(claim: str) -> str:
 def _claims_for_one_node(workload: port.Workload) -> list[str]:
     prepared = () if workload.pod.preparation is None else workload.pod.preparation.mounts
     mounts = (mount for mount in (*workload.pod.mounts, *prepared) if mount.one_node)
-    return [mount.source["persistentVolumeClaim"]["claimName"] for mount in mounts]
+    return list(dict.fromkeys(mount.source["persistentVolumeClaim"]["claimName"] for mount in mounts))
 
 
 def _pod_labels(workload: port.Workload) -> dict[str, str]:
@@ -525,15 +525,13 @@ def _pod_spec(workload: port.Workload, platform: Platform) -> Object:
 def _add_preparation(spec: Object, workload: str, preparation: port.Preparation) -> None:
     (main,) = spec["containers"]
     mounts = [
-        {**mount, "readOnly": False}
+        {**mount, "readOnly": mount["mountPath"] != str(preparation.fills)}
         for mount in main["volumeMounts"]
-        if mount["mountPath"] == str(preparation.fills)
+        if mount["mountPath"] in map(str, (preparation.fills, *preparation.reads))
     ]
     files = port.Mount(port.PREPARATION_FILES, _secret_source(secret_name(workload, port.PREPARATION_FILES)))
     for number, mount in enumerate((*preparation.mounts, *([files] if preparation.files else []))):
-        name, part = f"preparation-{number}", {"subPath": mount.sub_path} if mount.sub_path else {}
-        spec["volumes"].append({"name": name, **_source(mount)})
-        mounts.append({"name": name, "mountPath": str(mount.path), "readOnly": mount.read_only, **part})
+        mounts.append(_attach(spec["volumes"], mount, f"preparation-{number}"))
     resources = preparation.resources
     spec["initContainers"] = [
         *spec.get("initContainers", ()),
@@ -590,12 +588,8 @@ def _volumes(workload: port.Workload) -> tuple[list[Object], list[Object]]:
     volumes: list[Object] = []
     mounts: list[Object] = []
 
-    def add(
-        name: str, path: pathlib.PurePath, source: Mapping[str, Any], read_only: bool, sub_path: str = ""
-    ) -> None:
-        volumes.append({"name": name, **source})
-        part = {"subPath": sub_path} if sub_path else {}
-        mounts.append({"name": name, "mountPath": str(path), "readOnly": read_only, **part})
+    def add(name: str, path: pathlib.PurePath, source: Mapping[str, Any], read_only: bool) -> None:
+        mounts.append(_attach(volumes, port.Mount(path, source, read_only), name))
 
     pod = workload.pod
     paths = {mount.path for mount in pod.mounts} | {*pod.secret_directories, *pod.blobs}
@@ -621,8 +615,20 @@ def _volumes(workload: port.Workload) -> tuple[list[Object], list[Object]]:
         sources = [{"configMap": {"name": blob_name(workload.name, directory, part)}} for part in parts]
         add(f"blob-{number}", directory, {"projected": {"sources": sources}}, read_only=True)
     for number, mount in enumerate(pod.mounts):
-        add(f"mount-{number}", mount.path, _source(mount), mount.read_only, mount.sub_path)
+        mounts.append(_attach(volumes, mount, f"mount-{number}"))
     return volumes, mounts
+
+
+def _attach(volumes: list[Object], mount: port.Mount, default_name: str) -> Object:
+    """Add a mount's volume unless it shares one. Return the entry for a container's `volumeMounts`."""
+    name = mount.volume or default_name
+    shared = next((volume for volume in volumes if volume["name"] == name), None)
+    if shared is None:
+        volumes.append({"name": name, **_source(mount)})
+    elif not mount.read_only:
+        shared.update(_source(mount))
+    part = {"subPath": mount.sub_path} if mount.sub_path else {}
+    return {"name": name, "mountPath": str(mount.path), "readOnly": mount.read_only, **part}
 
 
 def _secret_source(name: str) -> Object:

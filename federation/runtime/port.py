@@ -108,6 +108,8 @@ class Mount:
         "zurich-heart-disease"}}.
     sub_path: the directory of the volume that is mounted; empty for all.
     one_node: the source is a claim that only pods on one node at a time can mount.
+    volume: mounts with the same name here share one volume, which is writable if one of them is. A pod with
+        one claim in two volumes may never start.
     """
 
     path: pathlib.PurePath
@@ -115,6 +117,7 @@ class Mount:
     read_only: bool = True
     sub_path: str = ""
     one_node: bool = False
+    volume: str = ""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -141,7 +144,8 @@ class Preparation:
     """A program that must succeed before the pod's own starts: an init container.
 
     files, mounts: only this program sees them. The files are in PREPARATION_FILES.
-    fills: the path of one of the pod's mounts, which it may write. It sees no other.
+    fills: the path of one of the pod's mounts, which it may write.
+    reads: the paths of those that it may read. It sees no other.
     """
 
     image: str
@@ -150,6 +154,7 @@ class Preparation:
     mounts: tuple[Mount, ...] = ()
     fills: pathlib.PurePath | None = None
     resources: Resources = dataclasses.field(default_factory=Resources)
+    reads: tuple[pathlib.PurePath, ...] = ()
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -199,7 +204,8 @@ class Pod:
     reserved_pods: int = 0
     preparation: Preparation | None = None
     check: Preparation | None = None
-    """Runs before `preparation`. It has no files and mounts, and finds its node's address in HOST_IP."""
+    """Runs before `preparation`. It has no files and no mounts of its own, and finds its node's address in
+    HOST_IP."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -87,7 +87,7 @@ def _check_environment(app: pathlib.Path) -> None:
         names = sentences.listed([blob.name for blob in needed.blobs], 3)
         raise errors.UnfitLock(
             f"this server lacks {names} of the app's lock; "
-            "serve the model with `hanse serve`, or in an image that has the locked packages"
+            "upgrade the hub or the edge, or serve the model in an image that has the locked packages"
         )
 
 

@@ -7,11 +7,13 @@ pyfunc model, one of Hanse runs the code that is stored with it.
 
 from __future__ import annotations
 
+import hashlib
 import logging
 import math
 import shutil
 import sys
 import tempfile
+import tomllib
 import weakref
 from collections.abc import Mapping
 from pathlib import Path
@@ -43,6 +45,7 @@ class Model:
             if stored.app is None:
                 raise NotLoadable(f"{directory}: there is no {stored_models.APP}; fetch the model again")
             bundle.unpack(stored.app, app)
+            _link_declared_files(directory / stored_models.DECLARED_FILES, app)
             _forget_modules(app)
             self._predictor = predictors.load(app, stored.arrays)
         except (AppError, predictors.NoPredictor, stored_models.ModelUnreadable) as error:
@@ -119,6 +122,28 @@ def _encoded(value: object) -> bytes:
     if value is None or (isinstance(value, float) and math.isnan(value)):
         return b""
     return value if isinstance(value, bytes) else str(value).encode()
+
+
+def _link_declared_files(source: Path, app: Path) -> None:
+    """Give the app the files of its lock. The lock's own reader needs packages that MLflow may lack."""
+    lock = app / bundle.LOCK_FILE
+    if not lock.is_file() or not bundle.is_lock(lock.read_bytes()):
+        return
+    for row in tomllib.loads(lock.read_text("utf-8-sig"))["tool"]["hanse"].get("files", ()):
+        file, link = source / row["path"], app / row["path"]
+        if bundle.why_unsafe(row["path"]) or not file.is_file() or _sha256(file) != row["hashes"]["sha256"]:
+            raise NotLoadable(
+                f"the model lacks the app's file {bundle.shown(row['path'])} as it was locked; copy it from "
+                f"the app's directory to the same path below {source}"
+            )
+        link.parent.mkdir(parents=True, exist_ok=True)
+        if not link.exists():
+            link.symlink_to(file.resolve())
+
+
+def _sha256(file: Path) -> str:
+    with file.open("rb") as stream:
+        return hashlib.file_digest(stream, "sha256").hexdigest()
 
 
 def _forget_modules(app: Path) -> None:

@@ -108,7 +108,7 @@ class AgentMessage(_message.Message):
     def __init__(self, hello: _Optional[_Union[AgentHello, _Mapping]] = ..., datasets: _Optional[_Union[OfferedDatasets, _Mapping]] = ..., assignment: _Optional[_Union[AssignmentStatus, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., leaving: _Optional[_Union[Leaving, _Mapping]] = ..., serving: _Optional[_Union[ServingStatus, _Mapping]] = ..., bundle: _Optional[_Union[TrustBundle, _Mapping]] = ...) -> None: ...
 
 class AgentHello(_message.Message):
-    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates", "returns_when_told", "verifies_aggregators", "installs_packages", "bundle_sha256")
+    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates", "returns_when_told", "verifies_aggregators", "installs_packages", "bundle_sha256", "processor")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     AGENT_VERSION_FIELD_NUMBER: _ClassVar[int]
     SERVES_MODELS_FIELD_NUMBER: _ClassVar[int]
@@ -117,6 +117,7 @@ class AgentHello(_message.Message):
     VERIFIES_AGGREGATORS_FIELD_NUMBER: _ClassVar[int]
     INSTALLS_PACKAGES_FIELD_NUMBER: _ClassVar[int]
     BUNDLE_SHA256_FIELD_NUMBER: _ClassVar[int]
+    PROCESSOR_FIELD_NUMBER: _ClassVar[int]
     protocol: ProtocolRange
     agent_version: str
     serves_models: bool
@@ -125,7 +126,8 @@ class AgentHello(_message.Message):
     verifies_aggregators: bool
     installs_packages: bool
     bundle_sha256: str
-    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ..., returns_when_told: _Optional[bool] = ..., verifies_aggregators: _Optional[bool] = ..., installs_packages: _Optional[bool] = ..., bundle_sha256: _Optional[str] = ...) -> None: ...
+    processor: str
+    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ..., returns_when_told: _Optional[bool] = ..., verifies_aggregators: _Optional[bool] = ..., installs_packages: _Optional[bool] = ..., bundle_sha256: _Optional[str] = ..., processor: _Optional[str] = ...) -> None: ...
 
 class OfferedDatasets(_message.Message):
     __slots__ = ("datasets",)
@@ -134,7 +136,7 @@ class OfferedDatasets(_message.Message):
     def __init__(self, datasets: _Optional[_Iterable[_Union[OfferedDataset, _Mapping]]] = ...) -> None: ...
 
 class OfferedDataset(_message.Message):
-    __slots__ = ("name", "examples", "labels", "schema_digest", "keeps_results", "rules")
+    __slots__ = ("name", "examples", "labels", "schema_digest", "keeps_results", "rules", "requirements_json")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -148,13 +150,15 @@ class OfferedDataset(_message.Message):
     SCHEMA_DIGEST_FIELD_NUMBER: _ClassVar[int]
     KEEPS_RESULTS_FIELD_NUMBER: _ClassVar[int]
     RULES_FIELD_NUMBER: _ClassVar[int]
+    REQUIREMENTS_JSON_FIELD_NUMBER: _ClassVar[int]
     name: str
     examples: int
     labels: _containers.ScalarMap[str, str]
     schema_digest: str
     keeps_results: bool
     rules: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, name: _Optional[str] = ..., examples: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schema_digest: _Optional[str] = ..., keeps_results: _Optional[bool] = ..., rules: _Optional[_Iterable[str]] = ...) -> None: ...
+    requirements_json: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, name: _Optional[str] = ..., examples: _Optional[int] = ..., labels: _Optional[_Mapping[str, str]] = ..., schema_digest: _Optional[str] = ..., keeps_results: _Optional[bool] = ..., rules: _Optional[_Iterable[str]] = ..., requirements_json: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class Heartbeat(_message.Message):
     __slots__ = ("sequence",)

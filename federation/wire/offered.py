@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Iterable
+from typing import Any
 
+from federation.api import cluster
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits
 
@@ -19,6 +21,7 @@ def that_fit(datasets: Iterable[pb.OfferedDataset]) -> list[pb.OfferedDataset]:
     for dataset in by_name:
         bare = copy.deepcopy(dataset)
         bare.ClearField("rules")
+        bare.ClearField("requirements_json")
         space -= bare.ByteSize()
         if space < 0:
             break
@@ -27,4 +30,16 @@ def that_fit(datasets: Iterable[pb.OfferedDataset]) -> list[pb.OfferedDataset]:
         space -= dataset.ByteSize() - bare.ByteSize()
         if space >= 0:
             bare.rules.extend(dataset.rules)
+            bare.requirements_json.extend(dataset.requirements_json)
     return fitting
+
+
+def requirements(dataset: pb.OfferedDataset) -> list[dict[str, Any]]:
+    """Return the requirements for a status. Return none if one is unreadable: it may allow more."""
+    if len(dataset.requirements_json) > cluster.MAXIMUM_RULES:
+        return []
+    try:
+        parsed = [cluster.Requirements.model_validate_json(text) for text in dataset.requirements_json]
+    except ValueError:  # of a newer agent
+        return []
+    return [entry.manifest(defaults=False) for entry in parsed]

@@ -63,11 +63,11 @@ class Hub:
                 raise Refused(f"{place} has several trainings; give each its own file")
             if rounds is not None:
                 options.append(calls.rounds_setting(training, rounds))
-            objects = packing.objects_of(
-                session, place, options, self._namespace, list(map(calls.path, signatures))
-            )
-            session.run(submission.send, objects)
-        (name,) = packing.training_names(objects)
+            signature_paths = list(map(calls.path, signatures))
+            packed = packing.submission_of(session, place, options, self._namespace, signature_paths)
+            submission.check(session, packed, place)
+            session.run(submission.send, packed)
+        (name,) = packing.training_names(packed.objects)
         return self.watch(name, timeout=seconds, quiet=quiet) if watch else self.run(name)
 
     def watch(self, training: str, *, timeout: float | str | None = None, quiet: bool = False) -> Run:

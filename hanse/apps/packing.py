@@ -2,20 +2,51 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import contextlib
+import dataclasses
+import functools
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from federation.api import app_packages, meta, overrides
 from federation.api import manifests as api_manifests
-from federation.api import meta, overrides
 from federation.api.training import FederatedTraining
-from federation.apps import bundle
+from federation.apps import bundle, lock_summary
 from federation.apps import lock as locks
 from federation.kube import client
 from federation.models.training_view import KIND
-from hanse.apps import blobs, locking, on_clusters, readiness, server_data, signature_files, stock_images
-from hanse.session.errors import Refused
+from hanse.apps import locking, on_clusters, readiness, server_data, signature_files, stock_images
+from hanse.session.errors import Error, Refused
 from hanse.session.session import Session
+
+
+@dataclasses.dataclass(frozen=True)
+class Candidate:
+    """A training that is about to be applied. app: its directory, if the manifest names one."""
+
+    spec: Mapping[str, Any]
+    app: Path | None = None
+    lock: locks.Lock | None = None
+    is_signed: bool = False
+
+    @property
+    def image(self) -> str:
+        """The clients' image; empty for each edge's own."""
+        return str((self.spec.get("client") or {}).get("image") or "")
+
+    @functools.cached_property
+    def packages(self) -> app_packages.Summary | None:
+        return lock_summary.of(self.lock)
+
+
+@dataclasses.dataclass
+class Submission:
+    """What `hanse apply` sends. objects: incomplete if there are problems. candidates: by NAMESPACE/NAME."""
+
+    objects: list[client.Object] = dataclasses.field(default_factory=list)
+    candidates: dict[str, Candidate] = dataclasses.field(default_factory=dict)
+    problems: list[str] = dataclasses.field(default_factory=list)
 
 
 def for_cluster(
@@ -23,34 +54,32 @@ def for_cluster(
     resource: dict[str, Any],
     directory: Path,
     signature_paths: Sequence[Path] = (),
-    *,
-    is_submitted: bool = False,
-    is_dry_run: bool = False,
 ) -> list[dict[str, Any]]:
     """Return the objects for a cluster. For a training with a local path, this includes its packed app.
 
     signature_paths: a training gets these signatures, and those in its app's directory.
-    is_submitted: the objects go to a hub now, so an app that would lack something there is refused.
-        Unless it is a dry run, what its lock lists is brought into this machine's cache for the upload.
 
     Raises: Error, OSError.
     """
     if resource["kind"] != "FederatedTraining":
         return [resource]
-    objects = server_data.packed(resource, directory)
     if path := resource["spec"]["app"]["source"].get("path"):
-        is_pinned = bool(resource["spec"]["app"].get("digest") or signature_paths)
-        if is_submitted:
-            readiness.check(session, directory / path, resource["spec"], is_pinned=is_pinned)
-        else:
-            locking.ensure(
-                session, directory / path, readiness.place_of(resource["spec"]), is_pinned=is_pinned
-            )
+        place, is_pinned = readiness.place_of(resource["spec"]), _is_pinned(resource, signature_paths)
+        locking.ensure(session, directory / path, place, is_pinned=is_pinned)
+    return _with_app(session, server_data.packed(resource, directory), directory, signature_paths)
+
+
+def _is_pinned(resource: Mapping[str, Any], signature_paths: Sequence[Path]) -> bool:
+    return bool(resource["spec"]["app"].get("digest") or signature_paths)
+
+
+def _with_app(
+    session: Session, objects: list[dict[str, Any]], directory: Path, signature_paths: Sequence[Path]
+) -> list[dict[str, Any]]:
+    """Pack and sign the app of the last object, which is a training. Raises: Error, OSError."""
+    if path := objects[-1]["spec"]["app"]["source"].get("path"):
         packed = pack(session, directory / path)
-        brought = blobs_of(packed)
-        if brought and is_submitted and not is_dry_run:
-            blobs.fetch(session, directory / path, brought)
-        objects[-1:] = on_clusters.training(objects[-1], packed, brings_packages=bool(brought))
+        objects[-1:] = on_clusters.training(objects[-1], packed, brings_packages=bool(blobs_of(packed)))
         signature_paths = [*signature_files.of_app(directory / path), *signature_paths]
     spec = objects[-1]["spec"]
     for note in signature_files.attach(spec, signature_paths, spec["app"].get("digest", "")):
@@ -76,25 +105,53 @@ def pack(session: Session, directory: Path) -> bundle.Bundle:
     return packed
 
 
-def objects_of(
-    session: Session,
-    place: Path,
-    settings: Sequence[str],
-    namespace: str,
-    signatures: Sequence[Path],
-    *,
-    is_dry_run: bool = False,
-) -> list[client.Object]:
-    """Return the objects of a manifest with its packed app. Raises: ManifestError, AppError."""
-    objects: list[client.Object] = []
+def submission_of(
+    session: Session, place: Path, settings: Sequence[str], namespace: str, signatures: Sequence[Path]
+) -> Submission:
+    """Check and pack a manifest, and collect the problems of all its trainings. Raises: ManifestError."""
+    submission = Submission()
     for resource in read_manifest(place, settings):
         document = resource.manifest(defaults=False)
         if namespace:
             document["metadata"]["namespace"] = namespace
-        objects += for_cluster(
-            session, document, _file(place).parent, signatures, is_submitted=True, is_dry_run=is_dry_run
-        )
-    return objects
+        if document["kind"] == KIND:
+            _add_training(session, submission, document, _file(place).parent, signatures)
+        else:
+            submission.objects.append(document)
+    return submission
+
+
+def _add_training(
+    session: Session,
+    submission: Submission,
+    resource: dict[str, Any],
+    directory: Path,
+    signatures: Sequence[Path],
+) -> None:
+    spec, metadata, problems = resource["spec"], resource["metadata"], list[str]()
+    app = directory / path if (path := spec["app"]["source"].get("path")) else None
+    objects, lock, is_signed = [resource], None, bool(signatures or spec.get("signatures"))
+
+    @contextlib.contextmanager
+    def collecting() -> Iterator[None]:
+        try:
+            yield
+        except Error as error:
+            problems.extend(error.problems if isinstance(error, readiness.NotReady) else [str(error)])
+
+    with collecting():
+        objects = server_data.packed(resource, directory)
+    if app is not None:
+        with collecting():
+            readiness.check(session, app, spec, is_pinned=_is_pinned(resource, signatures))
+        with contextlib.suppress(Error, OSError):  # the check has reported it
+            lock, is_signed = locks.of_directory(app), is_signed or bool(signature_files.of_app(app))
+    if not problems:
+        with collecting():
+            submission.objects += _with_app(session, objects, directory, signatures)
+    name = f"{metadata.get('namespace') or 'default'}/{metadata['name']}"
+    submission.candidates[name] = Candidate(spec, app, lock, is_signed)
+    submission.problems += problems
 
 
 def training_names(objects: Sequence[client.Object]) -> list[str]:

@@ -10,7 +10,7 @@ import contextlib
 import importlib.metadata
 import re
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -35,8 +35,17 @@ def place_of(spec: Mapping[str, Any]) -> locking.Place | None:
     return None if names_image else locking.Place.of_images()
 
 
+class NotReady(Refused):
+    """problems: each is a sentence with its next step."""
+
+    def __init__(self, subject: object, problems: Sequence[str]) -> None:
+        self.problems = list(dict.fromkeys(problems))
+        title = f"nothing was applied, because {subject} has {len(self.problems)} problems:"
+        super().__init__("\n- ".join([title, *self.problems]) if self.problems[1:] else problems[0])
+
+
 def check(session: Session, app: Path, spec: Mapping[str, Any], *, is_pinned: bool) -> None:
-    """Lock the app of a training if that is needed, and report all that is missing. Raises: Refused."""
+    """Lock the app of a training if that is needed, and report all that is missing. Raises: NotReady."""
     problems: list[str] = []
     place = place_of(spec)
     try:
@@ -59,13 +68,8 @@ def check(session: Session, app: Path, spec: Mapping[str, Any], *, is_pinned: bo
         on_clusters.config_map(packed, "app")
     except Error as error:
         problems.append(str(error))
-    problems = list(dict.fromkeys(problems))
-    if len(problems) > 1:
-        raise Refused(
-            "\n- ".join([f"nothing was applied, because {app} has {len(problems)} problems:", *problems])
-        )
     if problems:
-        raise Refused(problems[0])
+        raise NotReady(app, problems)
 
 
 def _unpacked_files(

@@ -3,23 +3,22 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from typing import Any
 
-from federation.kube import client
 from federation.kube.errors import KubernetesError
-from federation.models.training_view import KIND
 from hanse.session import kube_api
 from hanse.session.session import Session
 
 _COORDINATOR = "hanse-coordinator"
 
 
-async def warnings(session: Session, objects: Sequence[client.Object]) -> list[str]:
+async def warnings(session: Session, specs: Sequence[Mapping[str, Any]]) -> list[str]:
     """Return a sentence for each image that the hub's settings do not allow.
 
-    A user who may not read these settings gets none, and finds the same sentence in the training's status.
+    If these settings cannot be read, the sentence says that. The training's status has the hub's answer.
     """
-    servers = [manifest["spec"].get("server") or {} for manifest in objects if manifest["kind"] == KIND]
+    servers = [spec.get("server") or {} for spec in specs]
     if not (images := sorted({server["image"] for server in servers if server.get("image")})):
         return []
     from coordinator.hub import config  # other trainings do not wait for the hub's modules
@@ -33,7 +32,10 @@ async def warnings(session: Session, objects: Sequence[client.Object]) -> list[s
         written = json.loads(config_map["data"]["config.json"])["kubernetes"]
         settings = config.KubernetesConfig.model_validate(written).completed(variables, "")
     except (KubernetesError, LookupError, TypeError, ValueError):
-        return []
+        return [
+            f"not checked: whether the hub allows {', '.join(images)}, because its settings cannot be read; "
+            "the role hanse-clusters-view allows that"
+        ]
     allowed = prerequisites.ServerImages(settings.aggregator_image, settings.aggregator_images)
     why = allowed.why_not("Aggregators", "spec.server.image")
     return [f"the hub will refuse {image}. {why}" for image in images if not allowed.allows(image)]

@@ -99,7 +99,7 @@ async def _copying(
         yield lambda name: asyncio.to_thread(_download, f"{uri}/{name}", staging / name, key, source)
     else:
         async with reading_pod(api, namespace, claim[0], hub_namespace) as pod:
-            yield lambda name: _copy(api, namespace, pod, f"{claim[1]}/{name}", staging / name)
+            yield lambda name: copy_from_pod(api, namespace, pod, f"{claim[1]}/{name}", staging / name)
 
 
 async def _copy_files(staging: Path, copy: Callable[[str], Awaitable[None]]) -> None:
@@ -225,7 +225,7 @@ def _download(url: str, to: Path, key: model_store.Key, source: str) -> None:
         ) from error
 
 
-async def _copy(api: client.Client, namespace: str, pod: str, path: str, to: Path) -> None:
+async def copy_from_pod(api: client.Client, namespace: str, pod: str, path: str, to: Path) -> None:
     with _created(to) as stream:
         source = containers.output_of(api, namespace, pod, ("python3", "-c", _READ, path))
         async with contextlib.aclosing(source) as blocks:

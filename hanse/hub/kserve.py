@@ -28,7 +28,7 @@ async def manifest(session: Session, training: str, hub_namespace: str) -> clien
     platform = pods.Platform(assigns_users=await session.api.serves(pods.OPENSHIFT))
     settings = service_objects.Settings(platform, cluster_objects.AGGREGATOR_ACCOUNT, image, hub_namespace)
     try:
-        claim = served_models.store_of(chosen).claim
+        claim = served_models.store_of(chosen).claim or chosen.package_claim or ""
         one_node = await cluster_objects.is_for_one_node(session.api, namespace, claim)
         spec = service.ModelServiceSpec(model=served_model)
         plan = service_objects.Plan(namespace, name, "", spec, chosen, chosen.image or image, one_node)

@@ -7,23 +7,25 @@ The hub names a claim in the training's status. A temporary pod mounts it, and r
 from __future__ import annotations
 
 import asyncio
-import base64
+import concurrent.futures
 import dataclasses
 import json
 import secrets
-from collections.abc import Mapping, Sequence
+import threading
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, ParamSpec
 
 from coordinator.aggregator.packages import receiver
-from federation.api import conditions, meta, reasons, sentences
-from federation.apps import bundle, package_store
-from federation.apps import errors as app_errors
+from coordinator.hub.storage import package_claims
+from federation.api import conditions, reasons, sentences
+from federation.apps import bundle, contents, layout
 from federation.apps import lock as locks
 from federation.kube import client, containers, errors, object_watch
 from federation.models.training_view import KIND, Training
 from federation.runtime import pods as workload_pods
-from hanse.apps import cache, on_clusters
+from hanse.apps import blobs as app_blobs
+from hanse.apps import cache
 from hanse.hub import downloads
 from hanse.session import kube_api, pods
 from hanse.session.errors import Failed, Refused
@@ -34,34 +36,60 @@ STATUS_SECONDS = 60.0
 
 POD_SECONDS = 12 * 3600
 _BLOCK_BYTES = 1024 * 1024
+_P = ParamSpec("_P")
 
 
-async def upload(session: Session, objects: Sequence[client.Object]) -> None:
+async def upload(
+    session: Session,
+    objects: Sequence[client.Object],
+    apps: Mapping[str, Path] | None = None,
+    *,
+    all_processors: bool = False,
+) -> None:
     """Upload for each of the trainings, which have been applied. The blobs come from this machine's cache.
+
+    apps: the directories of the trainings' apps by NAMESPACE/NAME, for blobs that the cache lacks.
+    all_processors: also the wheels for a processor that neither the hub nor a selected cluster has reported.
 
     Raises: Refused, Failed, KubernetesError.
     """
     for training in (Training(manifest) for manifest in objects if manifest["kind"] == KIND):
         if not training.spec["app"].get("packages"):
             continue
-        app = await _packed_app(session.api, training)
+        app = await package_claims.packed_app(session.api, training)
         lock = None if app is None else locks.of_bundle(app)
         if app is None or lock is None or not lock.blobs:
             continue  # the status says what is wrong with the app
         if store := await _store_of(session.api, training, bundle.digest(app)):
-            await _upload(session, training, store, lock.blobs, cache.root() / "blobs")
+            of_hub, *others = store.get("processors") or lock.machines
+            # The aggregator starts when the wheels for its own processor are there, so these come last.
+            machines = [
+                *(name for name in (lock.machines if all_processors else others) if name != of_hub),
+                of_hub,
+            ]
+            wanted = contents.blobs_for(lock, machines)
+            if (directory := (apps or {}).get(training.full_name)) is not None:
+                await interruptibly(app_blobs.fetch, session, directory, wanted)
+            await _upload(session, training, store, wanted, cache.root() / "blobs")
 
 
-async def _packed_app(api: client.Client, training: Training) -> bytes | None:
-    source = training.spec["app"]["source"].get("configMap")
-    if source is None:
-        return None
-    config_map = await kube_api.absent_is_none(api.get("ConfigMap", source["name"], training.namespace))
-    packed = ((config_map or {}).get("binaryData") or {}).get(source.get("key", on_clusters.KEY))
-    return None if packed is None else base64.b64decode(packed)
+async def interruptibly(work: Callable[_P, object], *arguments: _P.args, **options: _P.kwargs) -> None:
+    """Run blocking work in a thread for which an interrupted command does not wait."""
+    outcome = concurrent.futures.Future[None]()
+    outcome.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            work(*arguments, **options)
+            outcome.set_result(None)
+        except BaseException as error:
+            outcome.set_exception(error)
+
+    threading.Thread(target=run, daemon=True).start()
+    await asyncio.wrap_future(outcome)
 
 
-async def _store_of(api: client.Client, training: Training, digest: str) -> Mapping[str, str] | None:
+async def _store_of(api: client.Client, training: Training, digest: str) -> Mapping[str, Any] | None:
     """Wait for `status.app.packageStore`. Return None if the training needs nothing any more."""
     why = "its coordinator does not run, or is too old to deliver packages"
     fields = f"metadata.name={training.name}"
@@ -78,6 +106,8 @@ async def _store_of(api: client.Client, training: Training, digest: str) -> Mapp
                 if app.get("digest") == digest and "packageStore" in app:
                     return dict(app["packageStore"])
                 if current.has_ended and not current.trains_again:
+                    if app.get("digest") == digest:  # an older coordinator has run it without them
+                        break
                     return None
                 accepted = conditions.get(current.status, reasons.TrainingCondition.ACCEPTED)
                 generation = present[training.name]["metadata"].get("generation")
@@ -90,26 +120,8 @@ async def _store_of(api: client.Client, training: Training, digest: str) -> Mapp
     raise Failed(f"{training.full_name} is applied, and the hub does not take its packages and files: {why}")
 
 
-async def _needed(api: client.Client, namespace: str) -> list[str] | None:
-    """Return the hashes that unfinished trainings need; None if that is not known for one of them."""
-    needed: set[str] = set()
-    for training in map(Training, (await api.list(KIND, namespace)).items):
-        status = training.status.get("app") or {}
-        if training.has_ended or (status and "packageStore" not in status):
-            continue
-        app = await _packed_app(api, training)
-        if status and (app is None or bundle.digest(app) != status["digest"]):
-            return None
-        try:
-            lock = None if app is None else locks.of_bundle(app)
-        except app_errors.AppError:
-            continue  # the hub does not run this app either
-        needed.update(blob.sha256 for blob in (() if lock is None else lock.blobs))
-    return sorted(needed)
-
-
 async def _upload(
-    session: Session, training: Training, store: Mapping[str, str], blobs: Sequence[locks.Blob], source: Path
+    session: Session, training: Training, store: Mapping[str, Any], blobs: Sequence[locks.Blob], source: Path
 ) -> None:
     api, namespace, place = session.api, training.namespace, f"claim {training.namespace}/{store['claim']}"
     claim = await kube_api.absent_is_none(api.get("PersistentVolumeClaim", store["claim"], namespace))
@@ -122,7 +134,7 @@ async def _upload(
     pod = downloads.reader(
         name, namespace, store["claim"], store["image"], platform, writes_seconds=POD_SECONDS
     )
-    directory = f"{downloads.MOUNT}/{package_store.ON_MODELS_CLAIM}"
+    directory = f"{downloads.MOUNT}/{layout.ON_MODELS_CLAIM}"
     command = ("python3", "-P", "-m", receiver.__name__, directory)
     try:
         async with (
@@ -131,8 +143,8 @@ async def _upload(
         ):
             order = {
                 "blobs": [dataclasses.asdict(blob) for blob in blobs],
-                "needed": await _needed(api, namespace),
-                "limitBytes": int(meta.quantity(claim["spec"]["resources"]["requests"]["storage"])) // 2,
+                "needed": await package_claims.needed(api, namespace),
+                "limitBytes": package_claims.limit_bytes(claim),
             }
             await conversation.send(f"{json.dumps(order)}\n".encode())
             offsets = (await _answer(conversation, place))["offsets"]

@@ -1,4 +1,4 @@
-"""Applies a packed training on a hub."""
+"""Checks a packed training against a hub, and applies it there."""
 
 from __future__ import annotations
 
@@ -6,19 +6,62 @@ import contextlib
 from collections.abc import Sequence
 
 from federation.api.training import CREATOR_ANNOTATION
+from federation.apps import contents
 from federation.kube import client, errors
 from federation.models.training_view import KIND
-from hanse.hub import allowed_images, package_uploads
+from hanse.apps import blobs, packing, readiness
+from hanse.hub import allowed_images, owners_rules, package_uploads
 from hanse.session import kube_api, users
-from hanse.session.errors import Refused
+from hanse.session.errors import Error, Refused
 from hanse.session.session import Session
 
 
-async def send(session: Session, objects: Sequence[client.Object], *, dry_run: bool = False) -> None:
-    """Apply the objects, and upload what their apps bring. Raises: Refused, Failed, KubernetesError."""
-    for warning in await allowed_images.warnings(session, objects):
+def check(
+    session: Session, submission: packing.Submission, subject: object, *, asks_hub: bool = True
+) -> None:
+    """Refuse a submission with problems. First report what hub and owners will refuse, as `send` would.
+
+    subject: the manifest, for the message. Raises: NotReady.
+    """
+    if not submission.problems:
+        return
+    if asks_hub:
+        with contextlib.suppress(Error, errors.KubernetesError):  # the problems matter more
+            session.run(_warn, submission)
+    raise readiness.NotReady(subject, submission.problems)
+
+
+async def _warn(session: Session, submission: packing.Submission) -> Sequence[client.Object]:
+    """Report what hub and owners will refuse. Return the clusters, if the user may list them."""
+    trainings = submission.candidates.values()
+    for warning in await allowed_images.warnings(session, [training.spec for training in trainings]):
         session.note(warning)
+    try:
+        edge_clusters = (await session.api.list("EdgeCluster")).items
+    except (errors.Forbidden, errors.NotFound):
+        edge_clusters = None
+    for name, training in submission.candidates.items():
+        for warning in owners_rules.warnings(edge_clusters, training):
+            session.note(f"{name}: {warning}" if len(trainings) > 1 else warning)
+    return edge_clusters or ()
+
+
+def _fetch(session: Session, training: packing.Candidate, edge_clusters: Sequence[client.Object]) -> None:
+    """Bring what the clusters need into this machine's cache, so that a missing wheel stops the command."""
+    if training.app is not None and (lock := training.lock) is not None:
+        processors = set(map(owners_rules.processor_of, owners_rules.selected(edge_clusters, training)))
+        machines = processors.intersection(lock.machines) or lock.machines[:1]
+        blobs.fetch(session, training.app, contents.blobs_for(lock, sorted(machines)))
+
+
+async def send(
+    session: Session, submission: packing.Submission, *, dry_run: bool = False, all_processors: bool = False
+) -> None:
+    """Apply the objects, and upload what their apps bring. Raises: Refused, Failed, KubernetesError."""
+    objects, edge_clusters = submission.objects, await _warn(session, submission)
     if not dry_run:
+        for training in submission.candidates.values():
+            await package_uploads.interruptibly(_fetch, session, training, edge_clusters)
         await create_namespaces(session, objects)
         for manifest in objects:
             if manifest["kind"] == KIND:  # one that is refused shall not have changed its app
@@ -26,7 +69,8 @@ async def send(session: Session, objects: Sequence[client.Object], *, dry_run: b
     for manifest in objects:
         await _apply(session, manifest, dry_run=dry_run)
     if not dry_run:
-        await package_uploads.upload(session, objects)
+        apps = {name: training.app for name, training in submission.candidates.items() if training.app}
+        await package_uploads.upload(session, objects, apps, all_processors=all_processors)
 
 
 async def visible_namespaces(session: Session) -> list[str]:

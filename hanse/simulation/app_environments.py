@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import platform
 from collections.abc import Iterator
 from pathlib import Path
 
+from federation.apps import contents
 from federation.apps import lock as locks
 from federation.apps.errors import AppError
 from hanse.apps import blobs, environments, locking, readiness, stock_images
 from hanse.session.errors import SimulationError
 from hanse.session.session import Session
 from hanse.simulation.local import scenario
+
+_LAB_PROCESSOR = platform.machine().replace("arm64", "aarch64")  # a Mac has the first name
 
 
 def lock(session: Session, plan: scenario.Scenario, *, on_clusters: bool = False) -> None:
@@ -26,7 +30,7 @@ def lock(session: Session, plan: scenario.Scenario, *, on_clusters: bool = False
     try:
         locking.ensure(session, app, place, is_pinned=bool(spec.app.digest or spec.signatures))
         if on_clusters and (locked := locks.of_directory(app)) is not None:
-            blobs.fetch(session, app, locked.blobs)  # for the upload to the lab's hub
+            blobs.fetch(session, app, contents.blobs_for(locked, [_LAB_PROCESSOR]))  # for the upload
     except AppError as error:
         raise SimulationError(f"{plan.title}: {error}") from error
 

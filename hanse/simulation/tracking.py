@@ -16,6 +16,7 @@ from typing import Any
 from coordinator.tracker import export, mlflow_client, run_files, wandb_export
 from federation.api.training import TRACKER_PATTERN
 from federation.models.training_view import Training
+from hanse.apps import cache
 from hanse.results import earlier_runs, live_status, records
 from hanse.results.outcomes import REPORT_FILE
 from hanse.session import suggestions
@@ -104,7 +105,7 @@ async def _export(results: Path, url: str, configuration: Mapping[str, Any]) -> 
         record.training.full_name, named.get("experiment"), named.get("registeredModel")
     )
     async with mlflow_client.connect(url, _credentials()) as client:
-        return await export.export(client, target, record, results, configuration)
+        return await export.export(client, target, record, results, configuration, cache.root() / "blobs")
 
 
 def _credentials() -> dict[str, str]:

@@ -180,7 +180,7 @@ class Scene:
         return (await self.api.list("Job", self.namespace)).items
 
     @contextlib.asynccontextmanager
-    async def agent(self, leader: hub.Coordinator) -> AsyncIterator[running_hub.Agent]:
+    async def agent(self, leader: hub.Coordinator, processor: str = "") -> AsyncIterator[running_hub.Agent]:
         """An edge agent's session, with a certificate of the hub's own CA."""
         identity = identities.ClusterIdentity("hanse.local", self.cluster)
         path = self.directory / f"agent-{next(_numbers)}"
@@ -188,7 +188,7 @@ class Scene:
         own = credentials.CredentialDirectory(path)
         async with own.channel(leader.control_address, "coordinator.hanse.local") as channel:
             agent = running_hub.Agent(channel)
-            await agent.hello()
+            await agent.hello(installs_packages=bool(processor), processor=processor)
             await agent.offer("heart")
             yield agent
             agent.call.cancel()

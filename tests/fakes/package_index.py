@@ -18,13 +18,19 @@ from tests.fakes import wheels
 
 @dataclasses.dataclass
 class Index:
-    """cuts: how many of the next downloads end in the middle. login: `user:password`, if it asks for one."""
+    """cuts: how many of the next downloads end in the middle. login: `user:password`, if it asks for one.
+
+    moved_to: the address of another index, to which it redirects downloads.
+    logins: the header Authorization of each request.
+    """
 
     address: str = ""
     files: dict[str, bytes] = dataclasses.field(default_factory=dict)
     downloads: list[str] = dataclasses.field(default_factory=list)
     cuts: int = 0
     login: str = ""
+    moved_to: str = ""
+    logins: list[str | None] = dataclasses.field(default_factory=list)
 
     def add(self, *arguments: Any, **options: Any) -> None:
         """Add a wheel: see `wheels.wheel`."""
@@ -79,7 +85,12 @@ def running() -> Iterator[Index]:
             password = f"Basic {base64.b64encode(index.login.encode()).decode()}"
             if index.login and self.headers["Authorization"] != password:
                 status, content = 401, b""
+            index.logins.append(self.headers["Authorization"])
+            if status == 200 and kind == "files" and index.moved_to:
+                status, content = 302, b""
             self.send_response(status)
+            if status == 302:
+                self.send_header("Location", f"http://{index.moved_to}{self.path}")
             self.send_header("Content-Type", "text/html")
             self.send_header("Content-Length", str(len(content)))
             self.send_header("Cache-Control", "no-store")

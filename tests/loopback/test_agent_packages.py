@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import contextlib
+import copy
+import json
 import pathlib
 import textwrap
 from collections.abc import Callable
@@ -11,12 +14,13 @@ from typing import Any
 
 import pytest
 
-from edge_agent.agent.clients import package_pods
+from edge_agent.agent.clients import environment_mounts
 from edge_agent.packages import order as orders
+from federation.api import kept_models
 from federation.apps import bundle
 from federation.apps import lock as locks
 from federation.kube import errors
-from federation.runtime import port
+from federation.runtime import pods, port
 from federation.wire import hanse_pb2
 from tests.fakes import kubernetes_edge, wheels
 from tests.fakes.kubernetes_edge import Agent, Cluster, container
@@ -99,9 +103,66 @@ async def test_a_later_training_with_the_same_lock_needs_no_pod_until_the_claim_
         next_training("second")
         await cluster.until("Pod", mounts_it("second"), kubernetes_edge.CLIENTS)  # nobody has ended a pod
 
-        claim = ("PersistentVolumeClaim", package_pods.CLAIM, cluster.namespace)
+        claim = ("PersistentVolumeClaim", environment_mounts.CLAIM, cluster.namespace)
         await cluster.api.delete(*claim)
         with contextlib.suppress(errors.NotFound):
             await cluster.api.patch(*claim, {"metadata": {"finalizers": None}})
         next_training("third")
         await cluster.until("Pod", lambda pod: pod["metadata"]["name"] != first["metadata"]["name"], FETCHING)
+
+
+async def test_a_model_server_gets_the_environment_of_its_evaluation_while_the_owner_allows_it(
+    cluster: Cluster, agent: Agent, assignment: hanse_pb2.Assignment
+) -> None:
+    async def allow(**limits: object) -> None:
+        rules = [{"name": "cardiology-only", "serve": "Allow", **limits}]
+        await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": rules})
+
+    async def hear(state: str) -> hanse_pb2.ServingStatus:
+        while (status := await agent.hub.hear("serving")).state != state:
+            pass
+        return status
+
+    async def order_of_the_next_pod() -> tuple[dict[str, Any], dict[str, Any]]:
+        pod = await cluster.until("Pod", bool, FETCHING)
+        files = await cluster.api.get("Secret", pods.files_name(pods.workload_name(pod)), cluster.namespace)
+        return pod, json.loads(base64.b64decode(files["data"]["order.json"]))
+
+    model = hanse_pb2.ServedModel(
+        namespace="cardiology", name="heart", training="hospitals", version="20", dataset="heart-disease",
+        app_digest=agent.hub.app.digest, minimum_replicas=1, maximum_replicas=1,
+    )  # fmt: skip
+    evaluation = copy.deepcopy(assignment)
+    evaluation.uid, evaluation.name = "u-20", "heart-20"
+    evaluation.evaluates.CopyFrom(
+        hanse_pb2.EvaluatedModel(service="heart", training="hospitals", version="20")
+    )
+    await allow()
+    async with agent.working():
+        agent.hub.to_say.put_nowait(hanse_pb2.HubMessage(served=hanse_pb2.ServedModels(models=[model])))
+        await hear("WaitingForModel")
+        agent.hub.want(evaluation)
+        fetching, order = await order_of_the_next_pod()
+        assert order["is_complete"]
+        await end(cluster, fetching, 0, orders.BUILT, KEY)
+        client = await cluster.pod()
+        await cluster.runs(client)
+        await agent.hub.hear_state("RUNNING")
+        report = {
+            "metric": "",
+            "value": "nan",
+            "beside": "",
+            "beside_value": "nan",
+            "stored": ["hospitals.20"],
+        }
+        state = {
+            "terminated": {"exitCode": 0, "reason": "Completed", "message": kept_models.to_words(report)}
+        }
+        await cluster.say(client, phase="Succeeded", containerStatuses=[container(state)])
+
+        (server,) = (await cluster.until("Deployment", bool))["spec"]["template"]["spec"]["containers"]
+        assert [m["readOnly"] for m in server["volumeMounts"] if m.get("subPath", "").endswith(KEY)] == [True]
+        agent.hub.want(assignment)
+        assert (await order_of_the_next_pod())[1]["needed"] == [KEY]
+        await allow(packages={"names": []})
+        assert "does not allow the packages brought" in (await hear("Refused")).message

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import dataclasses
 import json
 import random
@@ -12,18 +13,20 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
 
 from coordinator.aggregator import final_report
 from coordinator.aggregator.packages import preparation, receiver, sending
-from edge_agent.packages import fetching, probe
+from edge_agent.packages import fetching
 from edge_agent.packages import order as orders
-from federation.apps import bundle, contents, package_store
+from federation.api import package_indexes
+from federation.apps import bundle, contents, image_probe, layout, package_store
 from federation.apps import lock as locks
 from federation.wire import denials
 from tests.chaos import proxy as proxies
+from tests.fakes import disks, http_proxy, package_index, stored_models, wheels
 from tests.fakes import exchange as fakes
-from tests.fakes import wheels
 from tests.process import federations
 
 proxy = fakes.proxy
@@ -72,7 +75,7 @@ def federation(app: App, tmp_path: Path) -> Iterator[fakes.Federation]:
 
 def order_of(app: App, federation: fakes.Federation, address: str, cluster: str = "zurich") -> orders.Order:
     place = federation.directory
-    image = probe.Image.here().model_copy(update={"packages": {"in-the-image": "1.0"}})
+    image = image_probe.Image.here().model_copy(update={"packages": {"in-the-image": "1.0"}})
     (place / "image.json").write_text(image.model_dump_json())
     return orders.Order(
         store=place / "edge",
@@ -157,7 +160,14 @@ def test_an_upload_that_cannot_fit_does_not_begin(tmp_path: Path) -> None:
 
 def test_an_aggregator_waits_for_a_missing_blob_with_a_sentence(app: App, tmp_path: Path) -> None:
     arguments = [
-        *("--store", str(app.hub.directory), "--lock", str(app.directory), "--uid", "uid-1"),
+        *(
+            "--store",
+            str(app.hub.directory),
+            "--lock",
+            str(app.directory / locks.FILE),
+            "--link",
+            str(tmp_path / "link"),
+        ),
         *("--upload-seconds", "0", "--last-words", str(tmp_path / "last-words")),
     ]
     app.hub.path(app.table).unlink()
@@ -165,4 +175,111 @@ def test_an_aggregator_waits_for_a_missing_blob_with_a_sentence(app: App, tmp_pa
     assert "the hub lacks" in (words := (tmp_path / "last-words").read_text()) and "table.bin" in words
     app.hub.path(app.table).write_bytes(TABLE)
     assert preparation.main(arguments) == 0
-    assert (app.hub.directory / preparation.LINKS / "uid-1" / "files" / "table.bin").read_bytes() == TABLE
+    assert (tmp_path / "link" / "files" / "table.bin").read_bytes() == TABLE
+
+
+def test_an_aggregator_does_not_wait_for_the_wheels_of_another_processor(app: App) -> None:
+    image = image_probe.Image.here()
+    (other,) = set(locks.MACHINES) - {image.machine}
+    absent = locks.Blob(f"compiled-1.0-py3-none-manylinux2014_{other}.whl", "0" * 64, 10)
+    own = wheels.blob(
+        app.hub.directory / package_store.BLOBS,
+        *wheels.wheel("compiled", tag=f"py3-none-manylinux2014_{image.machine}"),
+    )
+    lock = dataclasses.replace(
+        app.lock, packages=(locks.Package("compiled", "1.0", locks.MACHINES, (absent, own)),)
+    )
+    assert list(preparation.for_aggregator(app.hub, lock, image, 0.0).rglob("compiled/__init__.py"))
+
+
+def test_a_model_server_gets_an_environment_for_its_image_that_stays_while_its_service_exists(
+    app: App, tmp_path: Path
+) -> None:
+    model = stored_models.store(tmp_path / "model", {"weights": np.zeros(1)}, app=app.directory)
+    subprocess.run([sys.executable, *layout.probe_command(tmp_path / "image.json")[1:]], check=True)
+    link, user = tmp_path / "link", layout.user_of("heart")
+    arguments = [
+        *("--store", str(app.hub.directory), "--model", str(model), "--user", user, "--link", str(link)),
+        *("--image", str(tmp_path / "image.json"), "--last-words", str(tmp_path / "last-words")),
+    ]
+    assert preparation.main(arguments) == 0
+
+    app.hub.shrink(0, [user])
+    assert preparation.main(arguments) == 0 and (link / "files" / "table.bin").read_bytes() == TABLE
+    app.hub.shrink(0, [])
+    assert not link.exists() and preparation.main(arguments) == final_report.NO_PACKAGES
+    words = (tmp_path / "last-words").read_text()
+    assert words.startswith("the hub lacks") and "`hanse apply`" in words
+
+
+def test_the_environment_of_an_evaluation_does_not_depend_on_the_image(
+    app: App, federation: fakes.Federation
+) -> None:
+    order = order_of(app, federation, federation.address).model_copy(update={"is_complete": True})
+    built = order.store / package_store.ENVIRONMENTS / fetching.build(order)
+    assert {path.parent.name for path in built.rglob("__init__.py")} == {"brought", "in_the_image"}
+
+
+def test_a_mirror_gives_the_wheels_and_the_hub_only_what_the_owner_allows(
+    app: App, federation: fakes.Federation
+) -> None:
+    with package_index.running() as mirror:
+        mirrors = (package_indexes.Index(url=f"http://{mirror.address}/simple"),)
+        order = order_of(app, federation, federation.address).model_copy(update={"mirrors": mirrors})
+        with pytest.raises(fetching.NotBuilt, match=r"the mirror does not have it.*ask its owner") as raised:
+            fetching.build(order)
+        assert raised.value.may_retry and "127.0.0.1" not in str(raised.value)
+        assert fetching.build(order.model_copy(update={"falls_back": True, "store": order.store / "other"}))
+
+        mirror.add("brought")
+        app.hub.path(app.lock.packages[0].wheels[0]).unlink()
+        built = order.store / package_store.ENVIRONMENTS / fetching.build(order)
+    assert mirror.downloads == ["brought-1.0-py3-none-any.whl"]
+    assert (built / "files" / "table.bin").read_bytes() == TABLE
+
+
+async def test_an_edge_behind_a_proxy_with_a_login_gets_its_packages(
+    app: App, federation: fakes.Federation
+) -> None:
+    way_out = http_proxy.Proxy(federation.address)
+    async with way_out.serving():
+        order = order_of(app, federation, http_proxy.NAME).model_copy(update={"proxy": way_out.url()})
+        (file := federation.directory / "order.json").write_text(order.model_dump_json())
+        pod = await asyncio.create_subprocess_exec(sys.executable, "-m", "edge_agent.packages", file)
+        assert await pod.wait() == 0, order.termination_log.read_text()
+    assert way_out.asked == [http_proxy.NAME]
+
+
+def test_a_full_disk_at_an_edge_costs_no_byte_and_unneeded_entries_make_room(
+    app: App, federation: fakes.Federation, proxy: proxies.Proxy, tmp_path: Path
+) -> None:
+    with disks.mounted(tmp_path, 20) as disk:  # for the table and its copy
+        order = order_of(app, federation, proxy.address).model_copy(update={"store": disk.path})
+        other = wheels.blob(disk.path / package_store.BLOBS, "other.bin", bytes(9_000_000))
+        with pytest.raises(fetching.NotBuilt, match="is full; its owner must enlarge it") as raised:
+            fetching.build(order.model_copy(update={"needed": (other.sha256,)}))
+        assert raised.value.may_retry and package_store.Store(disk.path).has(other)
+
+        built = disk.path / package_store.ENVIRONMENTS / fetching.build(order)
+        assert (built / "files" / "table.bin").read_bytes() == TABLE
+    assert proxy.carried["downward"] < 1.1 * len(TABLE)
+
+
+def test_a_full_disk_at_the_hub_gives_one_sentence_to_the_upload_and_to_the_aggregator(
+    app: App, tmp_path: Path
+) -> None:
+    app.write(dataclasses.replace(app.lock, packages=()))
+    with disks.mounted(tmp_path, 20) as disk:
+        arguments = [
+            *("--store", str(disk.path / "store"), "--lock", str(app.directory / locks.FILE)),
+            *("--link", str(tmp_path / "link"), "--last-words", str(tmp_path / "last-words")),
+        ]
+        disk.fill()
+        assert "enlarge the claim" in receive(disk.path / "store", [app.table], TABLE)[-1]["error"]
+        disk.make_room()
+        assert receive(disk.path / "store", [app.table], TABLE)[-1] == {"stored": 1}
+        disk.fill()
+        assert preparation.main(arguments) == final_report.NO_ROOM
+        assert "the claim is full" in (tmp_path / "last-words").read_text()
+        disk.make_room()
+        assert preparation.main(arguments) == 0

@@ -8,10 +8,13 @@ import subprocess
 import sys
 from pathlib import Path
 
+import numpy as np
 import pytest
 
+from federation.apps import lock as locks
 from federation.models import round_history
-from tests.fakes import mlflow
+from tests.fakes import mlflow, stored_models, wheels
+from tests.process import federations
 
 ENDED = {
     "metadata": {"name": "hospitals", "namespace": "cardiology", "uid": "uid-1"},
@@ -25,7 +28,7 @@ ENDED = {
 }
 
 
-def run(place: Path, url: str) -> tuple[int, dict[str, str]]:
+def run(place: Path, url: str, **more: object) -> tuple[int, dict[str, str]]:
     """Run it, and return its exit status and its last words."""
     settings = {
         "url": url,
@@ -36,6 +39,7 @@ def run(place: Path, url: str) -> tuple[int, dict[str, str]]:
         "work_directory": str(place / "work"),
         "termination_log": str(place / "log"),
         "of_a_newer_hub": True,
+        **more,
     }
     (place / "tracker.json").write_text(json.dumps(settings))
     command = [sys.executable, "-m", "coordinator.tracker", "--config", str(place / "tracker.json")]
@@ -70,3 +74,20 @@ def test_a_job_logs_the_history_that_the_hub_has_stored(tmp_path: Path) -> None:
         status, words = run(tmp_path, server.url)
         assert (status, words["reason"]) == (1, "TrackerUnreachable")
         assert "cannot be reached" in words["message"]
+
+
+@pytest.mark.slow
+def test_a_model_is_logged_with_its_declared_files_and_a_note_names_what_it_lacks(tmp_path: Path) -> None:
+    app, blobs = tmp_path / "app", tmp_path / "blobs"
+    for directory in (app, tmp_path / "secret"):
+        directory.mkdir()
+    (app / "pyproject.toml").write_text(federations.PYPROJECT + '[tool.hanse]\npredictor = "tiny:load"\n')
+    files = (wheels.blob(blobs, "data/table.bin", b"1"), locks.Blob("removed.bin", "5c" * 32, 1))
+    pretrained = locks.Model("ours/base", "main", "ab" * 20, ())
+    (app / locks.FILE).write_bytes(locks.dump(locks.Lock("3.11", locks.MACHINES, (), files, (pretrained,))))
+    model = stored_models.store(tmp_path / "model", {"weights": np.zeros(1)}, app=app)
+    with mlflow.serve() as server:
+        status, words = run(tmp_path, server.url, model_url=f"file://{model}", blobs=str(blobs))
+        logged = {name.partition("/model/")[2]: content for name, content in server.files.items()}
+    assert status == 0 and logged["declared-files/data/table.bin"] == b"1"
+    assert "removed.bin" in words["message"] and "ours/base (commit abab" in words["message"]

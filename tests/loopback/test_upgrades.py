@@ -14,7 +14,7 @@ from edge_agent.agent import gate_claim
 from federation.kube import client
 from federation.system import version
 from tests.cluster import labs
-from tests.fakes import controlplane, earlier_releases, helm, kubectl
+from tests.fakes import apps, controlplane, earlier_releases, helm, kubectl, package_index, terminal
 from tests.fakes.earlier_releases import FIRST, ROOT, WITH_CHARTS
 from tools import releasing
 
@@ -199,3 +199,30 @@ def test_deleting_an_install_file_keeps_namespace_and_definitions(cluster: labs.
         assert not cluster.get("deployments", "-n", namespace)
         assert cluster.get("namespace", namespace)["status"]["phase"] == "Active"
         assert cluster.kubectl("get", "crds", "-o=name") == definitions
+
+
+def test_a_hub_of_0_2_gets_nothing_of_an_app_that_brings_files(
+    cluster: labs.Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    source = earlier_releases.checkout(earlier_releases.WITH_GATES, tmp_path, "crds")
+    for crd in (source / "crds").glob("hanse.dev_*.yaml"):
+        cluster.kubectl("apply", "--server-side", "-f", str(crd))
+    cluster.kubectl("wait", "--for=condition=Established", "crd", "--all")
+    app = apps.write(tmp_path / "app")
+    (app / "table.bin").write_bytes(b"1")
+    with (app / "pyproject.toml").open("a") as project:
+        project.write('\n[tool.hanse]\nfiles = ["table.bin"]\n')
+    training = resource(
+        "hanse.dev/v1alpha1",
+        "FederatedTraining",
+        "study",
+        {"app": {"source": {"path": "app"}}, "dataset": "heart"},
+    )
+    (tmp_path / "training.yaml").write_text(json.dumps(training))
+    with package_index.running() as index:
+        for name, value in index.variables(tmp_path / "cache").items():
+            monkeypatch.setenv(name, value)
+        done = terminal.Terminal(cluster.kubeconfig).hanse("apply", str(tmp_path), "--yes", "--no-watch")
+
+    assert done.exit_code and "this hub is too old to deliver them" in done.output, done.output
+    assert "study" not in cluster.kubectl("get", "configmaps,federatedtrainings", "-n", "hanse")

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -18,7 +20,7 @@ from federation.apps import environment
 from hanse.apps import environments, locking
 from hanse.session.session import Session
 from tests.fakes import linear_model, package_index
-from tests.process import conftest, running
+from tests.process import conftest, federations, running
 
 pytestmark = pytest.mark.process
 
@@ -89,6 +91,37 @@ def test_other_ways_to_simulate(
 
     assert run.process.returncode == 0, run.diagnostics()
     assert "not compared" not in run.stderr
+
+
+@pytest.mark.full
+def test_a_resumed_run_has_its_packages_also_after_the_cache_was_deleted(
+    tmp_path: Path, variables: dict[str, str], start: conftest.Starter
+) -> None:
+    hold, held = tmp_path / "hold", tmp_path / "held"
+    hold.touch()
+    waits = f"    while number == 2 and os.path.exists({str(hold)!r}):\n"
+    waits += f"        pathlib.Path({str(held)!r}).touch()\n        time.sleep(0.1)\n"
+    scenario = federations.SimulationFiles(
+        federations.honest(1),
+        {"clusters": {"minimum": 1}},
+        server_app=f"import survival\n{federations.SERVER_APP}",
+        client_app="import survival\n"
+        + federations.CLIENT_APP.replace("    examples = 10\n", f"{waits}    examples = 10\n"),
+        pyproject=federations.PYPROJECT.replace('"flwr>=1.22", "numpy>=1.26"', '"survival"'),
+    ).write(tmp_path / "scenario")
+    user = {**variables, "XDG_STATE_HOME": str(tmp_path / "user-state")}
+    first = start("simulate", scenario, "--keep", tmp_path / "run", environment=user)
+    first.until(held.exists, "the second round")
+    first.signal(signal.SIGINT)
+    assert first.wait() == 130, first.diagnostics()
+    hold.unlink()
+    shutil.rmtree(tmp_path / "cache" / "hanse" / "apps")
+
+    second = start("simulate", tmp_path / "run", "--resume", environment=user)
+
+    assert second.wait() == 0, second.diagnostics()
+    card = json.loads((tmp_path / "run/card.json").read_text())
+    assert (card["round"], card["packages"]) == (2, {"survival": "1.0"})
 
 
 @pytest.mark.full

@@ -67,9 +67,11 @@ spec:
               publish:
                 description: 'publish specifies what the hub shows of these rules. Summary, the default: what may
                   leave, and the kinds of conditions, without the trainings, apps, keys, images and hours that they
-                  name. No default. One of Summary, Nothing. May change at any time.'
+                  name. Requirements: also the allowed images and packages, so that `hanse apply` can check them.
+                  No default. One of Summary, Requirements, Nothing. May change at any time.'
                 enum:
                 - Summary
+                - Requirements
                 - Nothing
                 type: string
                 nullable: true

@@ -28,3 +28,11 @@ rules:
   - hanse-coordinator
   verbs:
   - get
+- apiGroups:
+  - ''
+  resources:
+  - configmaps
+  resourceNames:
+  - hanse-coordinator
+  verbs:
+  - get

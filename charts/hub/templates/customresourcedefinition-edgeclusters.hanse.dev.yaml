@@ -198,6 +198,54 @@ spec:
                       maxItems: 8
                       type: array
                       x-kubernetes-list-type: atomic
+                    requirements:
+                      description: requirements has an entry for each published rule that allows trainings. At most
+                        8 items. Set by the hub.
+                      items:
+                        properties:
+                          signature:
+                            description: signature is true if the app must be signed. Set by the hub.
+                            type: boolean
+                          ownImage:
+                            description: ownImage is true if clients run in the edge's image only. Set by the hub.
+                            type: boolean
+                          images:
+                            description: images are patterns of the allowed images. At most 64 items. Set by the
+                              hub.
+                            items:
+                              maxLength: 256
+                              type: string
+                            maxItems: 64
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          packageNames:
+                            description: packageNames are patterns of the allowed packages. At most 64 items. Set
+                              by the hub.
+                            items:
+                              maxLength: 256
+                              type: string
+                            maxItems: 64
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          packageBytes:
+                            description: packageBytes is the limit for wheels and files; 0 forbids them. Set by
+                              the hub.
+                            maximum: 4611686018427387904
+                            minimum: 0
+                            type: integer
+                            format: int64
+                          hidesImages:
+                            description: hidesImages is true if the rule lists images and does not publish them.
+                              Set by the hub.
+                            type: boolean
+                          hidesPackages:
+                            description: hidesPackages is true if the rule limits packages and does not publish
+                              how. Set by the hub.
+                            type: boolean
+                        type: object
+                      maxItems: 8
+                      type: array
+                      x-kubernetes-list-type: atomic
                     schemaDigest:
                       description: schemaDigest is the digest of the data's schema, if the owner declares it. At
                         most 71 characters. Set by the hub.
@@ -243,6 +291,11 @@ spec:
                       Set by the hub.
                     default: false
                     type: boolean
+                  processor:
+                    description: processor is that of its clients, such as x86_64; absent if it cannot install packages.
+                      At most 128 characters. Set by the hub.
+                    maxLength: 128
+                    type: string
                 required:
                 - version
                 type: object

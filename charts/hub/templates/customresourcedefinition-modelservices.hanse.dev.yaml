@@ -586,6 +586,11 @@ spec:
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
+                  packageClaim:
+                    description: packageClaim is the claim with its app's wheels and files, if the app brings any.
+                      At most 256 characters. Set by the hub.
+                    maxLength: 256
+                    type: string
                   metrics:
                     description: metrics are its evaluation metrics by name, as decimal numbers. At most 64 entries.
                       Set by the hub.
@@ -665,6 +670,11 @@ spec:
                       by the hub.
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
+                    type: string
+                  packageClaim:
+                    description: packageClaim is the claim with its app's wheels and files, if the app brings any.
+                      At most 256 characters. Set by the hub.
+                    maxLength: 256
                     type: string
                   metrics:
                     description: metrics are its evaluation metrics by name, as decimal numbers. At most 64 entries.

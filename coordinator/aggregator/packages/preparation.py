@@ -1,14 +1,14 @@
-"""Builds the environment of an aggregator before it starts, in an init container with its image.
+"""Builds the environment of an aggregator or a model server before it starts, in an init container.
 
-The coordinator does not know what that image lacks, and so not the environment's key. It names a link, which
-this program points at the environment.
+That container has the hub's own image, and is the only one of its pod that can write to the store. The
+coordinator does not know what the pod's image lacks, and so not the environment's key. It names a link in a
+volume of the pod, which this program points at the environment.
 """
 
 from __future__ import annotations
 
 import argparse
 import contextlib
-import os
 import pathlib
 import sys
 import time
@@ -16,40 +16,58 @@ from collections.abc import Sequence
 
 from coordinator.aggregator import final_report
 from federation.api import reasons, sentences
-from federation.apps import bundle, contents, errors, package_store
+from federation.apps import bundle, contents, errors, image_probe, package_store
 from federation.apps import lock as locks
 from federation.runtime import port
 from federation.system import durable, lifeline
 
-LINKS = "trainings"
-"""The directory of a store with a link for each training, named by its uid."""
-
 UPLOAD_SECONDS = 15.0
 """How long to wait for the next bytes of an upload. `hanse apply` creates the training first."""
 
-
-def prepare(store: package_store.Store, lock: locks.Lock, uid: str, upload_seconds: float) -> None:
-    """Raises: UnfitLock, InvalidBlob, OSError."""
-    needed = contents.choose(lock, contents.Target.here(), contents.installed())
-    _await_upload(store, lock.blobs, upload_seconds)  # all of them, because edges may need others
-    built = store.environment(needed.key)
-    if built is None:
-        with store.locked():
-            if damaged := store.lacking(needed.blobs):
-                raise errors.InvalidBlob(f"{bundle.shown(damaged[0].name)} had another hash, and was removed")
-            built = store.build(needed)
-    link = store.directory / LINKS / uid
-    link.parent.mkdir(exist_ok=True)
-    for old in link.parent.iterdir():
-        if old == link or not old.exists():
-            old.unlink(missing_ok=True)
-    link.symlink_to(os.path.relpath(built, link.parent))
+_SERVED_AGAIN = "run `hanse apply` with the app that trained this model, which uploads what is missing"
 
 
-def _await_upload(store: package_store.Store, blobs: Sequence[locks.Blob], seconds: float) -> None:
+def for_aggregator(
+    store: package_store.Store, lock: locks.Lock, image: image_probe.Image, upload_seconds: float
+) -> pathlib.Path:
+    """Return the environment. Raises: UnfitLock, InvalidBlob, OSError."""
+    needed = contents.choose(lock, image.target, image.packages)
+    # Edges may lack what this image has. Wheels for other processors are uploaded before these.
+    awaited = locks.distinct([*needed.blobs, *contents.blobs_for(lock, [image.machine])])
+    _await_upload(store, lock, awaited, upload_seconds)
+    return _built(store, needed)
+
+
+def for_model(
+    store: package_store.Store, model: pathlib.Path, image: image_probe.Image, user: str
+) -> pathlib.Path:
+    """Return the environment, which is empty for a model without a lock. Raises: AppError, OSError."""
+    from federation.models import stored_models  # an aggregator does not wait for numpy
+
+    app = model / stored_models.APP
+    lock = (locks.of_bundle(app.read_bytes()) if app.is_file() else None) or locks.Lock(image.python, ())
+    needed = contents.choose(lock, image.target, image.packages)
+    store.pin(user, needed.key)
+    if store.environment(needed.key) is None:
+        _await_upload(store, lock, needed.blobs, 0.0)
+    return _built(store, needed)
+
+
+def _built(store: package_store.Store, needed: contents.Contents) -> pathlib.Path:
+    if (built := store.environment(needed.key)) is not None:
+        return built
+    with store.locked():
+        if damaged := store.lacking(needed.blobs):
+            raise errors.InvalidBlob(f"{bundle.shown(damaged[0].name)} had another hash, and was removed")
+        return store.build(needed)
+
+
+def _await_upload(
+    store: package_store.Store, lock: locks.Lock, blobs: Sequence[locks.Blob], seconds: float
+) -> None:
     received, deadline = -1, 0.0
     while lacking := [blob for blob in blobs if not store.has(blob)]:
-        if (total := sum(map(store.received_bytes, blobs))) != received:
+        if (total := sum(map(store.received_bytes, lock.blobs))) != received:
             received, deadline = total, time.monotonic() + seconds
         if time.monotonic() >= deadline:
             names = [bundle.shown(blob.name) for blob in lacking]
@@ -60,27 +78,44 @@ def _await_upload(store: package_store.Store, blobs: Sequence[locks.Blob], secon
 def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m coordinator.aggregator.packages.preparation")
     parser.add_argument("--store", type=pathlib.Path, required=True)
-    parser.add_argument("--lock", type=pathlib.Path, required=True, help="the directory with pylock.toml")
-    parser.add_argument("--uid", required=True, help="of the training")
+    parser.add_argument("--link", type=pathlib.Path, required=True)
+    parser.add_argument("--image", type=pathlib.Path, help="what image_probe wrote (default: this image)")
+    source = parser.add_mutually_exclusive_group(required=True)
+    source.add_argument("--lock", type=pathlib.Path, help="for an aggregator: pylock.toml")
+    source.add_argument("--model", type=pathlib.Path, help="for a model server: the model's directory")
+    parser.add_argument("--user", default="", help="for a model server: the name of its pin")
     parser.add_argument("--upload-seconds", type=float, default=UPLOAD_SECONDS)
     parser.add_argument("--last-words", type=pathlib.Path, default=pathlib.Path(port.TERMINATION_LOG))
     options = parser.parse_args(arguments)
-    lock = locks.parse((options.lock / locks.FILE).read_bytes())
-    assert lock is not None  # the coordinator has read it
     try:
-        prepare(package_store.Store(options.store), lock, options.uid, options.upload_seconds)
-    except errors.UnfitLock as error:
-        code, reason, message = 1, str(reasons.TrainingReason.APP_NOT_LOADABLE), str(error)
+        _prepare(options)
     except errors.InvalidBlob as error:
-        code, reason, message = final_report.NO_PACKAGES, final_report.NOT_NOW, str(error)
+        message = f"{error}; {_SERVED_AGAIN}" if options.model else str(error)
+        code, reason = final_report.NO_PACKAGES, final_report.NOT_NOW
+    except errors.AppError as error:
+        code, reason, message = 1, str(reasons.TrainingReason.APP_NOT_LOADABLE), str(error)
     except OSError as error:
         code = final_report.NO_ROOM if durable.is_full(error) else final_report.NO_PACKAGES
-        reason, message = final_report.NOT_NOW, f"the app's packages cannot be unpacked: {error}"
+        why = "the claim is full; enlarge it" if durable.is_full(error) else error
+        reason, message = final_report.NOT_NOW, f"the app's packages cannot be unpacked: {why}"
     else:
         return 0
     with contextlib.suppress(OSError):
-        options.last_words.write_text(port.termination_message(reason, message))
+        options.last_words.write_text(message if options.model else port.termination_message(reason, message))
     return code
+
+
+def _prepare(options: argparse.Namespace) -> None:
+    store = package_store.Store(options.store)
+    image = image_probe.Image.here() if options.image is None else image_probe.Image.read(options.image)
+    if options.model is not None:
+        built = for_model(store, options.model, image, options.user)
+    else:
+        lock = locks.parse(options.lock.read_bytes())
+        assert lock is not None  # the coordinator has read it
+        built = for_aggregator(store, lock, image, options.upload_seconds)
+    options.link.unlink(missing_ok=True)
+    options.link.symlink_to(built)
 
 
 if __name__ == "__main__":

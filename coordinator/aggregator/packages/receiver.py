@@ -26,21 +26,27 @@ SILENCE_SECONDS = 300
 """After this time without data the program ends, because it keeps others from the store."""
 
 _BLOCK_BYTES = 256 * 1024
-_MAKE_ROOM = "enlarge the claim, or delete old models and trainings"
+MAKE_ROOM = "enlarge the claim, or delete old models and trainings"
+
+
+def why_no_room(store: package_store.Store, size: int) -> str:
+    """Return why wheels and files of this size do not fit; empty if they do."""
+    if size <= (free := store.free_bytes()):
+        return ""
+    return f"they need {sentences.size(size)}, and {sentences.size(free)} are free; {MAKE_ROOM}"
 
 
 def receive(store: package_store.Store, source: BinaryIO) -> None:
     """Raises: InvalidBlob, OSError, EOFError."""
     order = json.loads(source.readline())
     with store.locked():
-        lacking = store.lacking([locks.Blob(**blob) for blob in order["blobs"]])
+        blobs, needed = [locks.Blob(**blob) for blob in order["blobs"]], order.get("needed")
+        lacking = store.lacking(blobs)
         offsets = {blob.sha256: store.received_bytes(blob) for blob in lacking}
-        size = sum(blob.size for blob in lacking) - sum(offsets.values())
-        if order.get("needed") is not None:
-            store.shrink(order["limitBytes"] - size, frozenset(order["needed"]))
-        if size > store.free_bytes():
-            free = sentences.size(store.free_bytes())
-            _answer(error=f"they need {sentences.size(size)}, and {free} are free; {_MAKE_ROOM}")
+        kept = None if needed is None else {*needed, *(blob.sha256 for blob in blobs)}
+        size = store.make_room(lacking, order["limitBytes"], kept)
+        if problem := why_no_room(store, size):
+            _answer(error=problem)
             return
         _answer(offsets=offsets)
         for blob in lacking:
@@ -70,7 +76,7 @@ def main() -> None:
     except errors.InvalidBlob as error:
         _answer(error=f"{error}; run the command again")
     except (OSError, EOFError) as error:
-        _answer(error=f"the disk is full; {_MAKE_ROOM}" if durable.is_full(error) else str(error))
+        _answer(error=f"the disk is full; {MAKE_ROOM}" if durable.is_full(error) else str(error))
 
 
 if __name__ == "__main__":

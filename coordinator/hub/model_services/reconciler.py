@@ -270,7 +270,9 @@ class ModelServices:
             return _stalled(Reason.IMAGE_NOT_ALLOWED, why), previous_fields
         try:
             store = served_models.store_of(chosen)
-            one_node = await cluster_objects.is_for_one_node(self._api, namespace, store.claim)
+            one_node = await cluster_objects.is_for_one_node(
+                self._api, namespace, store.claim or chosen.package_claim or ""
+            )
         except prerequisites.UnusableStore as error:
             return _stalled(Reason.STORE_UNUSABLE, str(error)), previous_fields
         uid = resource["metadata"]["uid"]

@@ -12,7 +12,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from coordinator.hub.planning import prerequisites, served_models
+from coordinator.hub.storage import package_mounts
 from federation.api import meta, service
+from federation.apps import layout
 from federation.runtime import pods
 from federation.runtime import port as runtimes
 from federation.serving import server_objects, stopping
@@ -32,7 +34,7 @@ class Settings:
     """What the hub adds to each service.
 
     account: the service account of the pods, which has no permissions.
-    fetch_image: an image that can read model stores.
+    fetch_image: the hub's own image, which reads model stores and unpacks packages.
     hub_namespace: where the hub runs, and no service.
     """
 
@@ -46,7 +48,8 @@ class Settings:
 class Plan:
     """A service that can run.
 
-    one_node: the model's claim can be mounted on one node at a time only.
+    uid: empty for a service that KServe runs.
+    one_node: the claim with the model or its packages can be mounted on one node at a time only.
     addresses: IP addresses of the Services of its steps, by step, as far as they are known.
     """
 
@@ -147,16 +150,19 @@ def _workload(plan: Plan, store: prerequisites.ModelStore, settings: Settings) -
     if store.claim:
         path = store.url.removeprefix(f"file://{prerequisites.MOUNT}").strip("/")
         claim = {"persistentVolumeClaim": {"claimName": store.claim, "readOnly": True}}
-        mounts = [runtimes.Mount(server_objects.MODEL, claim, sub_path=path, one_node=plan.one_node)]
+        volume = package_mounts.VOLUME if model.package_claim == store.claim else ""
+        mounts = [runtimes.Mount(server_objects.MODEL, claim, True, path, plan.one_node, volume)]
     else:
         mounts = [runtimes.Mount(server_objects.MODEL, {"emptyDir": {"sizeLimit": MODEL_SIZE}})]
+    if model.package_claim:
+        mounts.append(package_mounts.store(model.package_claim, one_node=plan.one_node))
     if spec.tls is not None:
         secret = {"secretName": spec.tls.secret_name, "defaultMode": 0o440}
         mounts.append(runtimes.Mount(CERTIFICATES, {"secret": secret}))
         options += ["--tls", str(CERTIFICATES)]
     for step in plan.steps:
         options += [f"--{step}", f"http://{addresses.join(plan.addresses[step], 80)}/v2/models/{step}"]
-    return runtimes.Workload(
+    workload = runtimes.Workload(
         name=plan.name,
         argv=(*server_objects.command(plan.name, model.version, spec.predictor), *options),
         directory=server_objects.SCRATCH,
@@ -164,6 +170,13 @@ def _workload(plan: Plan, store: prerequisites.ModelStore, settings: Settings) -
         image=plan.image,
         resources=server_objects.resources(spec.resources.requests, spec.resources.limits),
         pod=_settings_of_pod(plan, plan.name, settings, _egress(plan, store), tuple(mounts)),
+    )
+    if not model.package_claim:
+        return workload
+    user = layout.user_of(plan.name) if plan.uid else layout.LASTING_USER + plan.name
+    source = ("--model", str(server_objects.MODEL), "--user", user)
+    return package_mounts.with_environment(
+        workload, settings.fetch_image, source, reads=(server_objects.MODEL,)
     )
 
 
@@ -190,7 +203,7 @@ def _add_fetching(plan: Plan, spec: Object, store: prerequisites.ModelStore, set
     mounts = [
         {**mount, "readOnly": False} if mount["mountPath"] == str(server_objects.MODEL) else mount
         for mount in container["volumeMounts"]
-        if mount["mountPath"] != str(CERTIFICATES)
+        if mount["mountPath"] not in (str(CERTIFICATES), str(package_mounts.STORE))
     ]
     command = ["python3", "-P", "-m", "coordinator.aggregator.serverapp.model_fetch"]
     command += ["--uri", plan.model.uri, "--to", str(server_objects.MODEL)]
@@ -210,7 +223,8 @@ def _add_fetching(plan: Plan, spec: Object, store: prerequisites.ModelStore, set
             "resources": {"requests": dict(server_objects.REQUESTS)},
             "volumeMounts": mounts,
             **{key: container[key] for key in shared_fields},
-        }
+        },
+        *spec.get("initContainers", ()),
     ]
 
 

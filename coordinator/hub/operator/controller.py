@@ -19,7 +19,7 @@ from coordinator.hub.operator import cache, completed
 from coordinator.hub.planning import desired, prerequisites, runs, snapshot, status, status_events
 from coordinator.hub.sessions import links
 from coordinator.hub.storage import app_bundles, restored_trainings
-from coordinator.hub.trainings import exports, workloads
+from coordinator.hub.trainings import exports, index_fetches, workloads
 from federation.api import cluster as cluster_api
 from federation.api import reasons
 from federation.kube import errors, events, object_watch, stores
@@ -107,13 +107,18 @@ class Controller:
         certificate_seconds: float = 86_400.0,
         finished_kept: int | None = None,
         hub_namespace: str = "",
+        fetches: index_fetches.IndexFetches | None = None,
     ) -> None:
         """Nothing runs before `run`.
 
         certificate_seconds: how long a certificate of a deleted training may still be valid.
         finished_kept: how many finished trainings are kept in each namespace; None for all.
         hub_namespace: where the records for backups are; empty for a hub without Kubernetes.
+        fetches: None if the hub has no package index.
         """
+        self._fetches = fetches
+        if fetches is not None:
+            fetches.on_change = self.notify
         self._records = restored_trainings.Records(store, hub_namespace) if hub_namespace else None
         self._launcher = launcher
         self._certificate_seconds = certificate_seconds
@@ -158,6 +163,7 @@ class Controller:
             stop_grace_seconds=stop_grace_seconds,
             on_change=self.notify,
             trackers=self._exports,
+            fetches=fetches,
         )
         self._completed = completed.Completed(
             store, self._trainings, self._workloads, now, finished_kept, on_change=self.observe
@@ -200,6 +206,8 @@ class Controller:
                     group.create_task(self._follow(kind))
             group.create_task(self._workloads.watch())
             group.create_task(self._loop())
+            if self._fetches is not None:
+                group.create_task(self._fetches.run())
 
     def observe(self, change: stores.Change) -> None:
         """A resource of the hub has changed. The same change may be reported twice."""
@@ -384,6 +392,8 @@ class Controller:
         )
         self._slots_changed(self._slots.hold(training.uid, placed_clusters))
         self._aggregators.direct(training.uid, plan.roster, plan.rules, plan.stop)
+        if self._fetches is not None:
+            await self._fetches.reconcile(snap, plan)
         # An aggregator that has reported its end may stop once that end is in the status.
         has_reported_end = snap.aggregator.progress.finished is not None
         restart_at = snap.aggregator.restart_at
@@ -456,11 +466,12 @@ class Controller:
         self._matching.training(bare_training.uid, bare_training.spec.clusters.selector)
         # A finished training has no assignments, and its status does not change.
         clusters = () if training.has_ended and not started else self._gather_clusters(training)
+        aggregator = self._workloads.observed(training)
         return snapshot.Snapshot(
             training,
             clusters,
             self._agents.reports(training.uid),
-            self._workloads.observed(training),
+            aggregator if self._fetches is None else self._fetches.explained(training.uid, aggregator),
             self._now(),
             self._limits,
             self._exports.result(training.uid),
@@ -578,6 +589,8 @@ class Controller:
         self._matching.forget(uid)
         self._due_trainings.forget(uid)
         self._dirty.set()
+        if self._fetches is not None:
+            self._fetches.forget(uid)
         self._workloads.forget(uid, None if is_restored else self._cleanup_workload(resource))
 
     def _cleanup_workload(self, resource: stores.Object) -> runtimes.Workload | None:

@@ -48,6 +48,7 @@ def trained(resource: Mapping[str, Any]) -> Trained:
         "client": {"image": (spec.get("client") or {}).get("image")},
         "dataset": spec.get("dataset"),
         "digest": (status.get("app") or {}).get("digest"),
+        "packageClaim": ((status.get("app") or {}).get("packageStore") or {}).get("claim"),
     }
     model, metrics = status.get("model"), dict[str, str]()
     for phase in (training.MetricPhase.SERVER_EVALUATE, training.MetricPhase.EVALUATE):  # clients' count more
@@ -78,7 +79,11 @@ def choose(
         metrics = next(
             (candidate.metrics for candidate in (newest, before) if candidate and candidate.uri == uri), {}
         )
-        return base.model_copy(update={"version": requested.version, "uri": uri, "metrics": metrics})
+        # The app of an earlier version may have brought packages.
+        claim = base.package_claim or (None if before is None else before.package_claim)
+        return base.model_copy(
+            update={"version": requested.version, "uri": uri, "metrics": metrics, "package_claim": claim}
+        )
     if newest is not None and training is not None and training.phase == reasons.TrainingPhase.COMPLETED:
         return newest if before is None or not why_worse(rollout, newest, before) else before
     if before is not None:
@@ -168,6 +173,7 @@ def _model(name: str, training: Trained) -> service.ModelInService:
         client_image=training.spec["client"]["image"],
         dataset=training.spec["dataset"],
         app_digest=training.spec["digest"],
+        package_claim=training.spec.get("packageClaim"),
         metrics=dict(training.metrics),
     )
 

@@ -153,6 +153,7 @@ class Cluster:
     cannot_mask, cannot_verify: its last agent had no secure aggregation, or no attestation.
     cannot_install: its last agent did not install the packages of apps.
     lacks_ca: the hub has replaced its CA, and the owner has not confirmed the new one.
+    processor: that of its clients; empty if unknown.
     """
 
     name: str
@@ -169,6 +170,7 @@ class Cluster:
     cannot_verify: bool = False
     cannot_install: bool = False
     lacks_ca: bool = False
+    processor: str = ""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -379,6 +381,7 @@ def cluster_of(
         cannot_verify=cannot_verify,
         cannot_install=cannot_install,
         lacks_ca="revokedAt" in (status.get("certificate") or {}),
+        processor=(status.get("agent") or {}).get("processor", ""),
     )
 
 
@@ -394,3 +397,13 @@ def timestamp(moment: float) -> str:
 def moment(text: str) -> float:
     """Parse a time in Kubernetes' format. Return Unix seconds."""
     return dt.datetime.fromisoformat(text).timestamp()
+
+
+def processors(snap: Snapshot) -> tuple[str, ...]:
+    """Return the processors for which a training needs wheels, the hub's first; none without packages."""
+    app = snap.training.app
+    if not isinstance(app, App) or app.package_store is None:
+        return ()
+    dataset = snap.training.spec.dataset
+    of_clusters = {cluster.processor for cluster in snap.clusters if dataset in cluster.offered} - {""}
+    return tuple(dict.fromkeys([*app.package_store.processors, *sorted(of_clusters)]))

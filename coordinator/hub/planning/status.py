@@ -75,7 +75,8 @@ def render(snap: snapshot.Snapshot, plan: desired.Plan) -> dict[str, Any]:
     if isinstance(training.app, snapshot.App) and training.app.digest:
         status["app"] = {"digest": training.app.digest}
         if training.app.package_store is not None:
-            status["app"]["packageStore"] = training.app.package_store.manifest()
+            processors = {"processors": list(snapshot.processors(snap))}
+            status["app"]["packageStore"] = training.app.package_store.manifest() | processors
     elif prerequisites.began(training.status) and "app" in training.status:
         status["app"] = training.status["app"]  # it continues with that app, if possible
     quiet = not current.round and not current.metrics

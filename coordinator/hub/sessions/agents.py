@@ -26,6 +26,7 @@ from coordinator.hub.storage import app_bundles
 from federation.api import cluster as api
 from federation.api import cluster as cluster_api
 from federation.api import meta, reasons, untrusted_text
+from federation.apps import lock as locks
 from federation.kube import errors
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
@@ -334,6 +335,10 @@ class Control(pb_grpc.ControlServicer):
             if hello.bundle_sha256:
                 status["agent"]["followsCa"] = True
                 certificate_records.confirm(status, hello.bundle_sha256, self._now())
+            if hello.installs_packages:
+                status["agent"]["processor"] = (
+                    hello.processor if hello.processor in locks.MACHINES else "other"
+                )
             self._set_heartbeat(status)
             self._cluster_store.set_condition(
                 status,
@@ -398,6 +403,8 @@ class Control(pb_grpc.ControlServicer):
                 listed[entry.name]["rules"] = [
                     untrusted_text.one_line(rule, cluster_api.MAXIMUM_RULE_CHARACTERS) for rule in rules
                 ]
+            if requirements := offered.requirements(entry):
+                listed[entry.name]["requirements"] = requirements
             if entry.keeps_results:
                 listed[entry.name]["keepsResults"] = True
             if labels := _valid_labels(entry.labels):

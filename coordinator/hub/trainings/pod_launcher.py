@@ -17,11 +17,12 @@ from coordinator.aggregator import config
 from coordinator.hub import config as hub_config
 from coordinator.hub.enrollment import authority
 from coordinator.hub.planning import prerequisites, snapshot
-from coordinator.hub.storage import app_bundles, cluster_objects, round_histories
-from coordinator.hub.trainings import confidential_pod, exports, package_pods, workloads
+from coordinator.hub.storage import app_bundles, cluster_objects, package_mounts, round_histories
+from coordinator.hub.trainings import confidential_pod, exports, workloads
 from coordinator.tracker import config as tracker_config
 from federation.api import meta, queues
-from federation.apps import run_record
+from federation.apps import bundle, package_store, run_record
+from federation.apps import lock as locks
 from federation.kube import errors, round_history, stores
 from federation.runtime import jobs, pods
 from federation.runtime import port as runtimes
@@ -124,11 +125,15 @@ class PodLauncher:
                 name, "the hub does not know the aggregators' image; set HANSE_AGGREGATOR_IMAGE"
             )
         mounts = _mounts(store, self.kubernetes.models_claim, one_node) + _first_mounts(first, first_on_one)
-        workload = await self._workload(name, training, clusters, store, first, mounts + data_mounts, address)
+        # Also an app without packages must not change those of others.
+        mounts += (package_mounts.store(claim, one_node=one_node), *data_mounts)
+        workload = await self._workload(name, training, clusters, store, first, mounts, address)
         if training.spec.confidential:
             return confidential_pod.of(workload, runtime_class)
         if _brings_packages(training):
-            return package_pods.with_environment(workload, workload.pod.blobs[APP], training.uid)
+            files = {locks.FILE: bundle.read(workload.pod.blobs[APP])[locks.FILE]}
+            options = ("--lock", str(runtimes.PREPARATION_FILES / locks.FILE))
+            return package_mounts.with_environment(workload, self.images.own, options, files=files)
         return workload
 
     async def _data_mounts(
@@ -200,7 +205,7 @@ class PodLauncher:
             model_store_name=store.name,
             model_store_credentials=pathlib.Path(STORE_CREDENTIALS) if store.secret else None,
             stores_files=True,
-            package_store=package_pods.STORE if _brings_packages(training) else None,
+            package_store=package_mounts.STORE if _brings_packages(training) else None,
             data_directory=pathlib.Path(DATA) if training.spec.server.data else None,
             first_model=_first_model(training, first),
             delivery_seconds=DELIVERY_SECONDS,
@@ -297,6 +302,7 @@ class PodLauncher:
             ),
             rounds_directory=pathlib.Path(ROUNDS),
             model_url=f"{store.url}{model.removeprefix(store.name)}" if model.startswith(store.name) else "",
+            blobs=package_mounts.STORE / package_store.BLOBS,
             model_endpoint=training.spec.model.endpoint or "",
             model_credentials=pathlib.Path(STORE_CREDENTIALS) if store.secret else None,
             work_directory=pathlib.Path(WORK),
@@ -431,7 +437,9 @@ def _mounts(store: prerequisites.ModelStore, own_claim: str, one_node: bool) -> 
     ]
     claim = {"persistentVolumeClaim": {"claimName": store.claim or own_claim}}
     path = pathlib.PurePosixPath(prerequisites.MOUNT)
-    mounts.append(runtimes.Mount(path, claim, read_only=False, one_node=one_node))
+    mounts.append(
+        runtimes.Mount(path, claim, read_only=False, one_node=one_node, volume=package_mounts.VOLUME)
+    )
     if store.secret:
         # kubelet reads the Secret, which the coordinator cannot. If it is missing, the pod waits and the
         # status shows that.

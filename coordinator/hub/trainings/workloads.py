@@ -17,7 +17,7 @@ from coordinator.aggregator import config, final_report
 from coordinator.hub import config as hub_config
 from coordinator.hub.planning import desired, prerequisites, snapshot, status
 from coordinator.hub.sessions import links
-from coordinator.hub.trainings import aggregator_state, exports, journal_cleanup
+from coordinator.hub.trainings import aggregator_state, exports, index_fetches, journal_cleanup
 from federation.api import untrusted_text
 from federation.kube import errors
 from federation.runtime import port as runtimes
@@ -99,14 +99,16 @@ class Workloads:
         on_change: Callable[[str], None],
         trackers: exports.Exports | None = None,
         renew: Callable[[snapshot.Training], Coroutine[Any, Any, None]] | None = None,
+        fetches: index_fetches.IndexFetches | None = None,
     ) -> None:
         """Nothing happens before `watch`.
 
         on_change: called with the uid of the changed training; empty if it is unknown.
-        trackers: receives the events of their workloads.
+        trackers, fetches: receive the events of their workloads.
         renew: see `Launcher.renew`.
         """
         self._trackers = trackers
+        self._fetches = fetches
         self._runtime = runtime
         self._sessions = sessions
         self._launch = launch
@@ -374,6 +376,10 @@ class Workloads:
             self._on_change("")
         events: AsyncIterator[runtimes.WorkloadEvent] = self._runtime.events()
         async for event in events:
+            if event.name.startswith(index_fetches.PREFIX):
+                if self._fetches is not None:
+                    self._fetches.observe(event)
+                continue
             if event.name.startswith(exports.PREFIX):
                 if self._trackers is not None and isinstance(event, runtimes.Exited):
                     self._trackers.ended(event)

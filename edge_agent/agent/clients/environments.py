@@ -16,9 +16,16 @@ import time
 from collections.abc import Awaitable, Callable
 
 from edge_agent.agent import backends, kube_objects
-from edge_agent.agent.clients import known_environments, package_pods, state_claims, workloads
+from edge_agent.agent.clients import (
+    environment_mounts,
+    known_environments,
+    package_pods,
+    state_claims,
+    workloads,
+)
 from edge_agent.packages import order as orders
 from federation.api import meta, reasons
+from federation.apps import fetch_progress
 from federation.kube import client, containers, errors
 from federation.runtime import pod_states, port
 from federation.system import backoff
@@ -32,7 +39,6 @@ OWNER = "edge-agent-packages"
 START_SECONDS = 300.0
 """How long a pod that does not start keeps its turn."""
 
-PROGRESS_SECONDS = 2.0
 FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS = 2.0, 30.0
 
 _KEYS = re.compile(r"[0-9a-f]{64}( [0-9a-f]{64})*")
@@ -45,8 +51,13 @@ class Environments:
         runtime: port.Runtime,
         settings: workloads.Settings,
         claim: state_claims.Settings,
+        served_keys: Callable[[], Awaitable[set[str]]],
     ) -> None:
-        """`runtime` must be used for these pods only. claim: for the case that the owner has made none."""
+        """`runtime` must be used for these pods only. claim: for the case that the owner has made none.
+
+        served_keys: returns the keys of the environments that model servers need.
+        """
+        self._served_keys = served_keys
         self._api = api
         self._runtime = runtime
         self._settings = settings
@@ -115,8 +126,13 @@ class Environments:
         try:
             claim = await self._ensure_claim()
         except errors.KubernetesError as error:
-            raise port.RuntimeUnavailable(f"claim {package_pods.CLAIM}: {error}") from error
-        inputs = known_environments.Inputs.of(claim["metadata"]["uid"], prepared.lock, assignment.image)
+            raise port.RuntimeUnavailable(f"claim {environment_mounts.CLAIM}: {error}") from error
+        inputs = known_environments.Inputs.of(
+            claim["metadata"]["uid"],
+            prepared.lock,
+            assignment.image,
+            is_complete=assignment.evaluates is not None,
+        )
         if key := self._known.use(inputs, time.time()):
             self._unchecked.add(assignment.uid)
             return key, None
@@ -146,8 +162,12 @@ class Environments:
                 "Job", self._settings.namespace, labels=kube_objects.selector(workloads.LABELS)
             )
         except errors.KubernetesError as error:
-            raise port.RuntimeUnavailable(f"claim {package_pods.CLAIM}: {error}") from error
-        needed = package_pods.mounted_keys(jobs.items) | {key for _, key in self._built.values()}
+            raise port.RuntimeUnavailable(f"claim {environment_mounts.CLAIM}: {error}") from error
+        needed = (
+            environment_mounts.mounted_keys(jobs.items)
+            | await self._served_keys()
+            | {key for _, key in self._built.values()}
+        )
         name = f"packages-{secrets.token_hex(5)}"
         workload = package_pods.workload(
             name,
@@ -170,7 +190,7 @@ class Environments:
         pod, deadline = "", loop.time() + START_SECONDS
         while pod or loop.time() < deadline:
             try:
-                async with asyncio.timeout(PROGRESS_SECONDS):
+                async with asyncio.timeout(fetch_progress.READ_SECONDS):
                     event = await self._events.get()
             except TimeoutError:
                 if pod and (progress := await self._progress(pod)):
@@ -189,20 +209,23 @@ class Environments:
 
     async def _progress(self, pod: str) -> str:
         with contextlib.suppress(errors.KubernetesError):
-            for line in await containers.log_tail(
+            lines = await containers.log_tail(
                 self._api, self._settings.namespace, pod, container=pod_states.CONTAINER, lines=1
-            ):
-                if line.startswith(orders.PROGRESS):
-                    return line.removeprefix(orders.PROGRESS)
+            )
+            return fetch_progress.read(lines)
         return ""
 
     async def _ensure_claim(self) -> client.Object:
         """Return the claim, which is created if it is missing. Raises: KubernetesError."""
         namespace = self._settings.namespace
         try:
-            claim = await self._api.get("PersistentVolumeClaim", package_pods.CLAIM, namespace)
+            claim = await self._api.get("PersistentVolumeClaim", environment_mounts.CLAIM, namespace)
         except errors.NotFound:
-            metadata = {"name": package_pods.CLAIM, "namespace": namespace, "labels": {**package_pods.LABELS}}
+            metadata = {
+                "name": environment_mounts.CLAIM,
+                "namespace": namespace,
+                "labels": {**package_pods.LABELS},
+            }
             claim = await self._api.create(
                 kube_objects.claim(metadata, self._claim.size, self._claim.storage_class)
             )
@@ -212,5 +235,5 @@ class Environments:
 def _unexplained(ended: port.Exited) -> str:
     return (
         f"the pod that fetches the app's packages ended with {ended.signal or ended.exit_code}; the client's "
-        "image must have this release of Hanse or a later one"
+        "image must have python3, and Hanse of this release or a later one"
     )

@@ -16,15 +16,19 @@ MAXIMUM_KNOWN = 32
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Inputs:
-    """What decides an environment's key, and where it is. image: empty for the edge's default."""
+    """What decides an environment's key, and where it is. image: empty for the edge's default.
+
+    is_complete: see `packages.order.Order`.
+    """
 
     claim_uid: str
     lock_sha256: str
     image: str
+    is_complete: bool = False
 
     @classmethod
-    def of(cls, claim_uid: str, lock: bytes, image: str) -> Inputs:
-        return cls(claim_uid, hashlib.sha256(lock).hexdigest(), image)
+    def of(cls, claim_uid: str, lock: bytes, image: str, *, is_complete: bool = False) -> Inputs:
+        return cls(claim_uid, hashlib.sha256(lock).hexdigest(), image, is_complete)
 
     @property
     def has_fixed_image(self) -> bool:

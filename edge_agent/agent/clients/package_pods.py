@@ -1,7 +1,8 @@
-"""Builds the pod that fetches an app's packages, and gives a client the result. Pure.
+"""Builds the pod that fetches an app's packages. Pure.
 
 The client's image is the training's choice, so it only lists its packages, in an init container without the
-claim and without credentials. The agent's image fetches and unpacks. The pod can connect only to the hub.
+claim and without credentials. The agent's image fetches and unpacks. The pod can connect only to the hub
+and to the owner's mirrors.
 """
 
 from __future__ import annotations
@@ -9,24 +10,20 @@ from __future__ import annotations
 import dataclasses
 import pathlib
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
 
 from edge_agent.agent import kube_objects
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import environment_mounts, workloads
 from edge_agent.packages import order as orders
-from federation.apps import environment, package_store
+from federation.apps import layout
 from federation.apps import lock as locks
-from federation.runtime import port
+from federation.runtime import index_access, port
 from federation.wire import addresses, assignments
 
-CLAIM = "hanse-packages"
 LABELS = kube_objects.labels("packages")
 
 _STORE = pathlib.Path("/hanse/packages")
 _IMAGE = pathlib.Path("/hanse/image/packages.json")
 _ORDER = "order.json"
-_SOURCE = {"persistentVolumeClaim": {"claimName": CLAIM}}
-_ENVIRONMENTS = f"{package_store.ENVIRONMENTS}/"
 _RESOURCES = port.Resources(requests=port.SMALL_REQUESTS, limits={"memory": "1Gi"})
 _ROUTER_IN_THIS_CLUSTER = port.PodDestination(
     "hanse-system", {"app.kubernetes.io/name": "hanse", "app.kubernetes.io/component": "coordinator"}, 8443
@@ -38,12 +35,14 @@ _ROUTER_IN_THIS_CLUSTER = port.PodDestination(
 class Prepared:
     """lock: the app's pylock.toml. credentials: the files of the client's certificate.
     exit_addresses: what `Settings.exit_address` resolves to. proxy: the URL of the HTTP proxy, if any.
+    mirror_ips: what the hosts of the owner's mirrors resolve to.
     """
 
     lock: bytes
     credentials: Mapping[str, bytes] = dataclasses.field(repr=False)
     exit_addresses: Sequence[str]
     proxy: str = dataclasses.field(repr=False)
+    mirror_ips: Mapping[str, Sequence[str]] = dataclasses.field(default_factory=dict)
 
 
 def workload(
@@ -73,14 +72,27 @@ def workload(
         address=addresses.join(hub_host, number),
         server_name=assignment.aggregator_server_name,
         proxy=prepared.proxy,
+        is_complete=assignment.evaluates is not None,
+        mirrors=settings.package_mirrors,
+        mirror_secrets=index_access.SECRETS,
+        falls_back=settings.package_mirror_fallback,
         termination_log=pathlib.Path(port.TERMINATION_LOG),
     )
     exits = [
         port.Destination(ip, exit_port if prepared.proxy else number)
         for ip, exit_port in map(addresses.split, prepared.exit_addresses)
     ]
-    host = addresses.split(settings.exit_address)[0]
-    probe = ("python3", "-P", "-m", "edge_agent.packages.probe", str(_IMAGE))
+    to_mirrors = [
+        port.Destination(ip, mirror_port)
+        for mirror in settings.package_mirrors
+        for host, mirror_port in mirror.exits
+        for ip in prepared.mirror_ips.get(host, ())
+    ]
+    resolved = {**prepared.mirror_ips, addresses.split(settings.exit_address)[0]: [to.ip for to in exits]}
+    host_names = {
+        host: ips[0] for host, ips in resolved.items() if ips and ":" not in host and host != ips[0]
+    }
+    probe = layout.probe_command(_IMAGE)
     return port.Workload(
         name=name,
         argv=("python3", "-P", "-m", "edge_agent.packages", str(directory / _ORDER)),
@@ -92,12 +104,13 @@ def workload(
             namespace=settings.namespace,
             labels=LABELS,
             mounts=(
-                port.Mount(_STORE, _SOURCE, read_only=False, one_node=True),
+                port.Mount(_STORE, environment_mounts.SOURCE, read_only=False, one_node=True),
                 port.Mount(_IMAGE.parent, {"emptyDir": {"sizeLimit": "4Mi"}}),
+                *index_access.mounts(settings.package_mirrors),
             ),
             secret_directories={workloads.CREDENTIALS: dict(prepared.credentials)},
-            egress=(*exits, _ROUTER_IN_THIS_CLUSTER),
-            host_names={host: exits[0].ip} if exits and ":" not in host and host != exits[0].ip else {},
+            egress=(*exits, *to_mirrors, _ROUTER_IN_THIS_CLUSTER),
+            host_names=host_names,
             # The pod uses the clients' nodes, because the claim may be tied to one node.
             node_selector=dict(settings.node_selector),
             tolerations=settings.tolerations,
@@ -106,24 +119,3 @@ def workload(
             ),
         ),
     )
-
-
-def with_environment(client: port.Workload, key: str) -> port.Workload:
-    """Return a client that mounts one environment, read-only."""
-    mount = port.Mount(workloads.ENVIRONMENT, _SOURCE, sub_path=_ENVIRONMENTS + key, one_node=True)
-    return dataclasses.replace(
-        client,
-        environment={**client.environment, environment.VARIABLE: str(mount.path)},
-        pod=dataclasses.replace(client.pod, mounts=(*client.pod.mounts, mount)),
-    )
-
-
-def mounted_keys(jobs: Iterable[Mapping[str, Any]]) -> set[str]:
-    """Return the keys of the environments that these Jobs mount."""
-    return {
-        mount.get("subPath", "").removeprefix(_ENVIRONMENTS)
-        for job in jobs
-        for container in job["spec"]["template"]["spec"]["containers"]
-        for mount in container.get("volumeMounts") or ()
-        if mount["mountPath"] == str(workloads.ENVIRONMENT)
-    }

@@ -18,6 +18,7 @@ from edge_agent.agent import kube_objects
 from edge_agent.agent.datasets import offers
 from edge_agent.client import config
 from edge_agent.policy import decision, rules
+from federation.api import package_indexes
 from federation.runtime import pods as runtime_pods
 from federation.runtime import port
 from federation.wire import addresses, assignments
@@ -154,6 +155,8 @@ class Settings:
     """HOST:PORT to which the gate connects: the hub, or the HTTP proxy to it."""
     hub_address: str = ""
     """HOST:PORT with which the edge has joined."""
+    package_mirrors: tuple[package_indexes.Index, ...] = ()
+    package_mirror_fallback: bool = False
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

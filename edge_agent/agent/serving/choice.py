@@ -12,7 +12,7 @@ from collections.abc import Mapping
 
 import pydantic
 
-from federation.api import reasons
+from federation.api import app_packages, reasons
 from federation.wire import served_models
 
 State = reasons.ServingState
@@ -37,6 +37,14 @@ class Evaluation:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
+class Environment:
+    """The packages and files of a model's app. key: on the edge's claim for packages."""
+
+    key: str
+    packages: app_packages.Summary
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
 class Record:
     """All that an agent stores about one service.
 
@@ -45,6 +53,7 @@ class Record:
     stored: the models on the claim. A model is named TRAINING.VERSION.
     is_filtered: a client under a `release` has mounted it. That stays true if the hub changes the service.
     datasets: those whose clients have mounted the claim.
+    environments: by model, if its app brings packages or files. They are recorded before its evaluation.
     """
 
     hub: str
@@ -53,6 +62,7 @@ class Record:
     stored: Mapping[str, Evaluation] = dataclasses.field(default_factory=dict)
     is_filtered: bool = False
     datasets: tuple[str, ...] = ()
+    environments: Mapping[str, Environment] = dataclasses.field(default_factory=dict)
 
 
 _RECORD = pydantic.TypeAdapter(Record)

@@ -90,7 +90,7 @@ class ModelServers:
         """The services in the hub's last list; None before the first."""
         self._changed = asyncio.Event()
         self._lock = asyncio.Lock()
-        self._is_restored = False
+        self._is_restored = asyncio.Event()
         self._is_platform_known = False
 
     # ---- what the hub and the clients say ------------------------------------------------------------------
@@ -108,10 +108,12 @@ class ModelServers:
         self._changed.set()
 
     async def kept_model(
-        self, assignment: assignments.Assignment, *, is_filtered: bool
+        self, assignment: assignments.Assignment, environment_key: str, *, is_filtered: bool
     ) -> tuple[str, client_config.KeptModel] | None:
         """Return the claim for a client that evaluates a model, and what it should store there. None if the
         client only takes part in a training, or if this edge does not serve the model any more.
+
+        environment_key: of the client; empty if its app brings nothing.
 
         Raises: port.RuntimeFailure; a port.RuntimeUnavailable may be retried.
         """
@@ -119,9 +121,15 @@ class ModelServers:
         server = None if evaluated is None else self._servers.get((assignment.namespace, evaluated.service))
         if evaluated is None or server is None:
             return None
+        name = f"{evaluated.training}.{evaluated.version}"
         async with self._lock:
+            of_others = server.record.stored.keys() - {name}
+            environments = {key: kept for key, kept in server.record.environments.items() if key in of_others}
+            if environment_key and assignment.packages is not None:
+                environments[name] = choice.Environment(environment_key, assignment.packages)
             record = dataclasses.replace(
                 server.record,
+                environments=environments,
                 is_filtered=is_filtered or server.record.is_filtered,
                 datasets=tuple(sorted({*server.record.datasets, assignment.dataset})),
             )
@@ -139,7 +147,7 @@ class ModelServers:
         rule = record.wanted.rule
         return _claim_of(record), client_config.KeptModel(
             directory=pathlib.Path(workloads.MODELS),
-            name=f"{evaluated.training}.{evaluated.version}",
+            name=name,
             training=f"{assignment.namespace}/{evaluated.training}",
             beside=record.serves,
             metric="" if rule is None else rule.metric,
@@ -168,6 +176,12 @@ class ModelServers:
         _log.info("model stored", name=evaluated.service, version=evaluated.version)
         self._changed.set()
 
+    async def environment_keys(self) -> set[str]:
+        """Return the keys of the environments that stored models need, once `run` knows them."""
+        await self._is_restored.wait()
+        records = [server.record for server in self._servers.values()]
+        return {environment.key for record in records for environment in record.environments.values()}
+
     def decisions(self) -> list[tuple[served_models.ServedModel, decision.Decision]]:
         """Return the policy's last decision about each model that the hub wants."""
         return [server.decided for server in self._servers.values() if server.decided is not None]
@@ -190,7 +204,7 @@ class ModelServers:
             self._changed.clear()
             declared = await self._declared()
             try:
-                if not self._is_restored:
+                if not self._is_restored.is_set():
                     await self._restore()
                 for key in self._unwanted():
                     await self._remove(key)
@@ -249,7 +263,7 @@ class ModelServers:
             if server is not None:  # the hub's list arrived first
                 record = dataclasses.replace(record, hub=server.record.hub, wanted=server.record.wanted)
             self._servers[key] = _Server(record, saved=text)
-        self._is_restored = True
+        self._is_restored.set()
 
     async def _try_reconcile(self, server: _Server, declared: owner_files.Resources) -> served_models.Status:
         async with self._lock:
@@ -330,6 +344,7 @@ class ModelServers:
     def _request(self, record: choice.Record, name: str, declared: owner_files.Resources) -> decision.Request:
         """Return what the owner's policy decides about: a stored model, or the wanted one."""
         model, stored = record.wanted, record.stored.get(name)
+        environment = record.environments.get(name)
         offer = next((offer for offer in declared.offers if offer.name == model.dataset), None)
         return decision.Request(
             hub=record.hub,
@@ -347,6 +362,7 @@ class ModelServers:
             signatures=None if stored is None else stored.signatures,
             config_maps=declared.config_maps,
             predictor=model.predictor,
+            packages=None if environment is None else environment.packages,
         )
 
     async def _state(self, record: choice.Record, deployment: client.Object) -> pod_states.State:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import environment_mounts, workloads
 from edge_agent.agent.serving import choice
 from edge_agent.policy import decision
 from federation.api import service
@@ -78,6 +78,8 @@ def of(
             tolerations=settings.tolerations,
         ),
     )
+    if serves in record.environments:
+        workload = environment_mounts.with_environment(workload, record.environments[serves].key)
     peers: list[server_objects.Object] = [
         {"podSelector": {"matchExpressions": list(_OWNERS_PODS)}},
         {"namespaceSelector": {"matchLabels": {ASKING_LABEL: "true"}}},

@@ -66,6 +66,13 @@ def apply(
         bool,
         typer.Option("-y", "--yes", help="Create a missing namespace without asking, as without a terminal."),
     ] = False,
+    all_processors: Annotated[
+        bool,
+        typer.Option(
+            "--all-processors",
+            help="Upload the app's wheels for x86 and ARM (default: for those that hub and clusters report).",
+        ),
+    ] = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Start a training on clusters: pack its app, apply both on the hub, and show the progress.
@@ -78,19 +85,15 @@ def apply(
     session = options.session(form)
     if bool(file) == bool(filename):
         raise Refused("name one manifest, as in `hanse apply training.yaml`")
-    objects = packing.objects_of(
-        session,
-        Path(file or filename),
-        settings or [],
-        namespace,
-        signature_paths or (),
-        is_dry_run=dry_run is not DryRun.NONE,
-    )
+    place = Path(file or filename)
+    packed = packing.submission_of(session, place, settings or [], namespace, signature_paths or ())
+    submission.check(session, packed, place, asks_hub=dry_run is not DryRun.CLIENT)
+    objects = packed.objects
     names = packing.training_names(objects)
     if dry_run is DryRun.NONE and not yes:
         _confirm_namespaces(session, objects)
     if dry_run is not DryRun.CLIENT:
-        session.run(submission.send, objects, dry_run=dry_run is DryRun.SERVER)
+        session.run(submission.send, packed, dry_run=dry_run is DryRun.SERVER, all_processors=all_processors)
     if dry_run is not DryRun.NONE:
         lines = (
             f"{manifest['kind']} {manifest['metadata']['name']} would be applied" for manifest in objects

@@ -50,6 +50,11 @@ rules:
     resources: [deployments]
     resourceNames: [hanse-coordinator]
     verbs: [get]
+  # They can read the coordinator's settings, so that `hanse apply` knows which images it allows.
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [hanse-coordinator]
+    verbs: [get]
 ---
 # Bind it in a team's namespace only. Like every role that starts pods, it can use that namespace's Secrets through them.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,19 +1,28 @@
-"""An app brings a wheel and a file, and `hanse apply` is all it takes."""
+"""An app brings a wheel and a file, and each pod that runs it gets both."""
 
 from __future__ import annotations
 
+import base64
+import contextlib
 import hashlib
+import json
 import os
 import subprocess
 import sys
+from collections.abc import Iterator, Mapping
 from pathlib import Path
+from typing import Any
 
 import pytest
 import yaml
 
-from tests.cluster.federation import trainings
-from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters
-from tests.fakes import package_index
+from federation.api import meta
+from federation.apps import bundle
+from federation.apps import lock as locks
+from hanse.apps import on_clusters
+from tests.cluster.federation import probes, trainings
+from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, eventually
+from tests.fakes import package_index, private_data, wheels
 from tests.process import federations
 
 pytestmark = pytest.mark.cluster
@@ -33,57 +42,209 @@ assert hashlib.sha256(table.read_bytes()).hexdigest() == "{hashlib.sha256(TABLE)
 """
 
 READ_ONLY = """
+import os
+
 assert os.statvfs(brought.__file__).f_flag & os.ST_RDONLY
+"""
+
+STORE_IS_READ_ONLY = """
+import os
+
+assert os.statvfs("/var/lib/hanse/models/.packages").f_flag & os.ST_RDONLY
+assert not os.statvfs("/var/lib/hanse/models").f_flag & os.ST_RDONLY
+"""
+
+PREDICTOR = """
+def load(arrays):
+    return lambda inputs: {"y": inputs["x"]}
 """
 
 
 def write_app(directory: Path, clusters: int) -> None:
-    """Write an app whose two halves fail unless they have the package and the file."""
+    """Write an app whose three parts fail unless they have the package and the file."""
     package = directory / "app" / "tiny"
     package.mkdir(parents=True)
     (package / "__init__.py").touch()
     (package / "table.bin").write_bytes(TABLE)
-    (package / "server_app.py").write_text(federations.SERVER_APP + CHECK)
+    (package / "server_app.py").write_text(federations.SERVER_APP + CHECK + READ_ONLY + STORE_IS_READ_ONLY)
     (package / "client_app.py").write_text(federations.CLIENT_APP + CHECK + READ_ONLY)
+    (package / "serve.py").write_text(CHECK + READ_ONLY + PREDICTOR)
     project = federations.PYPROJECT.replace('"flwr>=1.22", "numpy>=1.26"', '"brought"')
-    tools = '[tool.hanse]\nfiles = ["tiny/table.bin"]\n'
+    tools = '[tool.hanse]\nfiles = ["tiny/table.bin"]\npredictor = "tiny.serve:load"\n'
     (package.parent / "pyproject.toml").write_text(project + tools)
-    training = {
-        "apiVersion": federations.API,
-        "kind": "FederatedTraining",
-        "metadata": {"name": NAME, "namespace": NAMESPACE},
-        "spec": {"app": {"source": {"path": "app"}}, "dataset": NAME, "clusters": {"minimum": clusters}},
-    }
-    (directory / "training.yaml").write_text(yaml.safe_dump(training))
+    spec = {"app": {"source": {"path": "app"}}, "dataset": NAME, "clusters": {"minimum": clusters}}
+    (directory / "training.yaml").write_text(yaml.safe_dump(resource("FederatedTraining", NAME, spec)))
 
 
-def test_an_app_trains_with_the_package_and_the_file_that_it_brings(
-    clusters: Clusters, tmp_path: Path
-) -> None:
-    """The last edge's owner allows no packages, so that edge fetches none."""
+def resource(kind: str, name: str, spec: Mapping[str, Any]) -> dict[str, Any]:
+    metadata = {"name": name, "namespace": NAMESPACE}
+    return {"apiVersion": federations.API, "kind": kind, "metadata": metadata, "spec": spec}
+
+
+@pytest.fixture(scope="module")
+def applied(clusters: Clusters, tmp_path_factory: pytest.TempPathFactory) -> str:
+    """What `hanse apply` has said. The last edge's owner allows no packages, and publishes that."""
     *allowing, refusing = clusters.edges
     for edge in allowing:
-        clusters.offer(edge, NAME)
+        clusters.offer(edge, NAME, rules=[{"name": "all", "datasets": [NAME], "serve": "Allow"}])
     clusters.offer(refusing, NAME, rules=[{"name": "none", "datasets": [NAME], "packages": {"names": []}}])
-    write_app(tmp_path, len(allowing))
+    publish = json.dumps({"spec": {"publish": "Requirements"}})
+    clusters.kubectl(refusing, "patch", "edgepolicy", NAME, "-n", "hanse", "--type=merge", "-p", publish)
+    eventually(
+        lambda: '"packageNames"' in clusters.kubectl(HUB, "get", "edgecluster", refusing, "-o", "json"),
+        "the published requirements",
+    )
+    place = tmp_path_factory.mktemp(NAME)
+    write_app(place, len(allowing))
     clusters.kubectl(HUB, "delete", "ft", NAME, "-n", NAMESPACE, "--ignore-not-found")
-
     with package_index.running() as index:
         index.add("brought")
         done = subprocess.run(
             [
-                *(sys.executable, "-m", "hanse.cli.main", "apply", str(tmp_path), "--no-watch", "--yes"),
+                *(sys.executable, "-m", "hanse.cli.main", "apply", str(place), "--no-watch", "--yes"),
                 *("--kubeconfig", str(clusters.lab.kubeconfig(HUB))),
             ],
-            env={**os.environ, **index.variables(tmp_path / "cache")},
+            env={**os.environ, **index.variables(place / "cache")},
             capture_output=True,
             text=True,
             check=False,
         )
-
     assert done.returncode == 0, done.stderr
+    return done.stderr
+
+
+def test_an_app_trains_with_the_package_and_the_file_that_it_brings(clusters: Clusters, applied: str) -> None:
+    *allowing, refusing = clusters.edges
     status = clusters.ended(NAME)
     assert status["phase"] == "Completed", status
     assert [trainings.of_cluster(status, edge)["state"] for edge in allowing] == ["Completed"] * len(allowing)
     assert trainings.of_cluster(status, refusing)["reason"] == "PackagesNotAllowed"
     assert clusters.get(refusing, "pvc", "hanse", "-l", "app.kubernetes.io/component=packages") == []
+    assert (
+        f"{refusing} will refuse by the published rules, which do not allow the packages brought" in applied
+    )
+
+
+@pytest.mark.full
+def test_model_servers_at_the_hub_and_at_an_edge_get_them_too(clusters: Clusters, applied: str) -> None:
+    selector = {"matchLabels": {meta.CLUSTER_LABEL: clusters.edges[0]}}
+    spec = {"model": {"training": NAME}, "clusters": {"selector": selector}}
+    clusters.apply(HUB, resource("ModelService", NAME, spec))
+
+    def status() -> dict[str, Any]:
+        (service,) = clusters.get(HUB, "modelservices", NAMESPACE, f"--field-selector=metadata.name={NAME}")
+        return dict(service.get("status") or {})
+
+    def answers() -> bool:
+        now = status()
+        return bool(now.get("replicas")) and [edge["state"] for edge in now.get("clusters", ())] == [
+            "Serving"
+        ]
+
+    try:
+        eventually(answers, lambda: f"both servers: {status()}")
+    finally:
+        clusters.kubectl(HUB, "delete", "modelservice", NAME, "-n", NAMESPACE)
+
+
+@contextlib.contextmanager
+def index_in_settings(
+    clusters: Clusters, cluster: str, setting: str, name: str, content: bytes
+) -> Iterator[None]:
+    """Run an index with one wheel in a cluster, and name it in the settings of the hub or the agent."""
+    namespace, program = ("hanse-system", "hanse-coordinator") if cluster == HUB else ("hanse", "hanse-agent")
+    metadata = {"name": "index", "namespace": "default"}
+    container = {
+        "name": "index",
+        "image": probes.image_on(clusters, cluster),
+        "imagePullPolicy": "Never",
+        "command": ["python3", "-m", "http.server", "-d", "/index", "8000"],
+        "volumeMounts": [{"name": "wheels", "mountPath": f"/index/{name.partition('-')[0]}"}],
+    }
+    spec = {
+        "containers": [container],
+        "volumes": [{"name": "wheels", "configMap": {"name": "index"}}],
+        "terminationGracePeriodSeconds": 0,
+    }
+    files = {name: base64.b64encode(content).decode()}
+    clusters.apply(
+        cluster,
+        {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "binaryData": files},
+        {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec},
+    )
+    of_pod = ("get", "pod", "index", "-n", "default", "-o", "jsonpath={.status.podIP}")
+    ip = eventually(lambda: clusters.kubectl(cluster, *of_pod), "the address of the index")
+    of_settings = ("get", "configmap", program, "-n", namespace, "-o", "json")
+    settings = json.loads(json.loads(clusters.kubectl(cluster, *of_settings))["data"]["config.json"])
+
+    def restart(indexes: list[dict[str, str]]) -> None:
+        settings["kubernetes"][setting] = indexes
+        patch = json.dumps({"data": {"config.json": json.dumps(settings)}})
+        clusters.kubectl(cluster, "patch", "configmap", program, "-n", namespace, "-p", patch)
+        clusters.kubectl(cluster, "rollout", "restart", f"deployment/{program}", "-n", namespace)
+        clusters.kubectl(cluster, "rollout", "status", f"deployment/{program}", "-n", namespace)
+
+    restart([{"url": f"http://{ip}:8000"}])
+    try:
+        yield
+    finally:
+        restart([])
+        clusters.kubectl(cluster, "delete", "pod,configmap", "index", "-n", "default")
+
+
+@pytest.mark.full
+def test_kubectl_alone_is_enough_with_an_index_and_copies_take_the_wheel_from_a_mirror(
+    clusters: Clusters, tmp_path: Path
+) -> None:
+    """The data set is private, so two copies share one environment."""
+    name, edge = "from-an-index", clusters.edges[0]
+    package = wheels.package(tmp_path / "blobs", "indexed")
+    wheel = package.wheels[0].name, (tmp_path / "blobs" / package.wheels[0].sha256).read_bytes()
+    app = tmp_path / "app"
+    bundle.unpack(
+        trainings.packed(
+            f"import indexed\n{private_data.CLIENT_APP}",
+            f"import indexed\n{federations.INITIAL_ARRAYS}",
+            federations.WITHOUT_SERVER_APP,
+        ),
+        app,
+    )
+    (app / locks.FILE).write_bytes(locks.dump(locks.Lock("3.11", locks.MACHINES, (package,))))
+    spec = {
+        "app": {"source": {"configMap": {"name": name}}},
+        "dataset": name,
+        "strategy": federations.strategy(1),
+        "clusters": {"minimum": 1},
+        "round": {"deadlineSeconds": 1500},
+        "privacy": {"differentialPrivacy": {"epsilon": "3"}},
+    }
+    clusters.offer(
+        edge, name, {"table": "$(MOUNT_PATH)/visits.csv"}, files={"visits.csv": private_data.TABLE + "99,1\n"}
+    )
+    privacy = {
+        "recordKey": "patient",
+        "parts": 2,
+        "epsilon": "5",
+        "replyTime": "WhenReady",
+        "turnSeconds": 600,
+    }
+    patch = json.dumps({"spec": {"privacy": privacy, "declare": {"examples": 20}}})
+    clusters.kubectl(edge, "patch", "edgedataset", name, "-n", "hanse", "--type=merge", "-p", patch)
+
+    with (
+        index_in_settings(clusters, HUB, "package_indexes", *wheel),
+        index_in_settings(clusters, edge, "package_mirrors", *wheel),
+    ):
+        config_map = on_clusters.config_map(bundle.pack(app), name, NAMESPACE)
+        clusters.apply(HUB, *on_clusters.namespace(NAMESPACE), config_map)
+        clusters.apply(HUB, resource("FederatedTraining", name, spec))
+        status = clusters.ended(name)
+
+        assert status["phase"] == "Completed", status
+        for cluster in (HUB, edge):
+            assert clusters.kubectl(cluster, "logs", "index", "-n", "default").count(wheel[0]) == 1
+        of_training = ("-l", f"hanse.dev/training={name}")
+        eventually(
+            lambda: "SEES" in json.dumps(clusters.get(edge, "configmaps", "hanse", *of_training)),
+            "the kept log of a copy that has imported the package",
+        )

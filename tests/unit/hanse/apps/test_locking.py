@@ -346,10 +346,8 @@ def test_apply_marks_a_training_with_packages_and_a_dry_run_keeps_none(
 ) -> None:
     lock = locking.write(session, write_app(tmp_path, "survival"))
     shutil.rmtree(cache.directory("blobs"))
-    *_, training = packing.objects_of(session, write_training(tmp_path), [], "", [], is_dry_run=True)
+    *_, training = packing.submission_of(session, write_training(tmp_path), [], "", []).objects
     assert training["spec"]["app"]["packages"] == "Locked" and not any(map(cache.has, lock.blobs))
-    packing.objects_of(session, tmp_path / "training.yaml", [], "", [])
-    assert all(map(cache.has, lock.blobs))
     with pytest.raises(Refused, match=r"attestation of spec\.confidential does not cover"):
         readiness.check(session, tmp_path / "app", {"app": {}, "confidential": "Required"}, is_pinned=False)
 

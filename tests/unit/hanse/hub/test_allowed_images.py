@@ -23,10 +23,7 @@ async def test_only_an_image_outside_the_hubs_patterns_gets_a_warning(tmp_path: 
     )
     variables = deployment["spec"]["template"]["spec"]["containers"][0]["env"]
     variables.append({"name": "HANSE_AGGREGATOR_IMAGES", "value": "ours/*"})
-    trainings = [
-        {"kind": "FederatedTraining", "spec": {"server": {"image": image}}}
-        for image in ("ours/a", "theirs/b")
-    ]
+    trainings = [{"server": {"image": image}} for image in ("ours/a", "theirs/b")]
     async with api_server.ApiServer(tmp_path) as server, Session(server.kubeconfig).connected() as session:
         await session.api.create(deployment)
         await session.api.create(settings)
@@ -35,4 +32,5 @@ async def test_only_an_image_outside_the_hubs_patterns_gets_a_warning(tmp_path: 
 
         assert warning.startswith("the hub will refuse theirs/b.")
         server.only_namespace = "cardiology"
-        assert await allowed_images.warnings(session, trainings) == []
+        (unknown,) = await allowed_images.warnings(session, trainings)
+        assert unknown.startswith("not checked: whether the hub allows ours/a, theirs/b")

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from edge_agent.agent import backends, facts, kubernetes_backend, lifecycle
-from edge_agent.agent.clients import package_pods, workloads
+from edge_agent.agent.clients import environment_mounts, package_pods, workloads
 from edge_agent.policy import decision
 from federation.api import app_packages, reasons
 from federation.apps import bundle
@@ -60,10 +60,10 @@ def test_the_pod_connects_only_to_the_host_with_which_the_edge_joined() -> None:
 
 def test_a_client_mounts_one_environment_read_only() -> None:
     client = port.Workload("client", ("python3",), pathlib.PurePosixPath("/hanse/config"))
-    job = pods.job(package_pods.with_environment(client, "a" * 64))
+    job = pods.job(environment_mounts.with_environment(client, "a" * 64))
     mount = job["spec"]["template"]["spec"]["containers"][0]["volumeMounts"][-1]
     assert (mount["subPath"], mount["readOnly"]) == (f"environments/{'a' * 64}", True)
-    assert package_pods.mounted_keys([job, pods.job(client)]) == {"a" * 64}
+    assert environment_mounts.mounted_keys([job, pods.job(client)]) == {"a" * 64}
 
 
 def test_the_gate_does_not_answer_for_a_client_whose_packages_are_on_their_way() -> None:

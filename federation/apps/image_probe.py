@@ -1,9 +1,12 @@
-"""Describes the Python and the packages of this image: `python -m edge_agent.packages.probe FILE`."""
+"""Describes the Python and the packages of an image that a training has chosen.
+
+Such an image must not write where other apps read. So it only runs `layout.probe_command`, in an init
+container, and an image of the hub or the edge builds the environment.
+"""
 
 from __future__ import annotations
 
 import pathlib
-import sys
 
 import pydantic
 from packaging import tags as wheel_tags
@@ -43,14 +46,13 @@ class Image(pydantic.BaseModel):
                 return cls.model_validate_json(stream.read(MAXIMUM_BYTES))
         except (OSError, pydantic.ValidationError):
             raise errors.UnfitLock(
-                "the client's image did not list its packages; build it on an image of this release of Hanse"
+                "the chosen image did not list its packages; build it on an image of this release of Hanse"
             ) from None
+
+    def write(self, path: str) -> None:
+        pathlib.Path(path).write_text(self.model_dump_json())
 
     @property
     def target(self) -> contents.Target:
         tags = tuple(wheel_tags.Tag(*parts) for parts in self.tags)
         return contents.Target(self.python, self.machine, self.system, tags)
-
-
-if __name__ == "__main__":
-    pathlib.Path(sys.argv[1]).write_text(Image.here().model_dump_json())

@@ -1,0 +1,104 @@
+"""Finds out before a training is applied which owners will refuse its image, its packages or an unsigned app.
+
+The hub knows only what owners publish. So each finding is a warning, and a sentence names what is unknown.
+"""
+
+from __future__ import annotations
+
+import collections
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+from coordinator.hub.planning import snapshot
+from federation.api import cluster, images, meta, sentences
+from federation.kube import client
+from hanse.apps import packing
+
+
+def selected(edge_clusters: Sequence[client.Object], training: packing.Candidate) -> list[client.Object]:
+    """Return the clusters that the training selects, and that offer its data set."""
+    selector = meta.LabelSelector.model_validate((training.spec.get("clusters") or {}).get("selector") or {})
+    return [
+        edge_cluster
+        for edge_cluster in edge_clusters
+        if selector.matches(snapshot.selectable(edge_cluster)) and _offer(edge_cluster, training)
+    ]
+
+
+def processor_of(edge_cluster: client.Object) -> str:
+    """Return the processor of a cluster's clients; empty if its agent cannot install packages."""
+    return str(((edge_cluster.get("status") or {}).get("agent") or {}).get("processor", ""))
+
+
+def warnings(edge_clusters: Sequence[client.Object] | None, training: packing.Candidate) -> Iterator[str]:
+    """Yield one sentence for each kind of refusal. edge_clusters: None if the user may not list them."""
+    unusual = " and ".join(
+        name for name, is_there in (("image", training.image), ("packages", training.packages)) if is_there
+    )
+    if edge_clusters is None:
+        if unusual:
+            yield (
+                f"not checked: whether owners allow the training's {unusual}, because you may not list "
+                "clusters; the role hanse-clusters-view allows that"
+            )
+        return
+    refusing, unknown = collections.defaultdict[str, list[str]](list), list[str]()
+    for edge_cluster in selected(edge_clusters, training):
+        name, entries = edge_cluster["metadata"]["name"], _offer(edge_cluster, training).get("requirements")
+        rules = [cluster.Requirements.model_validate(entry, extra="ignore") for entry in entries or ()]
+        fitting = [rule for rule in rules if not _unmet(rule, training)]
+        if why := _why_unable(edge_cluster, training):
+            refusing[f"cannot take part: {why}"].append(name)
+        elif rules and not fitting:
+            closest = min((_unmet(rule, training) for rule in rules), key=len)
+            refusing[f"will refuse by the published rules, which {'; and which '.join(closest)}"].append(name)
+        elif unusual and all(_hides_something(rule, training) for rule in fitting):
+            unknown.append(name)
+    for why, names in refusing.items():
+        yield f"{sentences.listed(names)} {why}"
+    if unknown:
+        yield (
+            f"not checked: whether {sentences.listed(unknown)} will allow the training's {unusual}; an owner "
+            "can publish that with `publish: Requirements`, or try it with `hanse policy test`"
+        )
+
+
+def _offer(edge_cluster: client.Object, training: packing.Candidate) -> dict[str, Any]:
+    offers = (edge_cluster.get("status") or {}).get("datasets") or ()
+    return next((offer for offer in offers if offer["name"] == training.spec["dataset"]), {})
+
+
+def _why_unable(edge_cluster: client.Object, training: packing.Candidate) -> str:
+    processor, lock = processor_of(edge_cluster), training.lock
+    if lock is None or not lock.blobs:
+        return ""
+    if not processor:
+        return "the agent or the hub is too old to deliver packages and files; ask for an upgrade"
+    if lock.packages and processor not in lock.machines:
+        return f"the app's packages are locked for {' and '.join(lock.machines)} only"
+    return ""
+
+
+def _unmet(rule: cluster.Requirements, training: packing.Candidate) -> list[str]:
+    """Return what completes "the rules, which"."""
+    unmet, image, packages = [], training.image, training.packages
+    if rule.signature and not training.is_signed:
+        unmet.append("allow only signed apps (`hanse app sign`)")
+    if image and rule.own_image:
+        unmet.append(f"allow only the edge's own image, unless that is {image}")
+    if image and rule.images is not None and not any(images.matches(p, image) for p in rule.images):
+        unmet.append(f"allow the images {sentences.listed(rule.images) or 'of an empty list'}, not {image}")
+    if packages is None:
+        return unmet
+    if rule.package_bytes == 0:
+        return [*unmet, "allow no packages or files"]
+    if others := packages.not_among(rule.package_names):
+        unmet.append(f"do not allow the packages {sentences.listed(others)}")
+    if rule.package_bytes is not None and packages.exceeds(rule.package_bytes):
+        limit, size = sentences.size(rule.package_bytes), sentences.size(packages.size)
+        unmet.append(f"allow {limit} of packages and files, not {size}")
+    return unmet
+
+
+def _hides_something(rule: cluster.Requirements, training: packing.Candidate) -> bool:
+    return bool((training.image and rule.hides_images) or (training.packages and rule.hides_packages))
