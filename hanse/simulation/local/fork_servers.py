@@ -103,7 +103,9 @@ def shared(threads: Mapping[str, str], libraries: Sequence[str] = (), *, is_batc
         yield forkserver.given()
         return
     with _lock:
-        kept = _fitting(_FirstStep.now(), _SecondStep(environment() | threads, tuple(libraries), is_batch))
+        kept = _fitting(
+            _FirstStep.now(), _SecondStep({**environment(), **threads}, tuple(libraries), is_batch)
+        )
         kept.users += 1
     try:
         yield kept.server.address
@@ -116,9 +118,9 @@ def _fitting(first: _FirstStep, second: _SecondStep) -> _Kept:
     """Return a server with these steps. End the unused ones that it replaces."""
     for kept in list(_kept):
         if kept.server.is_running and kept.first == first:
-            if kept.second in (second, None):
+            if kept.second is None or kept.second == second:
                 break
-            if kept.second is not None and kept.second.libraries != second.libraries:
+            if kept.second.libraries != second.libraries:
                 continue  # a run with pools has one server with the app's libraries, and one without
         if not kept.users:
             kept.server.close()
