@@ -15,6 +15,9 @@ Scalar = bool | int | float | str
 
 LogLevel = Literal["DEBUG", "INFO", "WARNING", "ERROR"]
 
+NOT_RESTORED = "not restored after the restart"
+"""The event that `saved_generators` logs, and that `hanse simulate` passes on."""
+
 REPLACED = 75
 """The exit status of a client whose session another client with the same identity took over. The other client
 may be an old one on a node that was cut off. So the agent restarts this client, and does not count it as a

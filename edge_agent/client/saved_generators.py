@@ -36,9 +36,6 @@ MOST_UNCONFIRMED: Final = 16
 MOST_NAMES: Final = 20
 """Of variables that a restart loses."""
 
-NOT_RESTORED: Final = "not restored after the restart"
-"""The event in the log, which `hanse simulate` passes on."""
-
 _NAME: Final = "generators"
 
 

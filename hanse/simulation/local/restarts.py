@@ -6,7 +6,7 @@ import contextlib
 import json
 from pathlib import Path
 
-from edge_agent.client import saved_generators
+from edge_agent.client import config as client_config
 from federation.api import sentences, untrusted_text
 
 WHAT_RESUMES = (
@@ -36,7 +36,7 @@ def _not_restored(log: Path) -> set[str]:
     names = set[str]()
     with log.open("rb") as lines:
         for line in lines:
-            if saved_generators.NOT_RESTORED.encode() in line:
+            if client_config.NOT_RESTORED.encode() in line:
                 with contextlib.suppress(ValueError, KeyError, TypeError):  # an app may print these words
                     names.update(str(json.loads(line)["name"]).split(", "))
     return names

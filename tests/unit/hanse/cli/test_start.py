@@ -49,6 +49,13 @@ def test_the_list_of_trainings_imports_no_program_of_hub_or_edge(tmp_path):
     assert not modules & HEAVY
 
 
+def test_simulate_leaves_flower_to_the_fork_server():
+    """The server can finish its own imports only after the command has read the manifests."""
+    printed, modules = imported("simulate", "--help")
+    assert "--sweep" in printed
+    assert not modules & {"flwr", "kopf", "matplotlib", "aiohttp.web"}
+
+
 def test_the_list_of_commands_has_the_first_paragraph_of_each_help():
     for name, command in typer.main.get_command(root.app).commands.items():
         assert root.COMMANDS[name].summary == " ".join(command.help.partition("\n\n")[0].split())
