@@ -9,6 +9,8 @@ from pathlib import Path
 from hanse.lab import port, state
 from hanse.lab.together import together
 
+_ONE_NODE = "only labs of the provider bare have second nodes: use `hanse lab up --provider bare`"
+
 
 class Lab(abc.ABC):
     """Methods block. Several may run in threads at the same time."""
@@ -95,6 +97,17 @@ class Lab(abc.ABC):
     @abc.abstractmethod
     def restore(self, edge: str) -> None:
         """Remove the cut and the limit of this edge's link."""
+
+    def start_second_node(self, edge: str, progress: port.Progress) -> str:
+        """Add a node to an edge, or switch it on again, and wait until it is ready. Return its name.
+
+        It has the first node's images and volumes, but not the files of `place`. Raises: LabError; LabFailed.
+        """
+        raise port.LabError(_ONE_NODE)
+
+    def stop_second_node(self, edge: str) -> str:
+        """Switch an edge's second node off, as a power failure does. Return its name. Raises: LabError."""
+        raise port.LabError(_ONE_NODE)
 
     @abc.abstractmethod
     def load(self, archives: Sequence[Path], clusters: Sequence[str]) -> None:

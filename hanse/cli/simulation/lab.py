@@ -191,6 +191,29 @@ def restore(edge: _Edge, name: _Name = _DEFAULT, form: output.Form = output.Outp
         output.result(form, f"{edge}: the limits of its link are removed", {"edge": edge, "link": "open"})
 
 
+@app.command("start-node")
+def start_node(edge: _Edge, name: _Name = _DEFAULT, form: output.Form = output.Output.TEXT) -> None:
+    """Give an edge a second node, or switch that node on again. Only with the provider bare.
+
+    Example: `hanse lab start-node edge-1`
+    """
+    with _refusing():
+        node = _existing_lab(name).start_second_node(edge, _Progress(form))
+        output.result(form, f"node {node} is ready", {"edge": edge, "node": node, "running": True})
+
+
+@app.command("stop-node")
+def stop_node(edge: _Edge, name: _Name = _DEFAULT, form: output.Form = output.Output.TEXT) -> None:
+    """Switch an edge's second node off, as a power failure does.
+
+    Example: `hanse lab stop-node edge-1`
+    """
+    with _refusing():
+        node = _existing_lab(name).stop_second_node(edge)
+        message = f"node {node} is off; `hanse lab start-node {edge}{_name_option(name)}` switches it on"
+        output.result(form, message, {"edge": edge, "node": node, "running": False})
+
+
 @app.command()
 def load(
     archives: Annotated[

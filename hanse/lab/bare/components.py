@@ -23,8 +23,15 @@ USERS = {
 
 def users(cluster: layout.Cluster) -> dict[str, pki.User]:
     """Return the API users of the cluster's components that authenticate with a token."""
-    node = pki.User(f"system:node:{cluster.name}", ("system:nodes",))
-    return {"kubelet": node, **USERS}
+    kubelets = {
+        kubelet_user(node): pki.User(f"system:node:{node.name}", ("system:nodes",))
+        for node in (cluster, cluster.second_node)
+    }
+    return {**kubelets, **USERS}
+
+
+def kubelet_user(node: layout.Cluster) -> str:
+    return "second-kubelet" if node.first else "kubelet"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -53,21 +60,35 @@ _API_READY = f"https:127.0.0.1:{layout.API_PORT}/readyz"
 _ETCD = "tcp:127.0.0.1:2379"
 # The API server's readiness includes its built-in roles. The other programs may start in any order.
 
+_CONTROL_PLANE = ("etcd", "apiserver", "controller-manager", "scheduler")
+
 
 def programs(
     cluster: layout.Cluster, credentials: pki.Pki, tools: Tools, *, python: str, keeper: Path
 ) -> Iterator[Program]:
-    """Yield all programs of the cluster's only node, in the order in which they are started."""
+    """Yield all programs of a node, in the order in which they are started."""
+    for program in _all_programs(cluster, credentials, tools, python, keeper):
+        if cluster.first is None:
+            yield program
+        elif program.name not in _CONTROL_PLANE:  # a second node joins a cluster that is ready
+            after = tuple(sign for sign in program.after if sign != _API_READY)
+            yield dataclasses.replace(program, after=after)
+
+
+def _all_programs(
+    cluster: layout.Cluster, credentials: pki.Pki, tools: Tools, python: str, keeper: Path
+) -> Iterator[Program]:
     configured = cluster.config
     tables = "ip6tables" if cluster.networks.is_ipv6 else "iptables"
     yield Program("guard", (tools.path("nft"), "-f", str(configured / "guard.nft")), once=True)
+
+    def append(name: str, table: str, rule: tuple[str, ...]) -> Program:
+        command, add = f"{tables} -w -t {table}", " ".join(rule)
+        return Program(name, ("sh", "-c", f"{command} -C {add} 2>/dev/null || {command} -A {add}"), once=True)
+
     for number, rule in enumerate(files.queue_rules()):
-        add = " ".join(rule)
-        yield Program(
-            f"queue-{number}",
-            ("sh", "-c", f"{tables} -w -t mangle -C {add} 2>/dev/null || {tables} -w -t mangle -A {add}"),
-            once=True,
-        )
+        yield append(f"queue-{number}", "mangle", rule)
+    yield append("between-nodes", "nat", files.rule_between_nodes(cluster.control_plane.networks))
     yield Program(
         "etcd",
         (
@@ -129,7 +150,7 @@ def programs(
         ),
         after=(_API_READY,),
         environment={
-            "KUBERNETES_SERVICE_HOST": cluster.node_address,
+            "KUBERNETES_SERVICE_HOST": cluster.control_plane.node_address,
             "KUBERNETES_SERVICE_PORT": str(layout.API_PORT),
         },
     )
@@ -156,6 +177,7 @@ def programs(
             _API_READY,
             f"unix:{files.CONTAINERD_SOCKET}",
             "done:guard",
+            "done:between-nodes",
             *(f"done:queue-{number}" for number in range(len(files.queue_rules()))),
         ),
     )
@@ -213,10 +235,18 @@ def init_plan(
     mark: str,
 ) -> dict[str, Any]:
     """Return the plan for the node's first process. Its programs need the machine's directories `visible`."""
+    first = cluster.first
     return {
         "hostname": cluster.name,
         "root": str(cluster.node),
         "visible": [[str(cluster.directory), True], *([str(path), False] for path in visible)],
+        # Both nodes have the same volumes, as with storage in the network.
+        "shared": [
+            [str(credentials.directory), str(credentials.directory)],
+            [f"{first.node}{files.VOLUMES}", files.VOLUMES],
+        ]
+        if first
+        else [],
         "sysctls": {
             "net/ipv4/ip_forward": "1",
             # without this, traffic between two pods of the node bypasses all firewall rules

@@ -213,10 +213,23 @@ def queue_rules() -> tuple[tuple[str, ...], ...]:
     return (("FORWARD", *verdict), ("INPUT", "-i", layout.POD_BRIDGE, *verdict))
 
 
+def rule_between_nodes(networks: layout.Networks) -> tuple[str, ...]:
+    """Return the rule that keeps a pod's address on its way to the other node, where policies need it."""
+    return (
+        "POSTROUTING",
+        "-s",
+        networks.pods_of_both_nodes,
+        "-d",
+        networks.pods_of_both_nodes,
+        "-j",
+        "ACCEPT",
+    )
+
+
 def keeper(cluster: layout.Cluster, credentials: pki.Pki, *, nft: str) -> dict[str, Any]:
     """Return the settings of `inside/keeper.py`."""
     return {
-        "server": [cluster.node_address, layout.API_PORT],
+        "server": [cluster.control_plane.node_address, layout.API_PORT],
         "ca_file": str(credentials.file("ca.crt")),
         "token_file": str(credentials.file("keeper.token")),
         "node": cluster.name,

@@ -54,6 +54,21 @@ class Networks:
     def api_service(self) -> str:
         return str(self.services[1])
 
+    @property
+    def of_second_node(self) -> Networks:
+        """The networks of an edge's second node. Its LAN and its pods' range follow those of the first."""
+        return dataclasses.replace(self, lan=_following(self.lan), pods=_following(self.pods))
+
+    @property
+    def pods_of_both_nodes(self) -> str:
+        return str(self.pods.supernet())
+
+
+def _following(
+    network: ipaddress.IPv4Network | ipaddress.IPv6Network,
+) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
+    return ipaddress.ip_network(f"{network.broadcast_address + 1}/{network.prefixlen}")
+
 
 IPV4 = Networks(
     *map(ipaddress.ip_network, ("172.30.0.0/24", "192.168.50.0/24", "10.244.0.0/24", "10.96.0.0/24"))
@@ -74,13 +89,26 @@ MARK = "HANSE_LAB_OF"
 
 @dataclasses.dataclass(frozen=True)
 class Cluster:
-    """The names, addresses and paths of one cluster."""
+    """The names, addresses and paths of one cluster, which are those of its first node."""
 
     lab: str
     name: str
     number: int  # 0 is the hub
     directory: Path
     networks: Networks = IPV4
+    first: Cluster | None = None
+    """For an edge's second node: the first one, which has the control plane and the volumes."""
+
+    @property
+    def control_plane(self) -> Cluster:
+        return self.first or self
+
+    @property
+    def second_node(self) -> Cluster:
+        """The names, addresses and paths of this edge's second node, whether it runs or not."""
+        name = f"{self.name}.second"  # no edge has a dot in its name
+        directory = self.directory.with_name(name)
+        return Cluster(self.lab, name, self.number, directory, self.networks.of_second_node, self)
 
     @property
     def is_hub(self) -> bool:

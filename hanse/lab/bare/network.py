@@ -21,6 +21,7 @@ from hanse.lab.bare import layout
 NODE_LINK = "eth0"
 ROUTER_WAN = "wan0"
 ROUTER_LAN = "lan0"
+_ROUTER_SECOND_LAN = "lan1"
 _WAN_BRIDGE = "wan"
 
 
@@ -95,12 +96,42 @@ def _edge(lab: layout.Layout, edge: layout.Cluster, nft: str) -> Iterator[Comman
         f"link set {ROUTER_WAN} up",
         f"route add default via {networks.wan_gateway}",
     )
-    yield _batch(
-        edge.netns,
+    yield _lan_node(edge)
+
+
+def _lan_node(node: layout.Cluster) -> Command:
+    networks = node.networks
+    return _batch(
+        node.netns,
         "link set lo up",
         f"addr add {networks.lan_node}/{networks.lan.prefixlen} dev {NODE_LINK}",
         f"link set {NODE_LINK} up",
         f"route add default via {networks.lan_router}",
+    )
+
+
+def plug_in(lab: layout.Layout, edge: layout.Cluster) -> Iterator[Command]:
+    """Yield the commands that link an edge's second node to its router, which forwards between the nodes."""
+    second = edge.second_node
+    networks = second.networks
+    yield Command(("ip", "netns", "add", second.netns))
+    yield from _skip_duplicate_detection(lab, second.netns)
+    yield _batch(
+        edge.router,
+        f"link add {_ROUTER_SECOND_LAN} type veth peer name {NODE_LINK} netns {second.netns}",
+        f"addr add {networks.lan_router}/{networks.lan.prefixlen} dev {_ROUTER_SECOND_LAN}",
+        f"link set {_ROUTER_SECOND_LAN} up",
+    )
+    yield _lan_node(second)
+    routes = (f"route replace {node.networks.pods} via {node.node_address}" for node in (edge, second))
+    yield _batch(edge.router, *routes)
+
+
+def unplug(edge: layout.Cluster) -> tuple[Command, ...]:
+    """Return the commands that remove the second node's link, so that nothing answers for it."""
+    return (
+        _batch(edge.router, f"link del {_ROUTER_SECOND_LAN}"),
+        Command(("ip", "netns", "del", edge.second_node.netns)),
     )
 
 

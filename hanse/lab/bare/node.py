@@ -10,6 +10,7 @@ import datetime as dt
 import json
 import os
 import shutil
+import signal
 import sys
 import threading
 import time
@@ -46,12 +47,12 @@ def python() -> str:
 
 
 class Node:
-    """One cluster, seen from outside."""
+    """One node, seen from outside. A cluster's first node has its control plane."""
 
     def __init__(self, lab: layout.Layout, cluster: layout.Cluster) -> None:
         self.lab = lab
         self.cluster = cluster
-        self.credentials = pki.Pki(cluster.directory / "pki")
+        self.credentials = pki.Pki(cluster.control_plane.directory / "pki")
 
     # --- starting ------------------------------------------------------------------------------------------
 
@@ -71,10 +72,11 @@ class Node:
                 names=("localhost", "kubernetes.default.svc", cluster.name),
                 now=now,
             )
-        server = f"https://{files.host(cluster.node_address)}:{layout.API_PORT}"
+        server = f"https://{files.host(cluster.control_plane.node_address)}:{layout.API_PORT}"
         authority = self.credentials.read("ca.crt")
         for user in ("controller-manager", "scheduler", "proxy", "kubelet"):
-            text = files.kubeconfig_with_token(server, authority, user, self.credentials.token(user))
+            token = self.credentials.token(components.kubelet_user(cluster) if user == "kubelet" else user)
+            text = files.kubeconfig_with_token(server, authority, user, token)
             self._write(f"{user}.kubeconfig", text)
         on_a_disk = system.on_a_disk(cluster.node)
         self._write("kubelet.yaml", files.kubelet(cluster, self.credentials, on_a_disk=on_a_disk))
@@ -117,12 +119,21 @@ class Node:
                 log=cluster.logs / "init.log",
                 mark=cluster.lab,
             )  # fmt: skip
+        if cluster.first is not None:
+            return
         listen = self.forward(layout.API_PORT, cluster.node_address, name=_API_FORWARD)
         text = files.kubeconfig_with_certificate(
             cluster.name, f"https://127.0.0.1:{listen}", self.credentials, pki.ADMINISTRATOR
         )
         cluster.kubeconfig.touch(mode=0o600)
         cluster.kubeconfig.write_text(text, encoding="utf-8")
+
+    def switch_off(self) -> None:
+        """End the node with all its pods at once, without a word to its cluster."""
+        if (pid := self.first_process()) is not None:
+            os.kill(pid, signal.SIGKILL)
+            while system.alive(pid):
+                time.sleep(0.02)
 
     def finish(self, busybox: bytes, progress: port.Progress, stop: threading.Event) -> None:
         """Wait until pods can run, and create the cluster's initial objects. Stops when `stop` is set.
@@ -132,6 +143,9 @@ class Node:
         deadline = time.monotonic() + port.READY_TIMEOUT_SECONDS
         self._wait_for_socket(deadline, stop)
         self._import("pause", lambda target: target.write_bytes(pause_image(busybox)))
+        if self.cluster.first is not None:
+            progress(self.cluster.name, "copying the images")
+            self.copy_images(Node(self.lab, self.cluster.first))
         progress(self.cluster.name, "waiting for the API server")
         client = self.client()
         for collection, document in objects.initial():
@@ -255,6 +269,21 @@ class Node:
 
         self._import(archive_path.name, bring)
 
+    def copy_images(self, source: Node) -> None:
+        """Import the images of another node that this one lacks."""
+        names = sorted(source.image_names() - self.image_names())
+        if not names:
+            return
+        exported = source.cluster.imports / f"for-{self.cluster.name}.tar"
+        try:
+            source.ctr("images", "export", str(exported), *names)
+            self.load(exported)
+        finally:
+            exported.unlink(missing_ok=True)
+
+    def image_names(self) -> set[str]:
+        return {name for name in self.ctr("images", "list", "--quiet").split() if "sha256:" not in name}
+
     def _import(self, name: str, bring: Callable[[Path], object]) -> None:
         target = self.cluster.imports / f"{threading.get_ident()}-{name}"
         try:
@@ -311,7 +340,7 @@ class Node:
         return self.forwarded(name)
 
     def forwarded(self, name: str) -> int:
-        return int((self.cluster.directory / "forwards" / name).read_text(encoding="utf-8"))
+        return int((self.cluster.control_plane.directory / "forwards" / name).read_text("utf-8"))
 
 
 def pause_image(busybox: bytes) -> bytes:

@@ -138,7 +138,7 @@ class Bare(base.Lab):
         progress: port.Progress,
     ) -> None:
         """Create the network, unless it is complete. An incomplete one is deleted first."""
-        if set(system.namespaces(self.name)) == set(lab.namespaces):
+        if set(system.namespaces(self.name)) >= set(lab.namespaces):
             return
         progress(self.name, "making the network")
         system.kill_all(self.name, system.namespaces(self.name))
@@ -193,12 +193,53 @@ class Bare(base.Lab):
         lab = self._lab()
         _run(network.restore(lab, lab.edge(edge)))
 
+    # --- second nodes ---------------------------------------------------------------------------------------
+
+    def start_second_node(self, edge: str, progress: port.Progress) -> str:
+        lab = self._lab()
+        first = self.node(self._edge_for_nodes(edge))
+        second = node.Node(lab, first.cluster.second_node)
+        if problem := first.problem():
+            raise port.LabError(f"{edge} does not work ({problem}); first run `hanse lab up`")
+        if not first.credentials.file(f"{components.kubelet_user(second.cluster)}.token").exists():
+            raise port.LabError(f"an earlier release made lab {self.name}; take it down and up again")
+        tools = programs.ensure(lab.plan.kubernetes, lambda text: progress(self.name, text))
+        shell = busybox.read(lambda text: progress(self.name, text))
+        with self._state.locked():
+            progress(second.cluster.name, "starting")
+            if second.cluster.netns not in system.namespaces(self.name):
+                _run(tuple(network.plug_in(lab, first.cluster)))
+            second.write(
+                components.Tools(tools.bin, tools.cni), _visible(tools, lab), dt.datetime.now(dt.UTC)
+            )
+            second.start()
+            second.finish(shell, progress, threading.Event())
+        return second.cluster.name
+
+    def stop_second_node(self, edge: str) -> str:
+        lab = self._lab()
+        first = lab.cluster(self._edge_for_nodes(edge))
+        with self._state.locked():
+            if first.second_node.netns not in system.namespaces(self.name):
+                raise port.LabError(f"{edge} has no second node that runs; see `hanse lab start-node --help`")
+            _run(network.unplug(first))  # first, so that no connection is closed in an orderly way
+            node.Node(lab, first.second_node).switch_off()
+        return first.second_node.name
+
+    def _edge_for_nodes(self, name: str) -> str:
+        if name == port.HUB:
+            raise port.LabError(f"only an edge can have a second node: {' '.join(self._plan.edges)}")
+        return self._plan.edge(name)
+
     # --- images, files and ports ----------------------------------------------------------------------------
 
     def load(self, archives: Sequence[Path], clusters: Sequence[str]) -> None:
         def load(name: str) -> None:
-            for archive in archives:
-                self.node(name).load(archive)
+            first = self.node(name)
+            second = node.Node(first.lab, first.cluster.second_node)
+            for cluster_node in (first, second) if second.running() else (first,):
+                for archive in archives:
+                    cluster_node.load(archive)
 
         is_large = sum(archive.stat().st_size for archive in archives) > ONE_BY_ONE_BYTES
         together(load, clusters, 1 if is_large else None)

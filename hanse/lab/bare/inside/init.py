@@ -52,7 +52,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 def main() -> None:
     """Set up the node, and keep its programs running until killed."""
     plan = json.loads(Path(sys.argv[1]).read_text(encoding="utf-8"))
-    enter(Path(plan["root"]), plan["visible"])
+    enter(Path(plan["root"]), plan["visible"], plan["shared"])
     socket.sethostname(plan["hostname"])
     for name, value in plan["sysctls"].items():
         Path("/proc/sys", name).write_text(value, encoding="utf-8")
@@ -67,8 +67,11 @@ def main() -> None:
 # --- the node's file system ---------------------------------------------------------------------------------
 
 
-def enter(root: Path, visible: list[list[Any]]) -> None:
-    """Make `root` this process's `/`, containing the machine's programs. Nothing is written outside it."""
+def enter(root: Path, visible: list[list[Any]], shared: list[list[str]]) -> None:
+    """Make `root` this process's `/`, containing the machine's programs.
+
+    shared: directories of another node, each with its path on this one.
+    """
     mount("none", "/", flags=MS_REC | MS_PRIVATE)
     root.mkdir(parents=True, exist_ok=True)
     bind(root, root)
@@ -97,6 +100,8 @@ def enter(root: Path, visible: list[list[Any]]) -> None:
     for path, writable in visible:
         if Path(path).parts[1] not in PROGRAMS:
             bind(Path(path), Path(f"{root}{path}"), writable=writable)
+    for directory, path in shared:
+        bind(Path(directory), Path(f"{root}{path}"))
     os.chdir(root)
     if _libc.syscall(PIVOT_ROOT[os.uname().machine], b".", b"."):
         raise _error("pivot_root")
