@@ -93,6 +93,9 @@ class KubernetesConfig(_Model):
     text: registry.example/apps/*@sha256:*. Empty: HANSE_AGGREGATOR_IMAGES, separated by commas; else none."""
     client_image: str = ""
     """The image of clients whose training names none; empty: the client image of each edge's own release."""
+    pauses_for_lost_edges: bool = True
+    """Whether a training that cannot continue without a disconnected edge pauses until the edge returns.
+    Otherwise it fails after `link_grace_seconds`, as in a simulation."""
     runtime_class: str = ""
     """The RuntimeClass of aggregators; empty: the cluster's default."""
     confidential_runtime_class: str = ""

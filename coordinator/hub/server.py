@@ -150,7 +150,11 @@ class Coordinator:
         kubernetes = settings.kubernetes or config.KubernetesConfig()
         self.tokens = token_store.TokenStore(self.store, kubernetes.namespace)
         cluster_store = edge_clusters.EdgeClusters(self.store, time.time)
-        limits = snapshot.GracePeriods(settings.link_grace_seconds, settings.start_grace_seconds)
+        limits = snapshot.GracePeriods(
+            settings.link_grace_seconds,
+            settings.start_grace_seconds,
+            pauses_for_lost_edges=settings.kubernetes is not None and kubernetes.pauses_for_lost_edges,
+        )
         self.agents = links.AgentLinks(
             time.time,
             lambda cluster: self.controller.notify_cluster(cluster),
@@ -198,6 +202,7 @@ class Coordinator:
             on_log=self._logged,
             now=time.time,
             heartbeat_interval_seconds=settings.heartbeat_interval_seconds,
+            link_grace_seconds=settings.link_grace_seconds,
             terms=parts.terms,
         )
         self.histories = round_histories.Histories(parts.histories)

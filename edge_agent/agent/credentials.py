@@ -152,6 +152,16 @@ async def enroll(
         await asyncio.sleep(delay)
 
 
+async def join_anew(config: configs.AgentConfig, identity_directory: pathlib.Path, backup: Backup) -> bool:
+    """Replace a membership that the hub has ended, if the token is unused. Return whether that worked."""
+    try:
+        await _join(config, identity_directory, None, backup)
+    except (grpc.aio.AioRpcError, pinning.HubUnreachable, pinning.HubNotTrusted, OSError) as error:
+        _log.info("token not accepted", error=describe(error))
+        return False
+    return True
+
+
 async def _join(
     config: configs.AgentConfig, identity_directory: pathlib.Path, stored: _Membership | None, backup: Backup
 ) -> Enrollment:

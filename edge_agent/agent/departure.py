@@ -1,16 +1,17 @@
-"""How an edge leaves the federation: detect the request, tell the hub, and write a receipt for the owner.
+"""Why the agent's pod ends, and the receipt for an owner who leaves the federation.
 
-`hanse leave` annotates the agent's pod before it deletes it. Without the annotation the pod was restarted or
-its node drained, and the hub is not notified. All steps have time limits, because a pod has 30 s to stop.
-`hub_link` sends the message to the hub.
+`hanse leave` annotates the agent's pod before it deletes it, and Kubernetes marks a pod that it evicts. The
+hub learns of both, but not of a plain restart. All steps have time limits, because a pod has 30 s to stop.
+`hub_link` sends the messages to the hub.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import enum
 
-from federation.api import leaving
+from federation.api import conditions, leaving
 from federation.kube import client, errors
 from federation.telemetry import logs
 from federation.wire import denials
@@ -25,6 +26,9 @@ statuses.
 NOTIFY_SECONDS = 10.0
 """Time limit to notify the hub. Together with stopping the clients it stays below the pod's 30 s."""
 
+EVICTION_SECONDS = 1.0
+"""How long an evicted agent stays, so that its message leaves. Only a status depends on the message."""
+
 CONFIRMATIONS = frozenset(
     {denials.Reason.REVOKED.value, denials.Reason.EXPELLED.value, denials.Reason.UNKNOWN_IDENTITY.value}
 )
@@ -32,17 +36,29 @@ CONFIRMATIONS = frozenset(
 """
 
 
-async def is_requested(api: client.Client, namespace: str, pod: str) -> bool:
-    """Whether the agent's pod has the annotation. False if the API server does not answer in time."""
+class Cause(enum.Enum):
+    LEAVES = "the owner runs `hanse leave`"
+    EVICTED = "the node is drained"
+    RESTARTS = "anything else"
+
+
+async def cause(api: client.Client, namespace: str, pod: str) -> Cause:
+    """Return why the agent's pod ends; RESTARTS if the API server does not answer in time."""
     if not pod:
-        return False
+        return Cause.RESTARTS
     try:
         async with asyncio.timeout(API_TIMEOUT_SECONDS):
             listing = await api.list("Pod", namespace, fields=f"metadata.name={pod}")
     except (errors.KubernetesError, TimeoutError) as error:
         _log.warning("not known whether this edge leaves", error=str(error))
-        return False
-    return any(leaving.MARK in (item["metadata"].get("annotations") or {}) for item in listing.items)
+        return Cause.RESTARTS
+    for own_pod in listing.items:
+        if leaving.MARK in (own_pod["metadata"].get("annotations") or {}):
+            return Cause.LEAVES
+        disruption = conditions.get(own_pod.get("status"), "DisruptionTarget")
+        if (disruption["status"], disruption["reason"]) == ("True", "EvictionByEvictionAPI"):
+            return Cause.EVICTED
+    return Cause.RESTARTS
 
 
 async def leave_receipt(api: client.Client, namespace: str) -> None:

@@ -71,6 +71,8 @@ class AgentSettings:
     explain: Callable[[], Awaitable[str]] = links.not_explained
     leaving: asyncio.Event | None = None
     follower: following.Follower = dataclasses.field(default_factory=following.Follower)
+    evicted: asyncio.Event | None = None
+    on_duplicate: Callable[[str], None] = lambda _: None
 
 
 class Agent:
@@ -124,6 +126,8 @@ class Agent:
             explain=settings.explain,
             leaving=settings.leaving,
             follower=settings.follower,
+            evicted=settings.evicted,
+            on_duplicate=self._found_duplicate,
             on_served=None if servers is None else servers.wanted,
             servings=dict if servers is None else servers.statuses,
         )
@@ -356,6 +360,10 @@ class Agent:
         if connected:
             self._enqueue(facts.SessionOpened())
         self._settings.on_connection(connected)
+
+    def _found_duplicate(self, sentence: str) -> None:
+        self._enqueue(facts.FoundDuplicate())
+        self._settings.on_duplicate(sentence)
 
     def _enqueue(self, fact: facts.Fact) -> None:
         self._facts.append(fact)

@@ -16,6 +16,11 @@ class SessionOpened:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
+class FoundDuplicate:
+    """Another agent with this cluster's certificate has the session, so its clients take part."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
 class AssignmentsReceived:
     """The hub's complete list of assignments. Assignments that are missing from it have ended."""
 
@@ -134,6 +139,7 @@ class GateHolds:
 
 Fact = (
     SessionOpened
+    | FoundDuplicate
     | AssignmentsReceived
     | Decided
     | BundleFetched

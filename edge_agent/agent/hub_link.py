@@ -13,6 +13,7 @@ import collections
 import contextlib
 import json
 import random
+import secrets
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 
 import grpc
@@ -21,7 +22,7 @@ import grpc.aio
 from edge_agent.agent import credentials, facts
 from edge_agent.agent.datasets import offers
 from edge_agent.policy import summaries
-from federation.api import policy, reasons
+from federation.api import policy, reasons, untrusted_text
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
 from federation.trust import calls, directory, following
@@ -51,6 +52,9 @@ LEAVING_DELAY_SECONDS = 1.0
 """Delay between attempts to tell the hub that this edge leaves. The hub may be unreachable, or too old to
 know the message.
 """
+
+PREDECESSOR_DELAY_SECONDS, DUPLICATE_DELAY_SECONDS = 1.0, 15.0
+"""Delays between attempts while another agent has the session: one that may be ending, and one that stays."""
 
 LINES_PER_MESSAGE = 200
 LINE_CHARACTERS = 2000
@@ -82,6 +86,14 @@ class PermanentlyDenied(Exception):
 
 class _SessionEnded(Exception):
     """The session has ended; a new one may be opened."""
+
+
+class _Contested(Exception):
+    """Another agent has this cluster's session."""
+
+    def __init__(self, goodbye: hanse_pb2.Goodbye) -> None:
+        super().__init__(untrusted_text.one_line(goodbye.message, denials.MAXIMUM_MESSAGE_CHARACTERS))
+        self.is_duplicate = goodbye.reason == denials.Reason.DUPLICATE_AGENT
 
 
 class _Deferred(Exception):
@@ -126,6 +138,8 @@ class Link:
         servings: Servings = dict,
         follower: following.Follower | None = None,
         processor: str = "",
+        evicted: asyncio.Event | None = None,
+        on_duplicate: Callable[[str], None] = lambda _: None,
     ) -> None:
         """`reports` returns the last report of each assignment, which each new session
         sends.
@@ -138,6 +152,8 @@ class Link:
         on_served: None if this edge cannot serve models.
         servings: returns the last status of each model service, which each new session sends.
         follower: learns the hub's trust bundle, and knows that of the agent and its clients.
+        evicted: once it is set, the link tells the hub that this pod is being evicted.
+        on_duplicate: called with a sentence for the owner when the hub refuses this agent as a duplicate.
         """
         self._channel = channel
         self._agent_version = agent_version
@@ -160,6 +176,12 @@ class Link:
         self._lines: collections.deque[tuple[str, str]] = collections.deque(maxlen=MAXIMUM_WAITING_LINES)
         self._has_pending = asyncio.Event()
         self._write_lock = asyncio.Lock()
+        self._evicted = asyncio.Event() if evicted is None else evicted
+        self._on_duplicate = on_duplicate
+        self._instance = secrets.token_hex(16)
+        self._is_duplicate = False
+        self.is_contested = False
+        """Whether the hub's last answer was that another agent has the session."""
         self.connected = False
 
     def offer(self, datasets: Sequence[offers.Offer], policies: Sequence[policy.EdgePolicy] = ()) -> None:
@@ -202,6 +224,9 @@ class Link:
                 async with self._session() as session:
                     failures = 0
                     await self._serve(*session)
+            except _Contested as contested:
+                failures = 0
+                await self._give_way(contested)
             except _Deferred as deferred:
                 failures = 0
                 _log.info("hub is busy", delay_seconds=round(deferred.delay_seconds, 3))
@@ -221,6 +246,16 @@ class Link:
                 reason = denial.message if denial else await self._explain() or credentials.describe(error)
                 _log.warning("hub is away", error=reason, attempt=failures, delay_seconds=round(delay, 3))
                 await self._back_off(delay)
+
+    async def _give_way(self, contested: _Contested) -> None:
+        if contested.is_duplicate and not self._is_duplicate:
+            _log.error("this agent is a duplicate", error=str(contested))
+        elif not self.is_contested:
+            _log.info("earlier agent is still connected")
+        self.is_contested, self._is_duplicate = True, contested.is_duplicate
+        if contested.is_duplicate:
+            self._on_duplicate(str(contested))
+        await self._back_off(DUPLICATE_DELAY_SECONDS if contested.is_duplicate else PREDECESSOR_DELAY_SECONDS)
 
     async def _back_off(self, seconds: float) -> None:
         """Wait before the next try. An edge that leaves waits only LEAVING_DELAY_SECONDS, because its pod is
@@ -253,6 +288,8 @@ class Link:
                     processor=self._processor,
                     returns_when_told=True,
                     bundle_sha256=self._follower.held,
+                    instance=self._instance,
+                    is_duplicate=self._is_duplicate,
                 )
                 async with asyncio.timeout(WELCOME_TIMEOUT_SECONDS):
                     await calls.admitted(call)
@@ -262,6 +299,7 @@ class Link:
                     _handle_goodbye(first.goodbye)
                 if first.WhichOneof("body") != "welcome":
                     raise _SessionEnded("the hub did not begin with a welcome")
+                self.is_contested = self._is_duplicate = False
                 self._connected(connected=True)
                 failpoints.reach("agent.session-open")
                 _log.info("session open", protocol=first.welcome.protocol)
@@ -281,6 +319,7 @@ class Link:
             self._send_all(call, welcome),
             self._send_leaving(call),
             self._send_bundles(call),
+            *([self._send_eviction(call)] if welcome.knows_eviction else []),
             self._send_heartbeats(call, welcome.heartbeat_interval_seconds),
         )
 
@@ -298,6 +337,8 @@ class Link:
                     self._has_pending.set()
             elif kind == "bundle":
                 self._follower.announce(message.bundle.sha256)
+            elif kind == "duplicate":
+                _log.warning("the hub refuses a second agent with this edge's certificate; find that copy")
             elif kind == "goodbye":
                 _handle_goodbye(message.goodbye)
 
@@ -335,6 +376,11 @@ class Link:
             reported = await self._follower.until_followed(reported)
             await self._send(call, hanse_pb2.AgentMessage(bundle=hanse_pb2.TrustBundle(sha256=reported)))
 
+    async def _send_eviction(self, call: grpc.aio.StreamStreamCall) -> None:
+        await self._evicted.wait()
+        await self._send(call, hanse_pb2.AgentMessage(evicted=hanse_pb2.Evicted()))
+        await asyncio.Event().wait()
+
     async def _send_heartbeats(self, call: grpc.aio.StreamStreamCall, interval_seconds: float) -> None:
         sequence = 0
         while True:
@@ -367,6 +413,8 @@ def _handle_goodbye(goodbye: hanse_pb2.Goodbye) -> None:
         raise PermanentlyDenied(
             goodbye.reason, goodbye.message or f"the hub closed the session: {goodbye.reason}"
         )
+    if goodbye.reason in (denials.Reason.ALREADY_CONNECTED, denials.Reason.DUPLICATE_AGENT):
+        raise _Contested(goodbye)
     if goodbye.return_after_seconds > 0:
         raise _Deferred(goodbye.return_after_seconds)
     raise _SessionEnded(goodbye.message or f"the hub closed the session: {goodbye.reason}")

@@ -270,6 +270,11 @@ class Table:
         if isinstance(fact, facts.SessionOpened):
             self._forget_addresses()
             return
+        if isinstance(fact, facts.FoundDuplicate):
+            # The clients would displace the other agent's. Their state stays: this may be the original.
+            for held in self._entries.values():
+                held.assignment = dataclasses.replace(held.assignment, on_hold=True, aggregator_address="")
+            return
         if isinstance(fact, facts.AssignmentsReceived):
             self._take_assignments(fact)
             return

@@ -18,18 +18,23 @@ import grpc.aio
 from edge_agent.agent import backends, credentials
 from edge_agent.agent import config as configs
 from edge_agent.agent import executor as agents
+from edge_agent.agent import hub_link as links
 from federation.api import typing_slips
 from federation.system import tasks, version
 from federation.trust import bundle, following
 from federation.trust import credentials as trust
 from federation.trust import identity as identities
-from federation.wire import hanse_pb2, hanse_pb2_grpc, keepalive, limits
+from federation.wire import denials, hanse_pb2, hanse_pb2_grpc, keepalive, limits
 
 CHANNEL_OPTIONS = (
     ("grpc.max_receive_message_length", limits.MAX_HUB_MESSAGE_BYTES),
     *keepalive.options(20, 10),
 )
 """Keepalive pings detect a connection that was lost silently (NAT, a pulled cable) within half a minute."""
+
+
+_NEEDS_A_TOKEN = (denials.Reason.UNKNOWN_IDENTITY, denials.Reason.REVOKED)
+"""Denials of a certificate that is still valid. The owner may have restarted the agent with a new token."""
 
 
 def utc_now() -> dt.datetime:
@@ -44,6 +49,7 @@ async def take_part(
     on_connection: Callable[[bool], None] = lambda _: None,
     on_connection_error: Callable[[str], None] = lambda _: None,
     leaving: asyncio.Event | None = None,
+    evicted: asyncio.Event | None = None,
     now: Callable[[], dt.datetime] = utc_now,
 ) -> None:
     """Join the federation and run the agent until cancelled.
@@ -51,6 +57,7 @@ async def take_part(
     on_connection: called with True when a session opens and with False when it ends.
     on_connection_error: called with a sentence for users when no session opens, and with "" when one does.
     leaving: once it is set, the hub is notified that this cluster leaves, and ends its membership.
+    evicted: once it is set, the hub is notified that the agent's pod is being evicted.
     """
     rng = random.Random()  # noqa: S311  (spreads retries, not used for security)
     try:
@@ -68,7 +75,9 @@ async def take_part(
     async def explain() -> str:
         cause = await credentials.diagnose_connection(config.enrollment_address, backend.paths.identity)
         on_connection_error(
-            cause or f"the hub at {config.enrollment_address} does not answer; the agent tries again"
+            cause
+            or f"the hub at {config.enrollment_address} does not answer; the agent tries again. If the hub "
+            "has moved, run `hanse join HOST:PORT --apply`"
         )
         return cause
 
@@ -101,6 +110,8 @@ async def take_part(
             explain=explain,
             leaving=leaving,
             follower=follower,
+            evicted=evicted,
+            on_duplicate=on_connection_error,
         ),
         agent_version=version.version(),
     )
@@ -108,7 +119,7 @@ async def take_part(
     renewal = credentials.renew_continually(
         backend.paths.identity,
         identity,
-        _renewer(channel),
+        _renewer(channel, agent.link),
         rng=rng,
         now=now,
         backup=backup,
@@ -117,12 +128,30 @@ async def take_part(
     try:
         returning = _return_token(channel, config.token_file, connected)
         await tasks.together(renewal, agent.run(), returning)
+    except links.PermanentlyDenied as denied:
+        is_new_start = not connected.is_set() and not (leaving is not None and leaving.is_set())
+        if not (is_new_start and denied.reason in _NEEDS_A_TOKEN):
+            raise
+        if not await credentials.join_anew(config, backend.paths.identity, backup):
+            raise
     finally:
         await channel.close()
+    await take_part(  # only after a new join, which has used the token
+        config,
+        backend,
+        backup=backup,
+        on_connection=on_connection,
+        on_connection_error=on_connection_error,
+        leaving=leaving,
+        evicted=evicted,
+        now=now,
+    )
 
 
-def _renewer(channel: trust.ReloadingChannel) -> credentials.Issue:
+def _renewer(channel: trust.ReloadingChannel, link: links.Link) -> credentials.Issue:
     async def renew(csr_pem: bytes) -> hanse_pb2.CertificateReply:
+        if link.is_contested:  # the hub would then know this cluster by the copy's key
+            raise ConnectionError("another agent has this cluster's session")
         async with channel.use() as open_channel:
             stub = hanse_pb2_grpc.EnrollmentStub(open_channel)
             reply = await stub.Renew(

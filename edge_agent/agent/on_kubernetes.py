@@ -67,14 +67,14 @@ async def run(
     gate_volume = pathlib.Path(kubernetes.gate_directory) if kubernetes.gate_directory else None
     paths = workloads.AgentPaths(config.state_directory.absolute(), gate_volume)
     await asyncio.to_thread(processes.make_private_directory, paths.state_directory)
-    leaving = asyncio.Event()
+    leaving, evicted = asyncio.Event(), asyncio.Event()
     try:
         # Clients and aggregators work without the API server. `patient` retries for ever, for calls that have
         # to succeed. `api` gives up after a while, for callers that report the error or have other work.
         async with await _connect(kubernetes, math.inf) as patient, await _connect(kubernetes) as api:
             await tasks.together(
-                _run(config, kubernetes, paths, patient, api, leaving, now),
-                _until_stopped(kubernetes, paths, api, stop, leaving),
+                _run(config, kubernetes, paths, patient, api, leaving, evicted, now),
+                _until_stopped(kubernetes, paths, api, stop, leaving, evicted),
             )
     except links.PermanentlyDenied as error:
         if not _has_left(error, leaving):
@@ -90,12 +90,17 @@ async def _until_stopped(
     api: client.Client,
     stop: asyncio.Event,
     leaving: asyncio.Event,
+    evicted: asyncio.Event,
 ) -> None:
     """Wait until the agent is to stop. If the owner leaves the federation, also wait for the hub to confirm
     it.
     """
     await stop.wait()
-    if not await departure.is_requested(api, kubernetes.namespace, kubernetes.pod):
+    cause = await departure.cause(api, kubernetes.namespace, kubernetes.pod)
+    if cause is departure.Cause.EVICTED:
+        evicted.set()
+        await asyncio.sleep(departure.EVICTION_SECONDS)
+    if cause is not departure.Cause.LEAVES:
         return
     if not await asyncio.to_thread(trust.CredentialDirectory(paths.identity).exists):
         return  # this edge never joined
@@ -140,6 +145,7 @@ async def _run(
     patient: client.Client,
     api: client.Client,
     leaving: asyncio.Event,
+    evicted: asyncio.Event,
     now: Callable[[], dt.datetime],
 ) -> None:
     tolerations = tuple(toleration.model_dump(exclude_defaults=True) for toleration in kubernetes.tolerations)
@@ -263,6 +269,7 @@ async def _run(
                 on_connection=_readiness_file(paths.session_open),
                 on_connection_error=owner.set_connection_error,
                 leaving=leaving,
+                evicted=evicted,
                 now=now,
             ),
         )

@@ -404,6 +404,7 @@ class ClusterReason(Documented):
     )
     CREDENTIALS_REFUSED = "CredentialsRefused", "The hub did not issue or accept the client's certificate."
     LINK_LOST = "LinkLost", "The connection broke; the edge reconnects by itself."
+    AGENT_EVICTED = "AgentEvicted", "The pod with the edge's agent and gate was evicted, as in a drain."
     STORAGE_FULL = "StorageFull", "The edge has no space for the app or the messages."
     STATE_LOST = (
         "StateLost",
@@ -526,6 +527,8 @@ class EdgeClusterReason(Documented):
     SESSION_OPEN = "SessionOpen", "The agent sends heartbeats."
     SESSION_CLOSED = "SessionClosed", "The agent closed its session, or the connection broke."
     HEARTBEAT_MISSED = "HeartbeatMissed", "The session is open, but heartbeats have stopped."
+    AGENT_EVICTED = "AgentEvicted", "The agent's pod was evicted, as in a drain, and has not started again."
+    DUPLICATE_AGENT = "DuplicateAgent", "A second agent has the cluster's certificate; the hub refuses it."
     ISSUED = "Issued", "The certificate is valid."
     EXPIRED = "Expired", "The certificate has expired; the cluster gets another one when its agent is back."
     CA_REPLACED = (

@@ -49,6 +49,8 @@ class Reason(StrEnum):
     NOT_ATTESTED = "NotAttested"
     BAD_MESSAGE = "BadMessage"
     SESSION_REPLACED = "SessionReplaced"
+    ALREADY_CONNECTED = "AlreadyConnected"
+    DUPLICATE_AGENT = "DuplicateAgent"
     BUSY = "Busy"
     SHUTTING_DOWN = "ShuttingDown"
     INTERNAL = "Internal"
@@ -161,6 +163,15 @@ CATALOGUE: Final[dict[Reason, Entry]] = {
     Reason.BAD_MESSAGE: Entry("INVALID_ARGUMENT", "a message cannot be understood: {detail}"),
     Reason.SESSION_REPLACED: Entry(
         "ABORTED", "{identity} opened a newer session; only one of them can be open at a time"
+    ),
+    Reason.ALREADY_CONNECTED: Entry(
+        "UNAVAILABLE", "an earlier agent of {cluster} is still connected; wait until it ends", may_retry=True
+    ),
+    Reason.DUPLICATE_AGENT: Entry(
+        "FAILED_PRECONDITION",
+        "another agent uses the name and certificate of {cluster}, as after copying a virtual machine, and "
+        "it was there first; switch one of them off, or let the copy join with a new token and another name",
+        may_retry=True,
     ),
     Reason.BUSY: Entry("UNAVAILABLE", "the hub is busy: {detail}; try again later", may_retry=True),
     Reason.SHUTTING_DOWN: Entry("UNAVAILABLE", "the hub is shutting down; connect again", may_retry=True),

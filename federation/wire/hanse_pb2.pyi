@@ -88,7 +88,7 @@ class ProtocolRange(_message.Message):
     def __init__(self, oldest: _Optional[int] = ..., newest: _Optional[int] = ...) -> None: ...
 
 class AgentMessage(_message.Message):
-    __slots__ = ("hello", "datasets", "assignment", "heartbeat", "log", "leaving", "serving", "bundle")
+    __slots__ = ("hello", "datasets", "assignment", "heartbeat", "log", "leaving", "serving", "bundle", "evicted")
     HELLO_FIELD_NUMBER: _ClassVar[int]
     DATASETS_FIELD_NUMBER: _ClassVar[int]
     ASSIGNMENT_FIELD_NUMBER: _ClassVar[int]
@@ -97,6 +97,7 @@ class AgentMessage(_message.Message):
     LEAVING_FIELD_NUMBER: _ClassVar[int]
     SERVING_FIELD_NUMBER: _ClassVar[int]
     BUNDLE_FIELD_NUMBER: _ClassVar[int]
+    EVICTED_FIELD_NUMBER: _ClassVar[int]
     hello: AgentHello
     datasets: OfferedDatasets
     assignment: AssignmentStatus
@@ -105,10 +106,11 @@ class AgentMessage(_message.Message):
     leaving: Leaving
     serving: ServingStatus
     bundle: TrustBundle
-    def __init__(self, hello: _Optional[_Union[AgentHello, _Mapping]] = ..., datasets: _Optional[_Union[OfferedDatasets, _Mapping]] = ..., assignment: _Optional[_Union[AssignmentStatus, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., leaving: _Optional[_Union[Leaving, _Mapping]] = ..., serving: _Optional[_Union[ServingStatus, _Mapping]] = ..., bundle: _Optional[_Union[TrustBundle, _Mapping]] = ...) -> None: ...
+    evicted: Evicted
+    def __init__(self, hello: _Optional[_Union[AgentHello, _Mapping]] = ..., datasets: _Optional[_Union[OfferedDatasets, _Mapping]] = ..., assignment: _Optional[_Union[AssignmentStatus, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., leaving: _Optional[_Union[Leaving, _Mapping]] = ..., serving: _Optional[_Union[ServingStatus, _Mapping]] = ..., bundle: _Optional[_Union[TrustBundle, _Mapping]] = ..., evicted: _Optional[_Union[Evicted, _Mapping]] = ...) -> None: ...
 
 class AgentHello(_message.Message):
-    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates", "returns_when_told", "verifies_aggregators", "installs_packages", "bundle_sha256", "processor")
+    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates", "returns_when_told", "verifies_aggregators", "installs_packages", "bundle_sha256", "processor", "instance", "is_duplicate")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     AGENT_VERSION_FIELD_NUMBER: _ClassVar[int]
     SERVES_MODELS_FIELD_NUMBER: _ClassVar[int]
@@ -118,6 +120,8 @@ class AgentHello(_message.Message):
     INSTALLS_PACKAGES_FIELD_NUMBER: _ClassVar[int]
     BUNDLE_SHA256_FIELD_NUMBER: _ClassVar[int]
     PROCESSOR_FIELD_NUMBER: _ClassVar[int]
+    INSTANCE_FIELD_NUMBER: _ClassVar[int]
+    IS_DUPLICATE_FIELD_NUMBER: _ClassVar[int]
     protocol: ProtocolRange
     agent_version: str
     serves_models: bool
@@ -127,7 +131,9 @@ class AgentHello(_message.Message):
     installs_packages: bool
     bundle_sha256: str
     processor: str
-    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ..., returns_when_told: _Optional[bool] = ..., verifies_aggregators: _Optional[bool] = ..., installs_packages: _Optional[bool] = ..., bundle_sha256: _Optional[str] = ..., processor: _Optional[str] = ...) -> None: ...
+    instance: str
+    is_duplicate: bool
+    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ..., returns_when_told: _Optional[bool] = ..., verifies_aggregators: _Optional[bool] = ..., installs_packages: _Optional[bool] = ..., bundle_sha256: _Optional[str] = ..., processor: _Optional[str] = ..., instance: _Optional[str] = ..., is_duplicate: _Optional[bool] = ...) -> None: ...
 
 class OfferedDatasets(_message.Message):
     __slots__ = ("datasets",)
@@ -210,19 +216,29 @@ class Leaving(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
 
+class Evicted(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
+class DuplicateRefused(_message.Message):
+    __slots__ = ()
+    def __init__(self) -> None: ...
+
 class HubMessage(_message.Message):
-    __slots__ = ("welcome", "assignments", "goodbye", "served", "bundle")
+    __slots__ = ("welcome", "assignments", "goodbye", "served", "bundle", "duplicate")
     WELCOME_FIELD_NUMBER: _ClassVar[int]
     ASSIGNMENTS_FIELD_NUMBER: _ClassVar[int]
     GOODBYE_FIELD_NUMBER: _ClassVar[int]
     SERVED_FIELD_NUMBER: _ClassVar[int]
     BUNDLE_FIELD_NUMBER: _ClassVar[int]
+    DUPLICATE_FIELD_NUMBER: _ClassVar[int]
     welcome: AgentWelcome
     assignments: Assignments
     goodbye: Goodbye
     served: ServedModels
     bundle: TrustBundle
-    def __init__(self, welcome: _Optional[_Union[AgentWelcome, _Mapping]] = ..., assignments: _Optional[_Union[Assignments, _Mapping]] = ..., goodbye: _Optional[_Union[Goodbye, _Mapping]] = ..., served: _Optional[_Union[ServedModels, _Mapping]] = ..., bundle: _Optional[_Union[TrustBundle, _Mapping]] = ...) -> None: ...
+    duplicate: DuplicateRefused
+    def __init__(self, welcome: _Optional[_Union[AgentWelcome, _Mapping]] = ..., assignments: _Optional[_Union[Assignments, _Mapping]] = ..., goodbye: _Optional[_Union[Goodbye, _Mapping]] = ..., served: _Optional[_Union[ServedModels, _Mapping]] = ..., bundle: _Optional[_Union[TrustBundle, _Mapping]] = ..., duplicate: _Optional[_Union[DuplicateRefused, _Mapping]] = ...) -> None: ...
 
 class TrustBundle(_message.Message):
     __slots__ = ("sha256",)
@@ -231,16 +247,18 @@ class TrustBundle(_message.Message):
     def __init__(self, sha256: _Optional[str] = ...) -> None: ...
 
 class AgentWelcome(_message.Message):
-    __slots__ = ("protocol", "heartbeat_interval_seconds", "hub", "knows_quota")
+    __slots__ = ("protocol", "heartbeat_interval_seconds", "hub", "knows_quota", "knows_eviction")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_INTERVAL_SECONDS_FIELD_NUMBER: _ClassVar[int]
     HUB_FIELD_NUMBER: _ClassVar[int]
     KNOWS_QUOTA_FIELD_NUMBER: _ClassVar[int]
+    KNOWS_EVICTION_FIELD_NUMBER: _ClassVar[int]
     protocol: int
     heartbeat_interval_seconds: float
     hub: str
     knows_quota: bool
-    def __init__(self, protocol: _Optional[int] = ..., heartbeat_interval_seconds: _Optional[float] = ..., hub: _Optional[str] = ..., knows_quota: _Optional[bool] = ...) -> None: ...
+    knows_eviction: bool
+    def __init__(self, protocol: _Optional[int] = ..., heartbeat_interval_seconds: _Optional[float] = ..., hub: _Optional[str] = ..., knows_quota: _Optional[bool] = ..., knows_eviction: _Optional[bool] = ...) -> None: ...
 
 class Assignments(_message.Message):
     __slots__ = ("assignments",)

@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from coordinator.hub.enrollment import token_secrets, tokens
+from federation.api import conditions
 from federation.kube import client, errors
 from federation.wire import addresses
 from hanse.edge import edge_manifests
@@ -138,9 +139,18 @@ async def create(
         raise Refused(str(error).replace("--name", "--cluster")) from error
     deployment = await kube_api.absent_is_none(api.get("Deployment", kube_api.COORDINATOR, namespace))
     await api.create(token_secrets.secret_of(record, namespace, ca_hash))
+    if cluster and await _is_connected(api, cluster):
+        session.note(f"{cluster} is connected; another cluster that joins with this token replaces it")
     registry = registry_of(deployment) if deployment else ""
     command = command_line(address, token.text, ca_hash, cluster, registry)
     return Invitation(record, token.text, address, ca_hash, command)
+
+
+async def _is_connected(api: client.Client, cluster: str) -> bool:
+    try:
+        return conditions.is_true(await api.get("EdgeCluster", cluster), "Connected")
+    except (errors.NotFound, errors.Forbidden):
+        return False
 
 
 async def listed(session: Session, namespace: str) -> list[tokens.TokenRecord]:

@@ -80,7 +80,9 @@ class AgentsHub(hanse_pb2_grpc.EnrollmentServicer, hanse_pb2_grpc.ControlService
         hello = await anext(aiter(requests))
         assert hello.WhichOneof("body") == "hello"
         yield hanse_pb2.HubMessage(
-            welcome=hanse_pb2.AgentWelcome(protocol=1, heartbeat_interval_seconds=60, hub="hub.example")
+            welcome=hanse_pb2.AgentWelcome(
+                protocol=1, heartbeat_interval_seconds=60, hub="hub.example", knows_eviction=True
+            )
         )
 
         async def listen() -> None:

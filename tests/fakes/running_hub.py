@@ -132,7 +132,7 @@ class Agent:
         self.stub = pb_grpc.ControlStub(channel)
         self.call = self.stub.Session()
 
-    async def hello(self, **fields: Any) -> pb.AgentWelcome:
+    async def say_hello(self, **fields: Any) -> None:
         await self.call.write(
             pb.AgentMessage(
                 hello=pb.AgentHello(
@@ -140,6 +140,9 @@ class Agent:
                 )
             )
         )
+
+    async def hello(self, **fields: Any) -> pb.AgentWelcome:
+        await self.say_hello(**fields)
         welcome = await self.read()
         assert welcome.WhichOneof("body") == "welcome"
         return welcome.welcome

@@ -27,7 +27,7 @@ from federation.kube import client, errors
 from federation.runtime import port
 from federation.system import tasks
 from federation.trust import certificates, tls
-from federation.wire import denials, protocol
+from federation.wire import denials, hanse_pb2, protocol
 from tests.fakes import agent_link, controlplane, kubernetes_edge
 from tests.fakes.kubernetes_edge import CLIENTS, Agent, Cluster, container
 
@@ -369,6 +369,28 @@ async def test_an_agent_that_is_ended_leaves_nothing_unless_it_is_marked(
     assert "leaving" not in frame_kinds
     assert await cluster.left() != []
     assert not await receipt(cluster)
+
+
+async def test_an_evicted_agent_tells_the_hub(cluster: Cluster, agent: Agent) -> None:
+    await agent_pod(cluster, agent)
+    evicted = {"type": "DisruptionTarget", "status": "True", "reason": "EvictionByEvictionAPI"}
+    await cluster.say({"metadata": {"name": AGENT_POD}}, conditions=[evicted])
+    async with agent.working():
+        await agent.hub.hear("datasets")
+        agent.stop.set()
+        await agent.hub.hear("evicted")
+
+
+async def test_a_duplicate_ends_its_clients_and_keeps_their_state(cluster: Cluster, agent: Agent) -> None:
+    async with agent.working():
+        await client_runs(cluster, agent)
+        refusal = denials.denial(denials.Reason.DUPLICATE_AGENT, cluster="zurich")
+        goodbye = hanse_pb2.Goodbye(reason=refusal.reason, message=refusal.message, may_return=True)
+        agent.hub.to_say.put_nowait(hanse_pb2.HubMessage(goodbye=goodbye))
+        assert refusal.message in (await cluster.condition("EdgeDataset", "Connected", "False"))["message"]
+        await cluster.until("Pod", lambda pod: pod["metadata"].get("deletionTimestamp"))
+        (claim,) = (await cluster.api.list("PersistentVolumeClaim", cluster.namespace)).items
+        assert "deletionTimestamp" not in claim["metadata"]
 
 
 async def test_a_hub_that_is_away_does_not_keep_an_edge(

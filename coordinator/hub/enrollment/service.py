@@ -255,10 +255,22 @@ def check_membership(
     status = edge_cluster.get("status") or {}
     if edge_cluster["spec"].get("acceptance") == api.Acceptance.EXPELLED:
         raise denials.Denied(denials.Reason.EXPELLED, cluster=identity.cluster)
-    joined = status.get("joinedAt")
-    replaced = joined and caller and certificates.issued_at(caller) < snapshot.moment(joined)
-    if replaced or snapshot.has_left(status):
+    if snapshot.has_left(status):
         raise denials.Denied(denials.Reason.REVOKED, identity=identity.uri)
+    if caller is not None and (denial := superseded(edge_cluster, certificates.issued_at(caller))):
+        raise denials.Denied(denial)
+
+
+def superseded(edge_cluster: stores.Object, issued_at: float) -> denials.Denial | None:
+    """Return the denial for a certificate from before the cluster's last join. issued_at: Unix seconds."""
+    joined = (edge_cluster.get("status") or {}).get("joinedAt")
+    if not joined or issued_at >= snapshot.moment(joined):
+        return None
+    return denials.Denial(
+        denials.Reason.REVOKED,  # older agents know this reason, and end their clients
+        f"this certificate is revoked, because another cluster joined as {edge_cluster['metadata']['name']} "
+        f"at {joined}; if that was not intended, ask the hub's operator for a token for another name",
+    )
 
 
 def checked_labels(labels: dict[str, str]) -> dict[str, str]:

@@ -306,7 +306,7 @@ def rounds_total(training: snapshot.Training) -> int:
 def _roster_member(
     membership: selection.Membership, report: snapshot.Report | None, stage: Stage, *, agent_lost: bool
 ) -> RosterMember:
-    if stage is Stage.WAITING and membership.state is selection.State.WAITING:
+    if stage is Stage.WAITING and (membership.state is selection.State.WAITING or membership.is_overdue):
         # The aggregator must receive the order to end before it detects the lost quorum.
         return RosterMember(
             membership.cluster, expected=True, reason=membership.reason, message=membership.message
@@ -350,11 +350,15 @@ def _recheck_at(
 ) -> float | None:
     timers = (grace_ends, snap.aggregator.restart_at, snap.aggregator.renew_at)
     moments = [moment for moment in timers if moment is not None]
-    lost_since = {cluster.name: cluster.disconnected_at for cluster in snap.clusters}
+    clusters = {cluster.name: cluster for cluster in snap.clusters}
     for membership in memberships:
-        since = lost_since[membership.cluster]
-        if membership.state is selection.State.LOST and membership.expected and since is not None:
-            moments.append(since + snap.limits.link_grace_seconds)
+        cluster = clusters[membership.cluster]
+        if membership.state is not selection.State.LOST or cluster.disconnected_at is None:
+            continue
+        if membership.expected:
+            moments.append(cluster.disconnected_at + snap.limits.link_grace_seconds)
+        if (overdue_at := selection.overdue_at(cluster, snap)) is not None:
+            moments.append(overdue_at)
     return min((moment for moment in moments if moment > snap.now), default=None)
 
 

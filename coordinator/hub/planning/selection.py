@@ -3,9 +3,9 @@
 Each cluster that does not take part has one reason: the checks have an order, and the first finding is used,
 as in cert-manager's policies.
 
-A running training pauses when the policies of too many owners make their clusters wait. Refusing or lost
-clusters do not pause it. It needs spec.clusters.minimum clusters and, of the clusters that a round asked, as
-many as that round needs.
+A running training pauses when too many clusters are on hold: their owners' policies make them wait, or they
+are disconnected for so long that the aggregator is about to give them up. Refusing clusters do not pause it.
+It needs spec.clusters.minimum clusters and, of the clusters that a round asked, as many as that round needs.
 """
 
 from __future__ import annotations
@@ -47,6 +47,7 @@ class Membership:
     placed: it has one of the training's slots.
     agreed: its policy has allowed the training.
     expected: the aggregator should wait for it.
+    is_overdue: it is disconnected, and the training pauses now if it needs the cluster. See `overdue_at`.
     """
 
     cluster: str
@@ -57,6 +58,7 @@ class Membership:
     placed: bool = False
     agreed: bool = False
     expected: bool = False
+    is_overdue: bool = False
 
 
 Check = Callable[[snapshot.Training, snapshot.Cluster], Finding | None]
@@ -269,6 +271,28 @@ def has_valid_report(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> bool
     return cluster.connected or snap.now - lost_since < snap.limits.link_grace_seconds
 
 
+def overdue_at(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> float | None:
+    """Return when a training pauses that needs this disconnected cluster; None if it fails instead.
+
+    The aggregator gives a cluster up at the end of the link's grace period or at the round's deadline, so
+    this is shortly before the first of them. A model service does not wait for an evaluation without end.
+    """
+    since = snapshot.earliest(cluster.disconnected_at, cluster.shown_absent_at)
+    if since is None or not snap.limits.pauses_for_lost_edges or snap.training.evaluates is not None:
+        return None
+    deadline = snap.training.spec.round.deadline_seconds
+    began_at = snap.aggregator.progress.round_started_at or snap.aggregator.began_at
+    # A round's later messages have later deadlines, so an agent that only restarts still gets some time.
+    before_deadline = max(began_at + _PATIENCE * deadline, since + min(_RESTART_SECONDS, deadline / 10))
+    return min(since + _PATIENCE * snap.limits.link_grace_seconds, before_deadline)
+
+
+_PATIENCE = 0.8
+"""The part of the aggregator's waiting time that passes before a pause. The rest is for the order to end."""
+
+_RESTART_SECONDS = 15.0
+
+
 def was_paused(training: snapshot.Training) -> bool:
     """Return whether its last status says that it is paused until enough clusters can take part."""
     running = conditions.find(training.status, reasons.TrainingCondition.RUNNING)
@@ -340,14 +364,7 @@ def _membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Membershi
         # Agent and client have separate connections, so a client that answers takes part.
         return _with_slot(name, State(client), Reason.LINK_LOST, _AGENT_DISCONNECTED)
     if not cluster.connected:
-        return _with_slot(
-            name,
-            State.LOST,
-            Reason.LINK_LOST,
-            "Its link to the hub broke; its agent reconnects by itself. If it does not, read its log.",
-            agreed=report is not None and report.state in AGREED,
-            expected=has_valid_report(cluster, snap) or _client_may_reconnect(cluster, snap),
-        )
+        return _lost(cluster, snap, agreed=report is not None and report.state in AGREED)
     # A client that its aggregator has ended is STOPPED slightly before the hub receives the training's end.
     if progress is not None and progress.state and report is not None and report.state in _TOOK_PART:
         # Expect it even if the aggregator reports a failed client, because the edge may restart it.
@@ -366,6 +383,17 @@ def _membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Membershi
     return _with_slot(name, State.PREPARING, report.reason, message)
 
 
+def _lost(cluster: snapshot.Cluster, snap: snapshot.Snapshot, *, agreed: bool) -> Membership:
+    due_at = overdue_at(cluster, snap)
+    is_overdue = due_at is not None and snap.now >= due_at
+    reason, message = Reason.LINK_LOST, _STAYS_AWAY if is_overdue else _LINK_BROKE
+    if cluster.was_evicted:
+        reason, message = Reason.AGENT_EVICTED, snapshot.EVICTED_MESSAGE
+    expected = has_valid_report(cluster, snap) or _client_may_reconnect(cluster, snap)
+    membership = _with_slot(cluster.name, State.LOST, reason, message, agreed=agreed, expected=expected)
+    return dataclasses.replace(membership, is_overdue=is_overdue)
+
+
 def _with_slot(
     name: str, state: State, reason: str, message: str, *, agreed: bool = True, expected: bool = True
 ) -> Membership:
@@ -375,6 +403,11 @@ def _with_slot(
 
 
 _CLIENT_CONNECTED = frozenset({State.READY, State.TRAINING, State.REPORTED})
+_LINK_BROKE = "Its link to the hub broke; its agent reconnects by itself. If it does not, read its log."
+_STAYS_AWAY = (
+    "Its agent has not come back: its node or link is down, or it lacks the hub's new address. Its owner "
+    "finds the cause with `hanse doctor --cluster`."
+)
 _AGENT_DISCONNECTED = (
     "Its client takes part; its agent's link to the hub broke, and the agent reconnects by itself."
 )
@@ -505,17 +538,17 @@ def suffices(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> bo
 
 
 def must_pause(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> bool:
-    """Return whether a running training has to pause, because too many owners make their clusters wait for a
-    schedule, an approval or the data.
+    """Return whether a running training has to pause, because too many clusters wait for a schedule, an
+    approval or the data, or are overdue.
     """
     if _is_over(snap):
         return False
     if was_paused(snap.training):  # an aggregator that is still ending is no reason to continue
         return not suffices(snap, memberships)
     placed = [membership for membership in memberships if membership.placed]
-    expected_count = sum(membership.expected for membership in placed)
+    expected_count = sum(map(_is_counted_on, placed))
     below = expected_count < snap.training.spec.clusters.minimum <= len(placed)
-    return (below and any(map(_waits_for_owner, placed))) or bool(_needed_by_round(snap, memberships))
+    return (below and any(map(_is_on_hold, placed))) or bool(_needed_by_round(snap, memberships))
 
 
 def _is_over(snap: snapshot.Snapshot) -> bool:
@@ -528,7 +561,7 @@ def _is_over(snap: snapshot.Snapshot) -> bool:
 
 def _is_available(snap: snapshot.Snapshot, membership: Membership) -> bool:
     """Return whether the cluster would take part: it is not lost, and waits for nothing else."""
-    if not (membership.placed and membership.expected) or membership.state is State.WAITING:
+    if not (membership.placed and _is_counted_on(membership)) or membership.state is State.WAITING:
         return False
     # A running training tolerates a lost connection. A waiting one does not start for a disconnected cluster,
     # which may have to wait again when it reconnects.
@@ -536,8 +569,13 @@ def _is_available(snap: snapshot.Snapshot, membership: Membership) -> bool:
     return not (waits and membership.state is State.LOST)
 
 
-def _waits_for_owner(membership: Membership) -> bool:
-    return membership.placed and membership.state is State.WAITING and not membership.expected
+def _is_counted_on(membership: Membership) -> bool:
+    return membership.expected and not membership.is_overdue
+
+
+def _is_on_hold(membership: Membership) -> bool:
+    waits_for_owner = membership.state is State.WAITING and not membership.expected
+    return membership.placed and (waits_for_owner or membership.is_overdue)
 
 
 def needs(snap: snapshot.Snapshot) -> hub_messages.Needs:
@@ -562,8 +600,8 @@ _BEFORE_A_ROUND = frozenset({"", "WaitingForClients"})
 
 
 def _needed_by_round(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> list[str]:
-    """Return the clusters that the current round lacks because their owners make them wait; empty if the
-    round can continue.
+    """Return the clusters that the current round lacks because they are on hold; empty if the round can
+    continue.
 
     Other clusters cannot replace them, because they were not asked in this round.
     """
@@ -584,11 +622,9 @@ def _needed_by_round(snap: snapshot.Snapshot, memberships: tuple[Membership, ...
         # Even if these clusters have changed since, a round that starts without them fails.
         return [] if can_finish(available) else sorted(round_needs.awaited - available)
     if snap.aggregator.started:
-        available = {name for name, entry in awaited.items() if entry.expected}
+        available = {name for name, entry in awaited.items() if _is_counted_on(entry)}
     lacks = not can_finish(available) and can_finish(set(awaited))
-    return (
-        sorted(awaited.keys() - available) if lacks and any(map(_waits_for_owner, awaited.values())) else []
-    )
+    return sorted(awaited.keys() - available) if lacks and any(map(_is_on_hold, awaited.values())) else []
 
 
 def _names(names: Collection[str]) -> str:

@@ -14,7 +14,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from coordinator.aggregator import final_report, hub_messages
-from federation.api import app_packages, meta, queues, reasons
+from federation.api import app_packages, conditions, meta, queues, reasons
 from federation.api import training as training_api
 from federation.models import training_status
 from federation.wire import assignments
@@ -154,6 +154,8 @@ class Cluster:
     cannot_install: its last agent did not install the packages of apps.
     lacks_ca: the hub has replaced its CA, and the owner has not confirmed the new one.
     processor: that of its clients; empty if unknown.
+    shown_absent_at: since when its status shows no session. Unlike disconnected_at, it outlasts the hub.
+    was_evicted: its last session ended because the agent's pod was evicted.
     """
 
     name: str
@@ -171,6 +173,8 @@ class Cluster:
     cannot_install: bool = False
     lacks_ca: bool = False
     processor: str = ""
+    shown_absent_at: float | None = None
+    was_evicted: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -243,10 +247,12 @@ class GracePeriods:
     link_grace_seconds: how long a disconnected cluster is still expected. Agents reconnect within seconds.
     start_grace_seconds: once the quorum is reached, how long the start waits for accepted clusters that have
         not connected.
+    pauses_for_lost_edges: whether a training pauses before it would fail for lack of disconnected clusters.
     """
 
     link_grace_seconds: float = 30.0
     start_grace_seconds: float = 0.0
+    pauses_for_lost_edges: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -344,6 +350,12 @@ def has_left(status: Mapping[str, Any]) -> bool:
     )
 
 
+EVICTED_MESSAGE = (
+    "Its agent's pod was evicted, as in a drain of its node. If the gate's volume is a disk of that node, "
+    "the agent returns only with the node."
+)
+
+
 def left_message(name: str) -> str:
     """Return the message about a cluster that has left: what happened, and how it can return."""
     return (
@@ -364,6 +376,8 @@ def cluster_of(
 ) -> Cluster:
     metadata, spec, status = resource["metadata"], resource.get("spec", {}), resource.get("status") or {}
     maximum = spec.get("maximumTrainings")
+    session = {} if connected else conditions.find(status, reasons.EdgeClusterCondition.CONNECTED) or {}
+    ended_at = session.get("lastTransitionTime") if session.get("status") == "False" else None
     return Cluster(
         name=metadata["name"],
         labels=selectable(resource),
@@ -382,6 +396,8 @@ def cluster_of(
         cannot_install=cannot_install,
         lacks_ca="revokedAt" in (status.get("certificate") or {}),
         processor=(status.get("agent") or {}).get("processor", ""),
+        shown_absent_at=moment(ended_at) if ended_at else None,
+        was_evicted=session.get("reason") == reasons.EdgeClusterReason.AGENT_EVICTED,
     )
 
 

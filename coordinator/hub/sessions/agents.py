@@ -21,13 +21,13 @@ from typing import Any, NoReturn
 
 from coordinator.hub.enrollment import authority, certificate_records, edge_clusters, service
 from coordinator.hub.planning import snapshot
-from coordinator.hub.sessions import admission, links
+from coordinator.hub.sessions import admission, duplicates, links
 from coordinator.hub.storage import app_bundles
 from federation.api import cluster as api
 from federation.api import cluster as cluster_api
 from federation.api import meta, reasons, untrusted_text
 from federation.apps import lock as locks
-from federation.kube import errors
+from federation.kube import errors, stores
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
 from federation.trust import certificates, interceptors
@@ -64,6 +64,24 @@ _EXPELLED = (
     "It was expelled: its certificate is revoked. To let it back in, approve it with "
     "`hanse clusters approve {}` and let its operator join again."
 )
+
+_DUPLICATE = (
+    "Two agents use this cluster's certificate, as after copying a virtual machine. The first keeps the "
+    "session. Ask the owner to switch one off; if the owner knows of no copy, run `hanse clusters expel {}`."
+)
+
+RETURN_SECONDS = 1.0
+"""How soon an agent calls again whose predecessor is still connected."""
+
+
+@dataclasses.dataclass
+class _Session:
+    """An open session. has_duplicate: the cluster's status says that the hub refuses a second agent."""
+
+    link: links.Link
+    holder: duplicates.Holder
+    has_duplicate: bool = False
+    is_evicted: bool = False
 
 
 def _caller(context: Any) -> identities.ClusterIdentity:
@@ -116,6 +134,7 @@ class Control(pb_grpc.ControlServicer):
         on_log: OnLog,
         now: Callable[[], float],
         heartbeat_interval_seconds: float = 10.0,
+        link_grace_seconds: float = 300.0,
         terms: Terms = ONE_ADDRESS_EACH,
     ) -> None:
         """`on_log(uid, source, lines)` receives clients' logs; `now` returns Unix
@@ -129,6 +148,8 @@ class Control(pb_grpc.ControlServicer):
         self._on_log = on_log
         self._now = now
         self._heartbeat_seconds = heartbeat_interval_seconds
+        self._link_grace_seconds = link_grace_seconds
+        self._sessions: dict[str, _Session] = {}
         self._terms = terms
         self._admission = admission.Admission(random.SystemRandom())
 
@@ -158,7 +179,16 @@ class Control(pb_grpc.ControlServicer):
         context: Any,
         end_turn: Callable[[], Awaitable[None]],
     ) -> None:
-        name = await self._authorised_cluster(context)
+        edge_cluster = await self._authorised_member(context)
+        name, certificate = edge_cluster["metadata"]["name"], interceptors.peer(context)
+        assert certificate is not None  # it has an identity
+        verdict = self._judge(edge_cluster, duplicates.Caller(hello.instance, hello.is_duplicate))
+        if verdict is not duplicates.Verdict.ADMIT:
+            goodbye = await self._turn_away(name, verdict)
+            await end_turn()
+            await context.write(pb.HubMessage(goodbye=goodbye))
+            return
+        # Nothing is awaited between the verdict and these two entries, so two callers cannot both pass.
         link = self._registry.open(
             name,
             serves_models=hello.serves_models,
@@ -166,6 +196,8 @@ class Control(pb_grpc.ControlServicer):
             verifies_aggregators=hello.verifies_aggregators,
             installs_packages=hello.installs_packages,
         )
+        holder = duplicates.Holder(hello.instance, certificates.issued_at(certificate), self._now())
+        session = self._sessions[name] = _Session(link, holder)
         reason, message = (
             Reason.SESSION_CLOSED,
             "Its agent's session ended; the agent connects again by itself.",
@@ -180,11 +212,12 @@ class Control(pb_grpc.ControlServicer):
                 heartbeat_interval_seconds=self._heartbeat_seconds,
                 hub=self._hub,
                 knows_quota=True,
+                knows_eviction=True,
             )
             await context.write(pb.HubMessage(welcome=welcome))
             await tasks.together(
-                self._read(name, requests),
-                self._write(link, context, hello.bundle_sha256),
+                self._read(session, requests),
+                self._write(session, context, hello.bundle_sha256),
                 links.until_closed(link.ending),
             )
         except links.SilentError as error:
@@ -193,9 +226,59 @@ class Control(pb_grpc.ControlServicer):
             raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="heartbeats are missing") from error
         finally:
             if self._registry.close(link):
+                del self._sessions[name]
+                if session.is_evicted:
+                    reason, message = Reason.AGENT_EVICTED, snapshot.EVICTED_MESSAGE
                 _log.info("agent disconnected", cluster=name, reason=str(reason))
                 # The status shows every end of a session, so the write must not be cancelled.
                 await asyncio.shield(self._closed(name, reason, message))
+
+    def _judge(self, edge_cluster: stores.Object, caller: duplicates.Caller) -> duplicates.Verdict:
+        """Decide whether a caller gets the session. An earlier holder of the name loses it at once."""
+        name, now = edge_cluster["metadata"]["name"], self._now()
+        session = self._sessions.get(name)
+        if session is None:
+            absent_seconds = now - self._registry.disconnected_at(name)
+            return duplicates.without_holder(caller, absent_seconds, self._link_grace_seconds)
+        if superseded := service.superseded(edge_cluster, session.holder.issued_at):
+            _log.warning("cluster replaced by a new join", cluster=name)
+            session.link.end(superseded)
+            return duplicates.Verdict.ADMIT
+        return session.holder.judge(caller, now, self._heartbeat_seconds)
+
+    async def _turn_away(self, name: str, verdict: duplicates.Verdict) -> pb.Goodbye:
+        """Return the answer for a caller that does not get the session, and report a duplicate."""
+        if verdict is duplicates.Verdict.WAIT:
+            wait = denials.denial(denials.Reason.ALREADY_CONNECTED, cluster=name)
+            return pb.Goodbye(
+                reason=wait.reason, message=wait.message, may_return=True, return_after_seconds=RETURN_SECONDS
+            )
+        session = self._sessions.get(name)
+        if session is not None and not session.has_duplicate:
+            _log.warning("duplicate agent refused", cluster=name)
+            await self._show_duplicate(session, has_duplicate=True)
+        refusal = denials.denial(denials.Reason.DUPLICATE_AGENT, cluster=name)
+        return pb.Goodbye(reason=refusal.reason, message=refusal.message, may_return=True)
+
+    async def _show_duplicate(self, session: _Session, *, has_duplicate: bool) -> None:
+        name = session.link.name
+
+        def change(status: edge_clusters.Status) -> None:
+            if self._sessions.get(name) is session:
+                self._set_connected(status, _DUPLICATE.format(name) if has_duplicate else "")
+
+        await self._cluster_store.update(name, change)
+        session.has_duplicate = has_duplicate
+        session.link.has_updates.set()
+
+    def _set_connected(self, status: edge_clusters.Status, about_duplicate: str = "") -> None:
+        self._cluster_store.set_condition(
+            status,
+            Condition.CONNECTED,
+            value=True,
+            reason=Reason.DUPLICATE_AGENT if about_duplicate else Reason.SESSION_OPEN,
+            message=about_duplicate or "Its agent has a session with the hub.",
+        )
 
     async def IssueClientCertificate(
         self, request: pb.IssueClientCertificateRequest, context: Any
@@ -244,19 +327,25 @@ class Control(pb_grpc.ControlServicer):
         return self._registry.assigned(name)
 
     async def _authorised_cluster(self, context: Any) -> str:
+        return str((await self._authorised_member(context))["metadata"]["name"])
+
+    async def _authorised_member(self, context: Any) -> stores.Object:
         identity = _caller(context)
         resource = await self._cluster_store.find(identity.cluster)
         if resource is None:
             raise denials.Denied(
-                denials.Reason.UNKNOWN_IDENTITY, detail=f"cluster {identity.cluster} has no EdgeCluster"
+                denials.Reason.UNKNOWN_IDENTITY,
+                detail=f"the hub has no EdgeCluster {identity.cluster}; it was deleted or not restored",
             )
         service.check_membership(resource, identity, interceptors.peer(context))
-        return identity.cluster
+        return resource
 
-    async def _read(self, name: str, requests: AsyncIterator[pb.AgentMessage]) -> None:
+    async def _read(self, session: _Session, requests: AsyncIterator[pb.AgentMessage]) -> None:
+        name = session.link.name
         deadline = MISSED_HEARTBEATS * self._heartbeat_seconds
         written_at = self._now()
         while (message := await links.receive(requests, deadline)) is not None:
+            session.holder.heard_at = self._now()
             match message.WhichOneof("body"):
                 case "datasets":
                     await self._offered(name, message.datasets.datasets)
@@ -273,6 +362,8 @@ class Control(pb_grpc.ControlServicer):
                     if self._now() - written_at >= HEARTBEAT_WRITE_SECONDS:
                         written_at = self._now()
                         await self._cluster_store.update(name, self._set_heartbeat)
+                    if session.has_duplicate and not session.holder.is_contested(self._now()):
+                        await self._show_duplicate(session, has_duplicate=False)
                 case "log":
                     await self._registry.released()
                     if any(entry.uid == message.log.uid for entry in self._registry.assigned(name)):
@@ -288,12 +379,15 @@ class Control(pb_grpc.ControlServicer):
                         certificate_records.confirm, bundle_sha256=message.bundle.sha256, now=self._now()
                     )
                     await self._cluster_store.update(name, confirm)
+                case "evicted":
+                    session.is_evicted = True
                 case "leaving":
                     await self._left(name)
                 case _:  # a second hello, or a message of a newer agent
                     raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="unexpected message in a session")
 
-    async def _write(self, link: links.Link, context: Any, told_bundle: str) -> None:
+    async def _write(self, session: _Session, context: Any, told_bundle: str) -> None:
+        link, knows_duplicate = session.link, False
         sent: tuple[assignments.Assignment, ...] | None = None
         served: tuple[served_models.ServedModel, ...] | None = None
         await self._registry.released()
@@ -310,6 +404,8 @@ class Control(pb_grpc.ControlServicer):
             if told_bundle not in ("", current_bundle := self._issuer.keyring.bundle_sha256):
                 told_bundle = current_bundle
                 await context.write(pb.HubMessage(bundle=pb.TrustBundle(sha256=told_bundle)))
+            if knows_duplicate != session.has_duplicate and (knows_duplicate := session.has_duplicate):
+                await context.write(pb.HubMessage(duplicate=pb.DuplicateRefused()))
             models = self._registry.served(link.name)
             if models is not None and models != served:
                 served = models
@@ -340,13 +436,7 @@ class Control(pb_grpc.ControlServicer):
                     hello.processor if hello.processor in locks.MACHINES else "other"
                 )
             self._set_heartbeat(status)
-            self._cluster_store.set_condition(
-                status,
-                Condition.CONNECTED,
-                value=True,
-                reason=Reason.SESSION_OPEN,
-                message="Its agent has a session with the hub.",
-            )
+            self._set_connected(status)
 
         await self._cluster_store.update(name, change)
 

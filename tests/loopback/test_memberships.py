@@ -1,0 +1,193 @@
+"""What happens to a membership over the years, between a real hub and real agents."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import pathlib
+import shutil
+from collections.abc import AsyncIterator
+from typing import Any
+
+import pytest
+
+from coordinator.hub.operator import controller
+from coordinator.hub.sessions import duplicates
+from edge_agent.agent import config, hub_link, membership, owner_files, process_backend
+from edge_agent.agent.clients import workloads
+from federation.api import conditions
+from federation.kube import stores
+from federation.trust import credentials
+from federation.wire import hanse_pb2
+from tests.fakes import running_hub, waiting
+from tests.fakes.runtime import FakeRuntime
+
+ZURICH = stores.Key("EdgeCluster", "zurich")
+FOR_ZURICH, ALSO_FOR_ZURICH = 3, 4
+"""The numbers of the hub's tokens for this name."""
+
+
+class Edge:
+    """A disk on which agents of the cluster zurich run. sessions: how many they have opened."""
+
+    def __init__(self, hub: running_hub.LocalHub, directory: pathlib.Path, token: int = FOR_ZURICH) -> None:
+        self._hub, self.directory = hub, directory
+        (directory / "declared").mkdir(parents=True, exist_ok=True)
+        self.give_token(token)
+        self.sessions = 0
+        self.error = ""
+
+    def give_token(self, token: int) -> None:
+        (self.directory / "token").write_text(self._hub.tokens[token].text)
+
+    @contextlib.asynccontextmanager
+    async def running(self) -> AsyncIterator[asyncio.Task[None]]:
+        paths = workloads.AgentPaths(self.directory / "state")
+        settings = config.AgentConfig(
+            cluster="zurich",
+            enrollment_address=self._hub.endpoints.enrollment_address,
+            token_file=self.directory / "token",
+            ca_pin=self._hub.endpoints.ca_pin,
+            state_directory=paths.state_directory,
+            resource_directory=self.directory / "declared",
+        )
+        backend = process_backend.ProcessBackend(
+            cluster="zurich",
+            paths=paths,
+            runtime=FakeRuntime(),
+            directory=owner_files.Directory(self.directory / "declared"),
+            log_path=lambda name: paths.logs / f"{name}.log",
+            log_level="INFO",
+            gate_address="127.0.0.1:8444",
+        )
+        agent = asyncio.create_task(
+            membership.take_part(
+                settings,
+                backend,
+                on_connection=self._count,
+                on_connection_error=self._show,
+            )
+        )
+        try:
+            yield agent
+        finally:
+            agent.cancel()
+            await asyncio.gather(agent, return_exceptions=True)
+
+    async def until_sessions(self, count: int) -> None:
+        await waiting.until_async(lambda: self.sessions >= count)
+
+    def _count(self, is_open: bool) -> None:
+        self.sessions += is_open
+
+    def _show(self, error: str) -> None:
+        self.error = error
+
+
+@pytest.fixture
+async def hub(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[running_hub.LocalHub]:
+    monkeypatch.setattr(hub_link, "PREDECESSOR_DELAY_SECONDS", 0.05)
+    monkeypatch.setattr(hub_link, "DUPLICATE_DELAY_SECONDS", 0.05)
+    monkeypatch.setattr(controller, "RECREATION_SECONDS", 0.0)
+    async with running_hub.running(running_hub.LocalHub(tmp_path, heartbeat_interval_seconds=2)) as started:
+        yield started
+
+
+async def connection(hub: running_hub.LocalHub, reason: str) -> dict[str, Any]:
+    """Return zurich's condition Connected, once it has this reason."""
+    status = await hub.until(lambda status: conditions.get(status, "Connected")["reason"] == reason, ZURICH)
+    return dict(conditions.get(status, "Connected"))
+
+
+def copy_of(edge: Edge, hub: running_hub.LocalHub) -> Edge:
+    directory = edge.directory.with_name("copy")
+    shutil.copytree(edge.directory, directory, symlinks=True)
+    return Edge(hub, directory)
+
+
+@pytest.mark.promise("A copy of an edge does not displace it, and both sides say so")
+async def test_a_copied_edge_is_refused_also_while_the_original_restarts(
+    hub: running_hub.LocalHub, tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(duplicates, "OVERLAP_SECONDS", 0.0)
+    original = Edge(hub, tmp_path / "original")
+    async with contextlib.AsyncExitStack() as first_agent:
+        await first_agent.enter_async_context(original.running())
+        await original.until_sessions(1)
+        copy = copy_of(original, hub)
+        async with copy.running():
+            assert "copying a virtual machine" in (await connection(hub, "DuplicateAgent"))["message"]
+            await waiting.until_async(lambda: "another agent uses the name and certificate" in copy.error)
+            assert (original.sessions, copy.sessions) == (1, 0)
+            await first_agent.aclose()
+            await connection(hub, "SessionClosed")
+            copy.error = ""
+            await waiting.until_async(lambda: copy.error)
+            async with original.running():
+                await connection(hub, "DuplicateAgent")
+                assert (original.sessions, copy.sessions) == (2, 0)
+
+
+async def test_an_agent_that_overlaps_with_its_predecessor_follows_it_without_an_alarm(
+    hub: running_hub.LocalHub, tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(duplicates, "OVERLAP_SECONDS", 3600.0)
+    old = Edge(hub, tmp_path / "old")
+    async with old.running() as ending:
+        await old.until_sessions(1)
+        new = copy_of(old, hub)
+        async with new.running():
+            own = credentials.CredentialDirectory(workloads.AgentPaths(old.directory / "state").identity)
+            async with hub.channel(own) as channel:  # an agent of 0.2.0 gets an answer that it understands
+                older = running_hub.Agent(channel)
+                await older.say_hello()
+                goodbye = (await older.read()).goodbye
+            assert (goodbye.reason, goodbye.may_return) == ("AlreadyConnected", True)
+            assert (new.sessions, ending.done()) == (0, False)
+            ending.cancel()
+            await new.until_sessions(1)
+            await connection(hub, "SessionOpen")
+            assert new.error == ""
+
+
+async def test_a_second_cluster_that_joins_with_a_token_for_the_name_replaces_the_first_for_good(
+    hub: running_hub.LocalHub, tmp_path: pathlib.Path
+) -> None:
+    first, second = Edge(hub, tmp_path / "first"), Edge(hub, tmp_path / "second", ALSO_FOR_ZURICH)
+    async with first.running() as replaced:
+        await first.until_sessions(1)
+        await asyncio.sleep(1)  # certificates have whole seconds
+        async with second.running():
+            with pytest.raises(hub_link.PermanentlyDenied, match="another cluster joined as zurich"):
+                await replaced
+            async with first.running() as restarted:
+                with pytest.raises(hub_link.PermanentlyDenied, match="another cluster joined as zurich"):
+                    await restarted
+            assert (first.sessions, second.sessions) == (1, 1)
+
+
+async def test_an_edge_whose_resource_was_deleted_says_so_and_returns_with_a_new_token(
+    hub: running_hub.LocalHub, tmp_path: pathlib.Path
+) -> None:
+    edge = Edge(hub, tmp_path / "edge")
+    async with edge.running() as connected:
+        await edge.until_sessions(1)
+        await hub.app.store.delete(*ZURICH)
+        with pytest.raises(hub_link.PermanentlyDenied, match=r"was deleted.*join again with a new token"):
+            await connected
+    async with edge.running() as restarted:
+        with pytest.raises(hub_link.PermanentlyDenied, match="was deleted"):
+            await restarted
+    edge.give_token(ALSO_FOR_ZURICH)
+    async with edge.running():
+        await connection(hub, "SessionOpen")
+
+
+async def test_the_hub_knows_that_an_agent_was_evicted(hub: running_hub.LocalHub) -> None:
+    own = await hub.join("zurich")
+    async with hub.channel(own) as channel:
+        agent = running_hub.Agent(channel)
+        assert (await agent.hello()).knows_eviction
+        await agent.call.write(hanse_pb2.AgentMessage(evicted=hanse_pb2.Evicted()))
+        await agent.call.done_writing()
+        assert "drain" in (await connection(hub, "AgentEvicted"))["message"]
