@@ -205,25 +205,21 @@ class Bare(base.Lab):
             raise port.LabError(f"an earlier release made lab {self.name}; take it down and up again")
         tools = programs.ensure(lab.plan.kubernetes, lambda text: progress(self.name, text))
         shell = busybox.read(lambda text: progress(self.name, text))
-        with self._state.locked():
-            progress(second.cluster.name, "starting")
-            if second.cluster.netns not in system.namespaces(self.name):
-                _run(tuple(network.plug_in(lab, first.cluster)))
-            second.write(
-                components.Tools(tools.bin, tools.cni), _visible(tools, lab), dt.datetime.now(dt.UTC)
-            )
-            second.start()
-            second.finish(shell, progress, threading.Event())
+        progress(second.cluster.name, "starting")
+        if second.cluster.netns not in system.namespaces(self.name):
+            _run(tuple(network.plug_in(lab, first.cluster)))
+        second.write(components.Tools(tools.bin, tools.cni), _visible(tools, lab), dt.datetime.now(dt.UTC))
+        second.start()
+        second.finish(shell, progress, threading.Event())
         return second.cluster.name
 
     def stop_second_node(self, edge: str) -> str:
         lab = self._lab()
         first = lab.cluster(self._edge_for_nodes(edge))
-        with self._state.locked():
-            if first.second_node.netns not in system.namespaces(self.name):
-                raise port.LabError(f"{edge} has no second node that runs; see `hanse lab start-node --help`")
-            _run(network.unplug(first))  # first, so that no connection is closed in an orderly way
-            node.Node(lab, first.second_node).switch_off()
+        if first.second_node.netns not in system.namespaces(self.name):
+            raise port.LabError(f"{edge} has no second node that runs; see `hanse lab start-node --help`")
+        _run(network.unplug(first))  # first, so that no connection is closed in an orderly way
+        node.Node(lab, first.second_node).switch_off()
         return first.second_node.name
 
     def _edge_for_nodes(self, name: str) -> str:
