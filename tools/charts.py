@@ -158,7 +158,14 @@ def _template(manifest: Manifest, config: str) -> str:
         about, pod = (manifest["spec"]["template"][part] for part in ("metadata", "spec"))
         extend(about["labels"], "merge (dict) (or .Values.podLabels dict) (or .Values.commonLabels dict)")
         extend(about["annotations"], ".Values.podAnnotations")
-        extend(pod, ".Values.pod")
+        if own := pod.get("tolerations"):  # the first toleration for a taint counts
+            values = "(or .Values.pod dict)"
+            pod["tolerations"] = slot(
+                f'concat (dig "tolerations" list {values}) (fromJsonArray `{json.dumps(own)}`) | toJson'
+            )
+            extend(pod, f'omit {values} "tolerations"')
+        else:
+            extend(pod, ".Values.pod")
         for container in (*pod.get("initContainers", ()), *pod["containers"]):
             container["resources"] = slot(f'index (or .Values.resources dict) "{container["name"]}" | toJson')
         if config:

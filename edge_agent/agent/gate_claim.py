@@ -1,18 +1,19 @@
 """Puts the gate's state, such as the audit log, on a claim that nothing of Hanse deletes.
 
 The manifests cannot name this claim: the pod would never start on a cluster without storage, and OpenShift
-refuses the `fsGroup` that other clusters need. So a new agent creates the claim, adds it to its own
-Deployment, and is replaced before it has joined or started anything.
+refuses the `fsGroup` that other clusters need. So a new agent creates the claim, proves it with a pod
+(`gate_claim_trial`), adds it to its own Deployment, and is replaced before it has joined or started anything.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import copy
 from collections.abc import Mapping
 from typing import Any
 
-from edge_agent.agent import kube_objects
+from edge_agent.agent import gate_claim_trial, kube_objects
 from edge_agent.agent.clients import state_claims
 from federation.kube import client, errors
 from federation.runtime import pods
@@ -27,10 +28,11 @@ MOUNT_PATH = "/var/lib/hanse-gate/claim"
 """Without the claim, this is a directory on a volume of the pod."""
 
 WAIT_SECONDS = 120
-"""How long the cluster may take to provide a volume, and to replace the agent's pod."""
+"""How long the cluster may take to delete an earlier claim, to run the trial, and to replace the agent."""
 
 _VOLUME = "gate-claim"
 _CHOOSE_A_CLASS = "run `hanse join --apply --storage-class NAME`"
+_NO_CLAIMS = f"this edge joined with --client-state pod; to keep them, {_CHOOSE_A_CLASS}"
 
 
 class _NoVolume(Exception):
@@ -49,8 +51,9 @@ async def attach(api: client.Client, namespace: str, pod: str, claims: state_cla
     if not own_pods or not _without_volume(own_pods[0]["spec"]):
         return ""
     try:
-        await api.get("Deployment", DEPLOYMENT, namespace)  # without it, nothing would use the claim
-        await _provide(api, namespace, claims)
+        deployment = await api.get("Deployment", DEPLOYMENT, namespace)
+        claim = await _provide(api, namespace, claims)
+        await _prove(api, deployment, claim, own_pods[0]["spec"].get("nodeName", ""))
         await _add_to_deployment(api, namespace)
         _log.info("agent restarts with the gate's claim", name=NAME)
         await asyncio.sleep(WAIT_SECONDS)
@@ -64,36 +67,55 @@ async def attach(api: client.Client, namespace: str, pod: str, claims: state_cla
     return problem
 
 
-async def _provide(api: client.Client, namespace: str, claims: state_claims.Settings | None) -> None:
-    """Return when a pod with the claim can start. Raises: _NoVolume; errors.KubernetesError."""
-    for _ in range(WAIT_SECONDS):
+async def _provide(api: client.Client, namespace: str, claims: state_claims.Settings | None) -> client.Object:
+    """Return a claim that is worth a trial. Raises: _NoVolume; errors.KubernetesError."""
+    for second in range(WAIT_SECONDS):
         claim = await _claim(api, namespace, claims)
         metadata, storage_class = claim["metadata"], claim["spec"].get("storageClassName")
         if metadata.get("deletionTimestamp"):
-            pass
-        elif claim["spec"].get("volumeName"):
-            return
-        elif claims is not None and claims.storage_class not in ("", storage_class) and _is_own(claim):
+            if not second:
+                _log.info("gate's claim is still being deleted", name=NAME)
+        elif claim["spec"].get("volumeName") or not _is_own(claim):
+            return claim
+        elif claims is None:
+            raise _NoVolume(_NO_CLAIMS)
+        elif claims.storage_class not in ("", storage_class):
             # The owner has chosen another class, and this claim never had a volume.
             await api.delete("PersistentVolumeClaim", NAME, namespace, uid=metadata["uid"])
         elif not storage_class:
             raise _NoVolume(f"the cluster has no default StorageClass; {_CHOOSE_A_CLASS}")
         else:
-            events = await api.list("Event", namespace, fields=f"involvedObject.uid={metadata['uid']}")
-            if any(event.get("reason") == "WaitForFirstConsumer" for event in events.items):
-                return
+            return claim
         await asyncio.sleep(1)
     raise _NoVolume(
-        f"claim {NAME} got no volume in {WAIT_SECONDS} s; see `kubectl -n {namespace} describe pvc {NAME}`, "
-        f"then restart the agent or {_CHOOSE_A_CLASS}"
+        f"an earlier claim {NAME} is still being deleted; see `kubectl -n {namespace} describe pvc {NAME}`, "
+        "then restart the agent"
     )
+
+
+async def _prove(api: client.Client, deployment: client.Object, claim: client.Object, node: str) -> None:
+    """Return when a pod has used the claim. Raises: _NoVolume; errors.KubernetesError."""
+    _log.info("gate's claim is tried", name=NAME, seconds=WAIT_SECONDS)
+    candidate = copy.deepcopy(deployment)
+    pod = candidate["spec"]["template"]["spec"]
+    if await _lacks_group(api, pod):
+        pod["securityContext"]["fsGroup"] = pods.USER
+    if obstacle := await gate_claim_trial.obstacle(api, candidate, claim, node, WAIT_SECONDS):
+        raise _NoVolume(
+            f"claim {NAME} cannot be mounted ({obstacle}); correct that and restart the agent, or "
+            f"{_CHOOSE_A_CLASS}"
+        )
+
+
+async def _lacks_group(api: client.Client, pod: Mapping[str, Any]) -> bool:
+    return "fsGroup" not in pod["securityContext"] and not await api.serves(pods.OPENSHIFT)
 
 
 async def _claim(api: client.Client, namespace: str, claims: state_claims.Settings | None) -> client.Object:
     with contextlib.suppress(errors.NotFound):
         return await api.get("PersistentVolumeClaim", NAME, namespace)
     if claims is None:
-        raise _NoVolume(f"this edge joined with --client-state pod; to keep them, {_CHOOSE_A_CLASS}")
+        raise _NoVolume(_NO_CLAIMS)
     metadata = {"name": NAME, "namespace": namespace, "labels": kube_objects.labels("gate")}
     return await api.create(kube_objects.claim(metadata, claims.size, claims.storage_class))
 
@@ -122,7 +144,7 @@ async def _add_to_deployment(api: client.Client, namespace: str) -> None:
     }
     if all(volume["name"] != _VOLUME for volume in pod["volumes"]):
         additions["volumes/-"] = {"name": _VOLUME, "persistentVolumeClaim": {"claimName": NAME}}
-    if "fsGroup" not in pod["securityContext"] and not await api.serves(pods.OPENSHIFT):
+    if await _lacks_group(api, pod):
         additions["securityContext/fsGroup"] = pods.USER
     patch = [
         {"op": "add", "path": f"/spec/template/spec/{path}", "value": value}

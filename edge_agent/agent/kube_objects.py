@@ -22,3 +22,8 @@ def claim(metadata: Mapping[str, Any], size: str, storage_class: str | None) -> 
     if storage_class:
         spec["storageClassName"] = storage_class
     return {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec}
+
+
+def still_deleted(claim_name: str) -> str:
+    """Return why a claim cannot be created yet."""
+    return f"an earlier claim {claim_name} is still being deleted; this ends when no pod mounts it"

@@ -21,6 +21,7 @@ from edge_agent.agent import (
     gate_claim,
     identity_secret,
     kubernetes_backend,
+    lost_agents,
     membership,
     owner_events,
     owner_metrics,
@@ -148,7 +149,9 @@ async def _run(
     evicted: asyncio.Event,
     now: Callable[[], dt.datetime],
 ) -> None:
-    tolerations = tuple(toleration.model_dump(exclude_defaults=True) for toleration in kubernetes.tolerations)
+    tolerations = runtime_pods.leaving_lost_nodes(
+        [toleration.model_dump(exclude_defaults=True) for toleration in kubernetes.tolerations]
+    )
     inside = workloads.closed_addresses(os.environ, _resolv_conf())
     platform = runtime_pods.Platform(
         runtime_class=kubernetes.runtime_class,
@@ -228,6 +231,7 @@ async def _run(
     backend.gate_storage_problem = await gate_claim.attach(
         patient, kubernetes.namespace, kubernetes.pod, claims
     )
+    await lost_agents.remove(api, kubernetes.namespace, kubernetes.pod)
     storage = backend.gate_storage_problem or "the audit log is on a volume that outlives the agent's pod"
     gate = gate_config.GateConfig(
         cluster=config.cluster,

@@ -437,7 +437,9 @@ def _unschedulable(message: str, requests: Mapping[str, str]) -> Waiting:
             f"No node has enough {lacking} free. {less} until others have ended. "
             f"The scheduler says: {_shorten(message)}",
         )
-    if "node selector" in message or "node affinity" in message:
+    if "volume node affinity" in message or "PersistentVolume's node affinity" in message:
+        step = "A volume of the pod is tied to a node that is drained or lost. It starts when that is back."
+    elif "node selector" in message or "node affinity" in message:
         step = "No node has the labels that the pod asks for. Correct the node selector, or label a node."
     elif "taint" in message:
         step = "Every node that would do is closed to the pod by a taint."

@@ -80,6 +80,11 @@ request.
 """
 
 
+LOST_NODE_SECONDS = 30
+"""How long an edge's pod stays on a node that does not answer. Kubernetes' own 300 s are all the time that a
+hub waits for the edge.
+"""
+
 OPENSHIFT = "security.openshift.io/v1"
 """An API server with this API assigns users and groups to each namespace, and rejects others."""
 
@@ -99,6 +104,17 @@ class Platform:
     runtime_class: str = ""
     priority_class: str = ""
     image_pull_secrets: tuple[str, ...] = ()
+
+
+def leaving_lost_nodes(tolerations: Sequence[Mapping[str, Any]]) -> tuple[Mapping[str, Any], ...]:
+    """Return these tolerations with LOST_NODE_SECONDS for a lost node, unless they have their own time."""
+    named = {toleration.get("key") for toleration in tolerations}
+    added = (
+        {"key": key, "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": LOST_NODE_SECONDS}
+        for key in ("node.kubernetes.io/unreachable", "node.kubernetes.io/not-ready")
+        if key not in named
+    )
+    return (*tolerations, *added)
 
 
 def selector(owner: str) -> str:

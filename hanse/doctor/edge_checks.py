@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from federation.api import conditions, reasons
-from hanse.doctor import common_checks, findings, probes
+from hanse.doctor import common_checks, findings, probes, recovery_checks
 from hanse.doctor.common_checks import Findings
 from hanse.doctor.installations import Installation
 from hanse.edge import edge_manifests
@@ -95,6 +95,8 @@ CHECKS: dict[str, common_checks.Check] = {
     "address": _address,
     "storage": _storage,
     "gate": _gate,
+    "node loss": recovery_checks.node_loss,
+    "guard": recovery_checks.guard,
     "images": common_checks.images,
     "network policies": common_checks.network_policies,
     "queues": lambda edge: common_checks.queues(edge, [edge.namespace]),

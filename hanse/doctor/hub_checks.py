@@ -8,7 +8,7 @@ import collections
 from coordinator.hub.enrollment import ca_rotation
 from coordinator.hub.enrollment.certificate_records import Standing
 from coordinator.hub.planning import snapshot
-from federation.api import cluster, conditions
+from federation.api import cluster, conditions, reasons
 from federation.kube import stores
 from federation.trust import bundle, pinning
 from federation.wire import addresses
@@ -109,6 +109,10 @@ async def _clusters(hub: Installation) -> Findings:
         )
         if acceptance == cluster.Acceptance.EXPELLED or snapshot.has_left(status):
             continue
+        if conditions.get(status, "Connected")["reason"] == reasons.EdgeClusterReason.DUPLICATE_AGENT:
+            yield findings.warning(
+                f"two agents use the certificate of {name}", "ask its owner to switch the copy off"
+            )
         if not conditions.is_true(edge, "Connected"):
             absent.append(name)
         elif acceptance == cluster.Acceptance.PENDING:

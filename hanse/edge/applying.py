@@ -11,6 +11,7 @@ from collections.abc import Collection
 from typing import Any
 
 from federation.kube import client, errors
+from federation.runtime import pods
 from federation.wire import proxies
 from hanse.edge import edge_manifests, join_progress
 from hanse.session import kube_api, session
@@ -63,6 +64,8 @@ def _merged(
         for container in pod["containers"]
     ]
     owner_fields = {name: live_pod[name] for name in _OF_THE_OWNER if name in live_pod and name not in pod}
+    if tolerations := live_pod.get("tolerations"):  # one list has the owner's and Hanse's
+        owner_fields["tolerations"] = list(pods.leaving_lost_nodes(tolerations))
     return {**pod, **owner_fields, "containers": containers}
 
 

@@ -36,6 +36,9 @@ DOOR_POLICY: Final = "hanse-agent-door"
 DENY_POLICY: Final = "hanse-default-deny"
 GATE: Final = "hanse-gate"
 """The gate's Service and NetworkPolicy, and the claim with its audit log."""
+GUARD: Final = "hanse-keep-edge"
+"""The admission policy that refuses to delete the namespace, the CRDs and the gate's claim."""
+GUARD_KINDS: Final = ("ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicy")
 OBSOLETE: Final = (("NetworkPolicy", "hanse-agent-relay"), ("Service", AGENT))
 """Kinds and names of objects that releases without a gate installed behind an HTTP proxy."""
 INVITATION_SECRET: Final = "hanse-join"  # noqa: S105  # a name
@@ -185,7 +188,24 @@ def agent(
             if invitation.pull_secret:
                 manifest["spec"]["template"]["spec"]["imagePullSecrets"] = [{"name": invitation.pull_secret}]
     # The pod cannot start before the objects that it mounts exist, so the invitation comes first.
-    return _ordered([*base, *invitation_manifests(invitation, namespace=namespace)])
+    return _ordered([*base, *invitation_manifests(invitation, namespace=namespace), *_guard(namespace)])
+
+
+def guard_name(namespace: str) -> str:
+    """Return the name of an agent's guard. It has no namespace, so each agent of a cluster has its own."""
+    return GUARD if namespace == NAMESPACE else f"{GUARD}-{namespace}"
+
+
+def _guard(namespace: str) -> list[Manifest]:
+    rules, binding = yaml.load_all(_text("edge", "keep", "admission.yaml"), _FAST_LOADER)
+    name = guard_name(namespace)
+    rules["metadata"]["name"] = binding["metadata"]["name"] = binding["spec"]["policyName"] = name
+    constraints = rules["spec"]["matchConstraints"]
+    constraints["namespaceSelector"]["matchLabels"] = {"kubernetes.io/metadata.name": namespace}
+    for rule in constraints["resourceRules"]:
+        if rule["resources"] == ["namespaces"]:
+            rule["resourceNames"] = [namespace]
+    return [rules, binding]
 
 
 def invitation_manifests(invitation: Invitation, *, namespace: str = NAMESPACE) -> list[Manifest]:

@@ -5,6 +5,7 @@ It reads the pods' states and the agent's log, and decides from both when the ed
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import json
 from collections.abc import Callable
@@ -20,6 +21,37 @@ from hanse.session.errors import Failed
 AGENT_PODS = "app.kubernetes.io/name=hanse,app.kubernetes.io/component=agent"
 
 Report = Callable[[str], None]
+
+_STEPS = {
+    "gate's claim is still being deleted": f"an earlier claim {edge_manifests.GATE} is still being deleted",
+    "gate's claim is tried": f"a trial pod mounts claim {edge_manifests.GATE}; that may take two minutes",
+    "earlier agent is still connected": "another agent of this edge is still connected to the hub",
+}
+"""Events of the agent's log, and what the owner reads for them."""
+
+
+async def wait_for_deleted_namespace(
+    api: client.Client, namespace: str, report: Report, timeout: float
+) -> None:
+    """Wait until a namespace that is being deleted is gone, because it accepts no objects. Raises: Failed."""
+
+    async def is_being_deleted() -> bool:
+        with contextlib.suppress(errors.NotFound, errors.Forbidden):
+            return "deletionTimestamp" in (await api.get("Namespace", namespace))["metadata"]
+        return False
+
+    if not await is_being_deleted():
+        return
+    report(f"namespace {namespace} is still being deleted; waiting until it is gone")
+    try:
+        async with asyncio.timeout(timeout):
+            while await is_being_deleted():  # noqa: ASYNC110
+                await asyncio.sleep(0.5)
+    except TimeoutError as error:
+        raise Failed(
+            f"nothing was applied, because namespace {namespace} is still being deleted after {timeout:g} s; "
+            f"see what is left with `kubectl describe namespace {namespace}`"
+        ) from error
 
 
 async def restart_denied_agents(api: client.Client, namespace: str, invitation: str) -> None:
@@ -109,7 +141,7 @@ async def _follow(api: client.Client, namespace: str, pod: str, cluster: str, re
 
 def read_log_line(line: str, cluster: str) -> tuple[str, bool]:
     """Return the message for a line of the agent's log (empty for most), and whether the agent is connected
-    now.
+    now. Raises: Failed.
     """
     try:
         entry = json.loads(line)
@@ -118,6 +150,8 @@ def read_log_line(line: str, cluster: str) -> tuple[str, bool]:
     if not isinstance(entry, dict):
         return "", False
     error = " ".join(str(entry.get("error", "")).split())
+    if (text := _STEPS.get(str(entry.get("event")))) is not None:
+        return text, False
     match entry.get("event"):
         case "joined the federation":
             return f"{cluster} joined: the hub issued its certificate", False
@@ -129,6 +163,8 @@ def read_log_line(line: str, cluster: str) -> tuple[str, bool]:
             return f"no session with the hub yet: {error}; the agent tries again", False
         case "agent restarts with the gate's claim":
             return f"the audit log is on claim {edge_manifests.GATE}; the agent restarts to mount it", False
+        case "this agent is a duplicate":
+            raise Failed(f"the hub refuses the agent: {error}")
         case "gate has no claim":
             return error, False
         case "session open":

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from federation.api import typing_slips
 from federation.system import version
 from federation.wire import proxies
-from hanse.edge import applying, checks, edge_manifests, installed, join_progress
+from hanse.edge import applying, checks, edge_manifests, gate_mounts, installed, join_progress
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
 
@@ -114,6 +114,7 @@ async def join(session: Session, request: Request, *, timeout: float, skip_check
             "this cluster is a hub: to join another cluster, name its kubeconfig with --kubeconfig or "
             "KUBECONFIG; to try both on one cluster, just wait"
         )
+    await join_progress.wait_for_deleted_namespace(api, namespace, report, timeout)
     planned = plan(request, await installed.find(api, namespace))
     invitation = planned.invitation
     if proxies.login_of(invitation.proxy) and not invitation.mounts_proxy_login:
@@ -147,9 +148,13 @@ async def _apply(session: Session, planned: Plan, *, skip_checks: bool) -> None:
             f"nothing was applied, because the agent's pod could not run here: {'; '.join(obstacles)}. "
             "To apply it anyway, add --skip-checks"
         )
+    claim_fault = "" if request.only_invitation else await gate_mounts.find_fault(api, request.namespace)
     if installation.proxy and is_another_proxy:  # it must not get the password of the previous one
         await applying.remove_proxy_login(api, request.namespace)
     for manifest in objects:
         await applying.apply(api, manifest)
+    if claim_fault:  # only now, so that no agent of an earlier release starts and adds the claim again
+        session.reporter.progress(f"the agent could not start, because {claim_fault}; it starts without it")
+        await gate_mounts.remove(api, request.namespace)
     if not request.only_invitation:
         await applying.remove_obsolete(api, request.namespace)

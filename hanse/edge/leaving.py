@@ -28,10 +28,10 @@ _USER_ROLES = ("hanse-datasets-view", "hanse-datasets-edit")
 
 _KEEPS = tuple(
     (kind, name)
-    for name in ("hanse-keep-edge", "hanse-keep-rules", "hanse-keep-privacy")
-    for kind in ("ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicy")
+    for name in (edge_manifests.GUARD, "hanse-keep-rules", "hanse-keep-privacy")
+    for kind in edge_manifests.GUARD_KINDS
 )
-"""Protect the CRDs. The first refuses to delete them where manifests/edge/base was applied."""
+"""Protect the CRDs. The first refuses to delete them."""
 
 _KEPT_SECONDS = 10.0
 """How long the API server may apply a policy that was deleted."""
@@ -60,7 +60,10 @@ _COMPONENT = "app.kubernetes.io/component"
 _MANAGED = ",".join(f"{key}={value}" for key, value in edge_manifests.MANAGED.items())
 
 # A hub may have its CA, aggregators and models in the same namespace, with the same managed-by label.
-_MADE = f"{_MANAGED},{_COMPONENT} in (agent,client,client-log,client-state,dataset-fetch,edge-model-server)"
+_MADE = (
+    f"{_MANAGED},{_COMPONENT} in "
+    "(agent,client,client-log,client-state,dataset-fetch,edge-model-server,gate-trial)"
+)
 
 _CLIENTS = f"{_MANAGED},{_COMPONENT}=client"
 
@@ -131,6 +134,7 @@ async def leave(session: Session, namespace: str, planned: Plan, *, timeout: flo
         async with asyncio.timeout(timeout):
             await notice.begin(api, namespace)
             deleted = await _leave(api, namespace, notice)
+            await _remove_guard(session, namespace)
             await _purge(api, namespace, planned.purged)
             return deleted
     except TimeoutError as error:
@@ -246,6 +250,19 @@ async def _leave(api: client.Client, namespace: str, notice: leave_notice.Notice
     return deleted
 
 
+async def _remove_guard(session: Session, namespace: str) -> None:
+    name = edge_manifests.guard_name(namespace)
+    try:
+        for kind in edge_manifests.GUARD_KINDS:
+            await kube_api.existed(session.api.delete(kind, name))
+    except errors.Forbidden:
+        kinds_to_delete = ",".join(edge_manifests.GUARD_KINDS).lower()
+        session.note(
+            "before the namespace can be deleted, the cluster's administrator must run "
+            f"`kubectl delete --ignore-not-found {kinds_to_delete} {name}`"
+        )
+
+
 async def _annotate_gate_claim(api: client.Client, namespace: str, agent: client.Object | None) -> None:
     """Keep what `hanse audit` needs without agent and policies: an image, and the end of the log."""
     annotations = {}
@@ -276,6 +293,6 @@ async def _purge(api: client.Client, namespace: str, items: Sequence[Item]) -> N
                 )
                 break
             except errors.Forbidden:
-                if _KEEPS[0] not in items or asyncio.get_running_loop().time() > until:
+                if kind != "CustomResourceDefinition" or asyncio.get_running_loop().time() > until:
                     raise
                 await asyncio.sleep(0.5)

@@ -132,11 +132,14 @@ class Agent:
         self.stub = pb_grpc.ControlStub(channel)
         self.call = self.stub.Session()
 
-    async def say_hello(self, **fields: Any) -> None:
+    async def say_hello(self, instance: str = "by-hand", **fields: Any) -> None:
         await self.call.write(
             pb.AgentMessage(
                 hello=pb.AgentHello(
-                    protocol=pb.ProtocolRange(oldest=1, newest=1), agent_version="0.1", **fields
+                    protocol=pb.ProtocolRange(oldest=1, newest=1),
+                    agent_version="0.1",
+                    instance=instance,
+                    **fields,
                 )
             )
         )

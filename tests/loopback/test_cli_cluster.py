@@ -409,11 +409,18 @@ JOIN = (
 )  # fmt: skip
 
 
+def delete_edge(cluster: Terminal, name: str) -> None:
+    """Delete an agent's guard, and then its namespace."""
+    cluster.do(lambda api: api.delete("ValidatingAdmissionPolicyBinding", f"hanse-keep-edge-{name}"))
+    while kubectl.run("delete", "--wait=false", "namespace", name, kubeconfig=cluster.kubeconfig).returncode:
+        pass  # the API server applies the policy a moment longer
+
+
 def test_an_edge_joins_and_leaves(cluster: Terminal, tmp_path: pathlib.Path) -> None:
     """Everything of the agent is applied; after leaving, the owner's objects are there and nothing else."""
     joined = cluster.hanse(*JOIN, "--apply", "--timeout", "1")
     assert joined.exit_code == 1, joined.output  # there is no kubelet here, so no agent
-    assert "21 objects applied; the agent starts in namespace learning" in joined.stderr
+    assert "23 objects applied; the agent starts in namespace learning" in joined.stderr
     cluster.put(claim("patients", "learning"))
     assert "the agent is not connected after 1 s; it keeps trying" in joined.stderr
     assert cluster.get("Deployment", "hanse-agent", "learning")
@@ -591,7 +598,7 @@ def test_an_edge_that_has_joined_is_upgraded_with_all_its_settings(cluster: Term
 
     cluster.do(settle)
     upgraded = cluster.hanse("join", *options)
-    assert "20 objects applied; the agent starts in namespace settled" in upgraded.stderr, upgraded.output
+    assert "22 objects applied; the agent starts in namespace settled" in upgraded.stderr, upgraded.output
     assert cluster.get("Service", "hanse-agent", "settled") is None, "the gate has replaced it"
     stored = cluster.get("ConfigMap", "hanse-agent", "settled")
     assert stored is not None
@@ -612,7 +619,28 @@ def test_an_edge_that_has_joined_is_upgraded_with_all_its_settings(cluster: Term
     namespace_ = cluster.get("Namespace", "settled")
     assert namespace_ is not None
     assert namespace_["metadata"]["labels"]["pod-security.kubernetes.io/enforce"] == "privileged"
-    cluster.do(lambda api: api.delete("Namespace", "settled"))
+    assert [toleration.get("tolerationSeconds") for toleration in pod["tolerations"]] == [None, 30, 30]
+
+    moved = cluster.hanse("join", "192.0.2.7:8443", *options)
+    assert "objects applied" in moved.stderr, moved.output
+    door = cluster.do(lambda api: api.get("NetworkPolicy", "hanse-agent-door", "settled"))
+    assert door["spec"]["egress"] == [
+        {"to": [{"ipBlock": {"cidr": "192.0.2.7/32"}}], "ports": [{"protocol": "TCP", "port": 8443}]}
+    ]
+    stored = cluster.do(lambda api: api.get("ConfigMap", "hanse-agent", "settled"))
+    assert json.loads(stored["data"]["config.json"]) == settings | {"enrollment_address": "192.0.2.7:8443"}
+    assert cluster.hanse("leave", "-n", "settled").exit_code == 0
+    assert cluster.get("ValidatingAdmissionPolicy", "hanse-keep-edge-settled") is None
+
+
+def test_join_waits_for_a_namespace_that_is_being_deleted(cluster: Terminal) -> None:
+    held = namespace("going")
+    held["metadata"]["finalizers"] = ["example.org/slow"]
+    cluster.put(held)
+    cluster.do(lambda api: api.delete("Namespace", "going"))
+    refused = cluster.hanse(*JOIN[:-1], "going", "--apply", "--timeout", "1")
+    assert "nothing was applied, because namespace going is still being deleted" in refused.stderr
+    cluster.do(lambda api: api.patch("Namespace", "going", "", {"metadata": {"finalizers": None}}))
 
 
 @pytest.mark.slow
@@ -661,7 +689,7 @@ def test_what_would_prevent_the_agents_pod_is_told_before_anything_is_applied(cl
     )
     assert "maximum memory usage per Container is 100Mi, but limit is 512Mi" in refused.stderr
     assert cluster.get("ConfigMap", "hanse-agent", "tight") is None
-    assert "21 objects applied" in cluster.hanse(*arguments, "--skip-checks").stderr
+    assert "23 objects applied" in cluster.hanse(*arguments, "--skip-checks").stderr
     failure = {
         "type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "pods are forbidden",
     }  # fmt: skip
@@ -670,7 +698,7 @@ def test_what_would_prevent_the_agents_pod_is_told_before_anything_is_applied(cl
     cluster.do(lambda api: api.replace_status("Deployment", "hanse-agent", "tight", status))
     waiting = cluster.hanse(*arguments, "--skip-checks")
     assert "the cluster does not create the agent's pod: pods are forbidden; it tries again" in waiting.stderr
-    cluster.do(lambda api: api.delete("Namespace", "tight"))
+    delete_edge(cluster, "tight")
 
 
 def test_who_lacks_permissions_applies_nothing(
@@ -769,7 +797,7 @@ def test_what_an_agent_said_of_an_earlier_invitation_is_past(cluster: Terminal) 
         assert cluster.is_going("Pod", "of-this-one", "again")
         arguments[3] = "hanse_abcdefgh." + "y" * 43
     assert agent_template("again", cluster)["metadata"]["annotations"]["hanse.dev/invitation"] != mark
-    cluster.do(lambda api: api.delete("Namespace", "again"))
+    delete_edge(cluster, "again")
 
 
 def agent_template(namespace_: str, cluster: Terminal) -> dict[str, Any]:

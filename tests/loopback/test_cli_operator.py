@@ -190,6 +190,45 @@ def test_doctor_finds_faults_in_the_objects_of_an_edge(hub: Terminal) -> None:
         assert line in text
 
 
+def test_doctor_names_the_node_that_the_gate_depends_on(hub: Terminal) -> None:
+    manifests = kubectl.rendered(ROOT / "manifests/edge/base")
+    (deployment,) = (manifest for manifest in manifests if manifest["kind"] == "Deployment")
+    mounted = {"name": "gate-claim", "persistentVolumeClaim": {"claimName": "hanse-gate"}}
+    deployment["spec"]["template"]["spec"]["volumes"].append(mounted)
+    deployment["metadata"]["namespace"] = "tied"
+    hub.put(namespace("tied"), deployment)
+
+    def finding() -> tuple[str, str]:
+        findings = json.loads(run(hub, "admin", "doctor", "-n", "tied", "-o", "json", code=1))
+        (own,) = (finding for finding in findings if finding["name"] == "node loss")
+        return own["result"], own["found"]
+
+    assert finding() == ("failed", "claim hanse-gate does not exist, so no new agent starts")
+    gate_claim = claim("hanse-gate", "tied")
+    gate_claim["spec"]["volumeName"] = "disk"
+    term = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["left"]}]}
+    disk = {
+        "capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": "/mnt/disk"},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}},
+    }  # fmt: skip
+    hub.put(
+        gate_claim,
+        {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"}, "spec": disk},
+    )
+    assert finding() == ("failed", "the volume of claim hanse-gate is on a node that no longer exists")
+    ready = {"conditions": [{"type": "Ready", "status": "True"}]}
+    for name in ("left", "right"):
+        metadata = {"name": name, "labels": {"kubernetes.io/hostname": name}}
+        node = {"apiVersion": "v1", "kind": "Node", "metadata": metadata, "status": ready}
+        hub.do(lambda api, node=node: api.create(node))
+    try:
+        result, text = finding()
+        assert result == "warning" and "is tied to node left" in text
+    finally:
+        hub.do(lambda api: api.delete_all("Node", "", labels="kubernetes.io/hostname"))
+        hub.do(lambda api: api.delete("Deployment", "hanse-agent", "tied"))
+
+
 def test_doctor_compares_an_older_edge_with_its_own_release(hub: Terminal, tmp_path) -> None:
     old = earlier_releases.checkout(earlier_releases.WITH_GATES, tmp_path, "manifests", "crds")
     manifests = kubectl.rendered(old / "manifests/edge/base")

@@ -248,3 +248,20 @@ async def test_the_claim_of_a_filtered_client_goes_to_no_other_data_set(
         await cluster.pod()
         agent.hub.want(strict, lax)
         assert "stay with one data set" in (await agent.hub.hear_state("FAILED")).message
+
+
+async def test_a_model_is_not_stored_on_the_claim_of_an_agent_that_has_just_left(
+    cluster: kubernetes_edge.Cluster, agent: kubernetes_edge.Agent
+) -> None:
+    await policy(cluster, serve="Allow")
+    async with agent.working():
+        await agent.hub.hear("datasets")
+        serve(agent.hub, "20")
+        await evaluate(agent.hub, cluster, "20")
+        await hear(agent.hub, "Starting", "20")
+    labels = "app.kubernetes.io/component=served-models"
+    await cluster.api.delete_all("PersistentVolumeClaim", cluster.namespace, labels=labels)
+    async with agent.working():
+        await agent.hub.hear("datasets")
+        serve(agent.hub, "20")
+        assert (await hear(agent.hub, "WaitingForModel")).needs_evaluation

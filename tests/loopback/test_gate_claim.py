@@ -8,17 +8,23 @@ from typing import Any
 
 import pytest
 
-from edge_agent.agent import gate_claim
+from edge_agent.agent import gate_claim, kube_objects, lost_agents
 from edge_agent.agent.clients import state_claims
-from federation.kube import client
-from hanse.edge import applying, edge_manifests
-from tests.fakes import controlplane, kubernetes_edge
+from federation.kube import client, errors
+from federation.runtime import pods
+from hanse.edge import applying, edge_manifests, gate_mounts
+from tests.fakes import controlplane, kubernetes_edge, waiting
 
 pytestmark = pytest.mark.controlplane
 cluster = kubernetes_edge.cluster
 
 CLAIM = ("PersistentVolumeClaim", "hanse-gate")
 INVITATION = edge_manifests.Invitation("hub.example:443", "", "sha256:" + "ab" * 32, "zurich", is_member=True)
+TRIALS = "app.kubernetes.io/component=gate-trial"
+
+
+def is_kept(resource: dict[str, Any]) -> bool:
+    return "deletionTimestamp" not in resource["metadata"]
 
 
 class AgentDeployment:
@@ -28,7 +34,8 @@ class AgentDeployment:
         self._pod_count = 0
 
     async def install(self, *, with_gate: bool = True) -> None:
-        deployment = edge_manifests.agent(INVITATION, namespace=self.namespace)[-1]
+        manifests = edge_manifests.agent(INVITATION, namespace=self.namespace)
+        (deployment,) = (manifest for manifest in manifests if manifest["kind"] == "Deployment")
         if not with_gate:
             deployment["spec"]["template"]["spec"]["containers"].pop()
         await applying.apply(self.api, await applying.as_owner_has_it(self.api, deployment))
@@ -47,9 +54,24 @@ class AgentDeployment:
         )
         return await gate_claim.attach(self._agent_api, self.namespace, pod, claims)
 
+    async def end_trial(self, phase: str) -> dict[str, Any]:
+        """End the trial's pod as its kubelet would, and return it."""
+        pod = await self.cluster.until(
+            "Pod", lambda pod: pod["status"]["phase"] == "Pending" and is_kept(pod), TRIALS
+        )
+        await self.cluster.say(pod, phase=phase)
+        return pod
+
+    async def claim(self, **spec: Any) -> None:
+        """Create the claim as an earlier agent did."""
+        metadata = {"name": CLAIM[1], "namespace": self.namespace, "labels": kube_objects.labels("gate")}
+        claim = kube_objects.claim(metadata, "1Gi", "gp2")
+        await self.api.create({**claim, "spec": claim["spec"] | spec})
+
     async def start_until_replaced(self, storage_class: str | None) -> None:
         before = await self.pod_spec()
         starting = asyncio.create_task(self.start(storage_class))
+        await self.end_trial("Succeeded")
         await self.cluster.until("Deployment", lambda agent: agent["spec"]["template"]["spec"] != before)
         assert starting.cancel(), "it does not work without the claim meanwhile"
 
@@ -69,7 +91,7 @@ async def edge(
 
 @pytest.mark.parametrize(
     ("storage_class", "cause"),
-    [(None, "--client-state pod"), ("", "no default StorageClass"), ("misspelt", "got no volume")],
+    [(None, "--client-state pod"), ("", "no default StorageClass"), ("misspelt", "cannot be mounted")],
 )
 async def test_without_storage_the_agent_runs_and_says_what_is_lost(
     edge: AgentDeployment, monkeypatch: pytest.MonkeyPatch, storage_class: str | None, cause: str
@@ -85,9 +107,7 @@ async def test_a_class_that_waits_for_a_pod_replaces_a_claim_without_a_volume(ed
     assert await edge.start("")
     await edge.api.patch(*CLAIM, edge.namespace, {"metadata": {"finalizers": None}})
     starting = asyncio.create_task(edge.start_until_replaced("local"))
-    claim = await edge.cluster.until(CLAIM[0], lambda claim: claim["spec"].get("storageClassName") == "local")
-    about = {"kind": CLAIM[0], "name": CLAIM[1], "namespace": edge.namespace, "uid": claim["metadata"]["uid"]}
-    await edge.cluster.apply("Event", "waits", involvedObject=about, reason="WaitForFirstConsumer")
+    await edge.cluster.until(CLAIM[0], lambda claim: claim["spec"].get("storageClassName") == "local")
     await starting
     assert await edge.start("local") == ""
     assert (await edge.pod_spec())["securityContext"]["fsGroup"] == 65532
@@ -105,3 +125,104 @@ async def test_the_owners_claim_stays_mounted_through_upgrades_and_a_rollback(ed
     await edge.start_until_replaced("another-class")
     assert await edge.start(None) == ""
     assert (await edge.api.get(*CLAIM, edge.namespace))["spec"]["volumeName"] == "disk"
+
+
+@pytest.mark.promise("An agent mounts only a claim that a pod has used")
+async def test_a_class_without_a_provisioner_leaves_the_agent_running(
+    edge: AgentDeployment, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(gate_claim, "WAIT_SECONDS", 1)
+    await edge.claim()
+    uid = (await edge.api.get(*CLAIM, edge.namespace))["metadata"]["uid"]
+    about = {"kind": CLAIM[0], "name": CLAIM[1], "namespace": edge.namespace, "uid": uid}
+    for reason, message in (("WaitForFirstConsumer", "waiting"), ("ExternalProvisioning", "no ebs driver")):
+        await edge.cluster.apply(
+            "Event", reason.lower(), involvedObject=about, reason=reason, message=message
+        )
+    before = await edge.pod_spec()
+    assert "cannot be mounted (no ebs driver)" in await edge.start("")
+    assert "--client-state pod" in await edge.start(None)
+    assert await edge.pod_spec() == before
+    assert not (await edge.api.list("Job", edge.namespace)).items
+
+
+async def test_the_trial_runs_where_the_agent_may_and_has_to_write(edge: AgentDeployment) -> None:
+    placement = {"spec": {"template": {"spec": {"nodeSelector": {"zone": "a"}}}}}
+    await edge.api.patch("Deployment", "hanse-agent", edge.namespace, placement)
+    await edge.claim(volumeName="disk")
+    starting = asyncio.create_task(edge.start(""))
+    trial = (await edge.end_trial("Failed"))["spec"]
+    assert (trial["nodeSelector"], trial["securityContext"]["fsGroup"]) == ({"zone": "a"}, pods.USER)
+    assert "could not write to it" in await starting
+
+
+async def test_a_claim_that_is_being_deleted_is_awaited_and_made_anew(edge: AgentDeployment) -> None:
+    await edge.claim(volumeName="disk")
+    await edge.api.patch(*CLAIM, edge.namespace, {"metadata": {"finalizers": ["example.org/slow"]}})
+    await edge.api.delete(*CLAIM, edge.namespace)
+    starting = asyncio.create_task(edge.start_until_replaced("local"))
+    await edge.cluster.until("Pod", lambda pod: pod["metadata"]["name"] == "agent-1")
+    await edge.api.patch(*CLAIM, edge.namespace, {"metadata": {"finalizers": None}})
+    await starting
+    assert is_kept(await edge.api.get(*CLAIM, edge.namespace))
+
+
+async def test_only_a_claim_that_no_pod_can_mount_is_taken_out_again(edge: AgentDeployment) -> None:
+    before = await edge.pod_spec()
+    await edge.start_until_replaced("gp2")
+    assert await gate_mounts.find_fault(edge.api, edge.namespace) == "claim hanse-gate has no volume"
+    await edge.api.patch(*CLAIM, edge.namespace, {"spec": {"volumeName": "disk"}})
+    assert await gate_mounts.find_fault(edge.api, edge.namespace) == ""
+    await gate_mounts.remove(edge.api, edge.namespace)
+    after = await edge.pod_spec()
+    assert (after["volumes"], after["containers"]) == (before["volumes"], before["containers"])
+
+
+@pytest.mark.promise("The namespace and the audit log of an edge cannot be deleted while its agent runs")
+async def test_namespace_and_claim_are_guarded(edge: AgentDeployment) -> None:
+    async def refusal(kind: str, name: str) -> str:
+        path = (await edge.api.kind(kind)).path("" if kind == "Namespace" else edge.namespace, name)
+        body = {"kind": "DeleteOptions", "apiVersion": "v1", "dryRun": ["All"]}
+        try:
+            async with edge.api.http.answer("DELETE", path, body=body, action="delete", verb="delete"):
+                return ""
+        except errors.Forbidden as error:
+            return str(error)
+
+    async def is_unguarded() -> bool:
+        return not await refusal("Namespace", edge.namespace)
+
+    await edge.claim()
+    await edge.api.create(kube_objects.claim({"name": "own", "namespace": edge.namespace}, "1Gi", ""))
+    for manifest in edge_manifests.agent(INVITATION, namespace=edge.namespace):
+        if manifest["kind"] in edge_manifests.GUARD_KINDS:
+            await edge.api.apply(manifest)
+    try:
+        assert "hanse leave" in await waiting.until_answer(lambda: refusal("Namespace", edge.namespace))
+        assert not await refusal(*CLAIM), "it has no volume yet"
+        for name in (CLAIM[1], "own"):
+            await edge.api.patch(CLAIM[0], name, edge.namespace, {"spec": {"volumeName": name}})
+        assert "audit log" in await refusal(*CLAIM) and "audit log" in await refusal(CLAIM[0], "")
+        assert not await refusal(CLAIM[0], "own")
+        consent = {"metadata": {"annotations": {"hanse.dev/may-delete": "true"}}}
+        await edge.api.patch(*CLAIM, edge.namespace, consent)
+        assert not await refusal(*CLAIM)
+    finally:
+        for kind in edge_manifests.GUARD_KINDS:
+            await edge.api.delete(kind, edge_manifests.guard_name(edge.namespace))
+        await waiting.until_answer(is_unguarded)
+
+
+async def test_only_the_pod_of_an_agent_on_a_lost_node_is_deleted_by_force(edge: AgentDeployment) -> None:
+    spec, labels = await edge.pod_spec() | {"nodeName": "far"}, kube_objects.labels("agent")
+    for name, reason in (("lost", "DeletionByTaintManager"), ("drained", "EvictionByEvictionAPI")):
+        metadata = {"name": name, "namespace": edge.namespace, "labels": labels}
+        pod = await edge.api.create({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec})
+        await edge.cluster.say(
+            pod, conditions=[{"type": "DisruptionTarget", "status": "True", "reason": reason}]
+        )
+        await edge.api.delete("Pod", name, edge.namespace)
+    await lost_agents.remove(edge.api, edge.namespace, "new")
+    left = (await edge.api.list("Pod", edge.namespace, fields="spec.nodeName=far")).items
+    assert [pod["metadata"]["name"] for pod in left] == ["drained"]
+    await edge.api.delete("Pod", "drained", edge.namespace, grace_seconds=0)

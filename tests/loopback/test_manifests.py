@@ -173,13 +173,7 @@ async def test_what_join_applies_is_what_kustomize_makes(
         template = kustomized["Deployment", "hanse-agent"]["spec"]["template"]
         template["metadata"]["annotations"][edge_manifests.INVITATION] = edge_manifests.mark(invitation)
         invited = permissions.by_kind_and_name(edge_manifests.invitation_manifests(invitation))
-        # Only who deletes an overlay's old objects by itself needs this policy.
-        policies = {key for key in kustomized if key[0].startswith("ValidatingAdmissionPolicy")}
-        assert len(policies) == 2
-        assert joined == {
-            **{key: manifest for key, manifest in kustomized.items() if key not in policies},
-            **invited,
-        }
+        assert joined == {**kustomized, **invited}
         assert invited.keys() == {
             ("ConfigMap", "hanse-agent"), ("Secret", "hanse-join"), ("NetworkPolicy", "hanse-agent-door"),
         }  # fmt: skip

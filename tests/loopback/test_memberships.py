@@ -140,7 +140,7 @@ async def test_an_agent_that_overlaps_with_its_predecessor_follows_it_without_an
             own = credentials.CredentialDirectory(workloads.AgentPaths(old.directory / "state").identity)
             async with hub.channel(own) as channel:  # an agent of 0.2.0 gets an answer that it understands
                 older = running_hub.Agent(channel)
-                await older.say_hello()
+                await older.say_hello(instance="")
                 goodbye = (await older.read()).goodbye
             assert (goodbye.reason, goodbye.may_return) == ("AlreadyConnected", True)
             assert (new.sessions, ending.done()) == (0, False)

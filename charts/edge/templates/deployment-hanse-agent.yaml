@@ -35,6 +35,7 @@ spec:
       automountServiceAccountToken: true
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
+      tolerations: {{ concat (dig "tolerations" list (or .Values.pod dict)) (fromJsonArray `[{"key": "node.kubernetes.io/unreachable", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 30}, {"key": "node.kubernetes.io/not-ready", "operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 30}]`) | toJson }}
       securityContext:
         runAsNonRoot: true
         fsGroupChangePolicy: OnRootMismatch
@@ -151,4 +152,4 @@ spec:
       - name: no-token
         emptyDir:
           sizeLimit: 1Mi
-{{- with .Values.pod }}{{ toYaml . | nindent 6 }}{{- end }}
+{{- with omit (or .Values.pod dict) "tolerations" }}{{ toYaml . | nindent 6 }}{{- end }}

@@ -13,6 +13,9 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: hanse
     resourceRules:
     - apiGroups:
       - ''
@@ -35,8 +38,25 @@ spec:
       - edgepolicies.hanse.dev
       operations:
       - DELETE
+    - apiGroups:
+      - ''
+      apiVersions:
+      - '*'
+      resources:
+      - persistentvolumeclaims
+      operations:
+      - DELETE
   validations:
-  - expression: 'false'
-    message: this would delete the volumes, data sets and policies of the edge; first remove the agent with kubectl
-      delete -k OVERLAY
+  - expression: request.resource.resource == "persistentvolumeclaims"
+    message: this would delete the volumes, data sets and policies of the edge; first remove the agent with hanse
+      leave, helm uninstall or kubectl delete -k OVERLAY
+    reason: Forbidden
+  - expression: 'request.resource.resource != "persistentvolumeclaims" || oldObject.metadata.name != "hanse-gate"
+      ||
+
+      oldObject.spec.?volumeName.orValue("") == "" ||
+
+      oldObject.metadata.?annotations[?"hanse.dev/may-delete"].orValue("") == "true"'
+    message: this would delete the audit log and the gate's keys; first remove the agent with hanse leave, or annotate
+      the claim with hanse.dev/may-delete=true
     reason: Forbidden

@@ -216,7 +216,7 @@ class Environments:
         return ""
 
     async def _ensure_claim(self) -> client.Object:
-        """Return the claim, which is created if it is missing. Raises: KubernetesError."""
+        """Return the claim, and create it if it is missing. Raises: KubernetesError, RuntimeUnavailable."""
         namespace = self._settings.namespace
         try:
             claim = await self._api.get("PersistentVolumeClaim", environment_mounts.CLAIM, namespace)
@@ -229,6 +229,8 @@ class Environments:
             claim = await self._api.create(
                 kube_objects.claim(metadata, self._claim.size, self._claim.storage_class)
             )
+        if claim["metadata"].get("deletionTimestamp"):
+            raise port.RuntimeUnavailable(kube_objects.still_deleted(package_pods.CLAIM))
         return claim
 
 

@@ -65,10 +65,7 @@ class StateClaims:
             if is_foreign:
                 await self.remove(workload)
             if is_foreign or claim["metadata"].get("deletionTimestamp"):
-                raise port.RuntimeUnavailable(
-                    f"the claim {name} of an earlier client is still being deleted; this ends when no pod "
-                    "mounts it"
-                )
+                raise port.RuntimeUnavailable(kube_objects.still_deleted(name))
             key = await self._key(name, labels, claim["metadata"]["uid"])
         except errors.KubernetesError as error:
             raise port.RuntimeUnavailable(

@@ -253,6 +253,8 @@ class ModelServers:
         for claim in (
             await self._api.list("PersistentVolumeClaim", self._settings.namespace, labels=labels)
         ).items:
+            if claim["metadata"].get("deletionTimestamp"):
+                continue  # its models go with it, so they are fetched again
             text = (claim["metadata"].get("annotations") or {}).get(RECORD_ANNOTATION, "")
             record = choice.from_text(text)
             if record is None:
@@ -395,7 +397,9 @@ class ModelServers:
             claim = kube_objects.claim(metadata, self._claims.size, self._claims.storage_class)
             with contextlib.suppress(errors.AlreadyExists):
                 await self._api.create(claim)
-        await self._api.patch("PersistentVolumeClaim", name, namespace, {"metadata": metadata})
+        stored = await self._api.patch("PersistentVolumeClaim", name, namespace, {"metadata": metadata})
+        if stored["metadata"].get("deletionTimestamp"):
+            raise errors.Conflict(kube_objects.still_deleted(name))
         server.saved = text
 
     async def _remove_pods(self, server: _Server) -> None:

@@ -33,6 +33,10 @@ spec:
       automountServiceAccountToken: true
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
+      # With Kubernetes' own 300 s, the hub would give this edge up before another node runs its gate.
+      tolerations:
+        - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
+        - {key: node.kubernetes.io/not-ready, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
       # The image names its user by number, or the cluster assigns one (OpenShift).
       securityContext:
         runAsNonRoot: true
@@ -126,7 +130,7 @@ spec:
           emptyDir: {sizeLimit: 256Mi}
         # The gate's settings and routes, which the agent writes. Where the cluster has storage, the agent adds the claim
         # hanse-gate to both containers at /var/lib/hanse-gate/claim, unless you mount a volume there yourself.
-        # If the claim is lost, delete this Deployment and apply it again.
+        # If the claim is lost, run `hanse join --apply`, or delete this Deployment and apply it again.
         - name: gate
           emptyDir: {sizeLimit: 10Gi}
         - name: gate-tmp

@@ -37,7 +37,7 @@ rules:
   - apiGroups: [hanse.dev]
     resources: [edgedatasets/status, edgepolicies/status]
     verbs: [patch]
-  # Runs each client as a Job.
+  # Runs each client as a Job, and tries the gate's claim with one.
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch, create, patch, delete]
@@ -84,6 +84,7 @@ rules:
     resources: [secrets]
     verbs: [get, create, patch, delete]
   # Reports why a client does not start and when it has ended; sees when `hanse leave` has marked the agent's pod.
+  # Deletes the pod of an agent whose node is lost.
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, delete]

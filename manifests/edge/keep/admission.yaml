@@ -1,4 +1,4 @@
-# While the agent is installed, nobody deletes its namespace or definitions: the owner's claims would go with them.
+# While the agent is installed, nobody deletes its namespace, its definitions or the claim with its audit log.
 # Flux and Argo CD delete what an overlay no longer has, and 0.1.0 had these objects in its `base`. Argo CD applies this
 # policy before it deletes anything (sync-wave), as Flux always does.
 apiVersion: admissionregistration.k8s.io/v1
@@ -14,6 +14,9 @@ metadata:
 spec:
   failurePolicy: Fail
   matchConstraints:
+    # Resource definitions have no namespace, and always match.
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: hanse}
     resourceRules:
       - apiGroups: [""]
         apiVersions: ["*"]
@@ -25,9 +28,25 @@ spec:
         resources: [customresourcedefinitions]
         resourceNames: [edgedatasets.hanse.dev, edgepolicies.hanse.dev]
         operations: [DELETE]
+      # Without resourceNames, which a request for several claims would pass.
+      - apiGroups: [""]
+        apiVersions: ["*"]
+        resources: [persistentvolumeclaims]
+        operations: [DELETE]
   validations:
-    - expression: "false"
-      message: this would delete the volumes, data sets and policies of the edge; first remove the agent with kubectl delete -k OVERLAY
+    - expression: request.resource.resource == "persistentvolumeclaims"
+      message: >-
+        this would delete the volumes, data sets and policies of the edge; first remove the agent with hanse leave,
+        helm uninstall or kubectl delete -k OVERLAY
+      reason: Forbidden
+    # A claim that never had a volume holds nothing.
+    - expression: |-
+        request.resource.resource != "persistentvolumeclaims" || oldObject.metadata.name != "hanse-gate" ||
+        oldObject.spec.?volumeName.orValue("") == "" ||
+        oldObject.metadata.?annotations[?"hanse.dev/may-delete"].orValue("") == "true"
+      message: >-
+        this would delete the audit log and the gate's keys; first remove the agent with hanse leave, or annotate the
+        claim with hanse.dev/may-delete=true
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

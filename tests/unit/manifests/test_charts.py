@@ -43,6 +43,7 @@ def by_hand(chart: pathlib.Path) -> str:
         text = re.sub(
             r'{{ index .*resources.*"(.+)".*', lambda name: json.dumps(values["resources"][name[1]]), text
         )
+        text = re.sub(r"{{ concat .*`(.+)`.*", r"\1", text)
         if "mustMergeOverwrite" in text:
             text = re.sub(r"{{ mustMerge.*", lambda _: json.dumps((chart / "config.json").read_text()), text)
         assert "{{" not in text, template

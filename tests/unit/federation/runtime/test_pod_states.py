@@ -60,6 +60,10 @@ HELD = {
         unscheduled("0/1 nodes are available: 1 node(s) didn't match Pod's node affinity/selector."),
         [], "Unschedulable", "Correct the node selector, or label a node.",
     ),
+    "a volume on a drained node": (
+        unscheduled("0/2 nodes are available: 1 node(s) didn't match PersistentVolume's node affinity."),
+        [], "Unschedulable", "tied to a node that is drained or lost",
+    ),
     "tainted": (
         unscheduled("0/1 nodes are available: 1 node(s) had untolerated taint {gpu: true}."),
         [], "Unschedulable", "closed to the pod by a taint",

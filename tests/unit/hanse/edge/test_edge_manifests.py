@@ -12,6 +12,7 @@ from edge_agent.agent import config as agent_config
 from edge_agent.agent import gate_claim, kubernetes_backend
 from edge_agent.agent.clients import workloads
 from edge_agent.gate import config as gate_config
+from federation.runtime import pods
 from hanse.edge import edge_manifests
 from tests.fakes.invitations import CA_HASH, TOKEN, invitation
 
@@ -211,3 +212,10 @@ def test_what_cannot_be_an_invitation_is_refused(changes: dict[str, Any], want: 
     """A mistyped word is named before anything is applied."""
     with pytest.raises(edge_manifests.InvalidInvitation, match=want):
         invitation(**changes)
+
+
+def test_the_agent_leaves_a_lost_node_as_soon_as_its_clients() -> None:
+    pod = find(edge_manifests.agent(invitation()), "Deployment", "hanse-agent")["spec"]["template"]["spec"]
+    assert pod["tolerations"] == list(pods.leaving_lost_nodes([]))
+    patient = {"key": "node.kubernetes.io/unreachable", "operator": "Exists"}
+    assert pods.leaving_lost_nodes([patient]) == (patient, pod["tolerations"][1])
