@@ -124,8 +124,9 @@ async def test_a_copied_edge_is_refused_also_while_the_original_restarts(
             copy.error = ""
             await waiting.until_async(lambda: copy.error)
             async with original.running():
+                await original.until_sessions(2)
                 await connection(hub, "DuplicateAgent")
-                assert (original.sessions, copy.sessions) == (2, 0)
+                assert copy.sessions == 0
 
 
 async def test_an_agent_that_overlaps_with_its_predecessor_follows_it_without_an_alarm(

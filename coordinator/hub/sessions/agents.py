@@ -261,23 +261,19 @@ class Control(pb_grpc.ControlServicer):
         return pb.Goodbye(reason=refusal.reason, message=refusal.message, may_return=True)
 
     async def _show_duplicate(self, session: _Session, *, has_duplicate: bool) -> None:
-        name = session.link.name
-
-        def change(status: edge_clusters.Status) -> None:
-            if self._sessions.get(name) is session:
-                self._set_connected(status, _DUPLICATE.format(name) if has_duplicate else "")
-
-        await self._cluster_store.update(name, change)
-        session.has_duplicate = has_duplicate
+        name, session.has_duplicate = session.link.name, has_duplicate
         session.link.has_updates.set()
+        await self._cluster_store.update(name, functools.partial(self._set_connected, name))
 
-    def _set_connected(self, status: edge_clusters.Status, about_duplicate: str = "") -> None:
+    def _set_connected(self, name: str, status: edge_clusters.Status) -> None:
+        """Show the session as it is now, because writes for its start and for a duplicate can cross."""
+        if (session := self._sessions.get(name)) is None:
+            return
+        reason, message = Reason.SESSION_OPEN, "Its agent has a session with the hub."
+        if session.has_duplicate:
+            reason, message = Reason.DUPLICATE_AGENT, _DUPLICATE.format(name)
         self._cluster_store.set_condition(
-            status,
-            Condition.CONNECTED,
-            value=True,
-            reason=Reason.DUPLICATE_AGENT if about_duplicate else Reason.SESSION_OPEN,
-            message=about_duplicate or "Its agent has a session with the hub.",
+            status, Condition.CONNECTED, value=True, reason=reason, message=message
         )
 
     async def IssueClientCertificate(
@@ -436,7 +432,7 @@ class Control(pb_grpc.ControlServicer):
                     hello.processor if hello.processor in locks.MACHINES else "other"
                 )
             self._set_heartbeat(status)
-            self._set_connected(status)
+            self._set_connected(name, status)
 
         await self._cluster_store.update(name, change)
 

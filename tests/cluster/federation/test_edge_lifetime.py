@@ -1,7 +1,7 @@
-"""What happens to an edge in years: to its nodes, its storage, its name and the address of its hub.
+"""What happens to an edge in years: to its storage, its name and the address of its hub.
 
 Most of the time goes into waiting for Kubernetes. So two edges live through their steps at the same time, and
-each test waits for the outcome of its step.
+each test waits for the outcome of its step. `test_years` drains and loses nodes that share their storage.
 """
 
 from __future__ import annotations
@@ -100,25 +100,6 @@ class Edge:
             print(place, self.clusters.kubectl(place, "get", "pods,pvc,events", "-A", check=False)[-5000:])
         log = ("logs", "-n", "hanse", "-l", "app.kubernetes.io/name=hanse", "--all-containers", "--tail=25")
         print(self.clusters.kubectl(self.name, *log, check=False))
-
-
-def a_drain_and_a_lost_node_do_not_change_the_model(edge: Edge) -> None:
-    clusters = edge.clusters
-    edge.train("nodes", 2, 4)
-    second = upheavals.add_node(clusters, edge.name)
-    edge.until_held("nodes", 2)
-    upheavals.drain(clusters, edge.name, edge.name)
-    upheavals.until_agent_on(clusters, edge.name, second)
-    edge.release("nodes", 2)
-    edge.kubectl("uncordon", edge.name)
-
-    edge.until_held("nodes", 4)
-    clusters.lab.stop_second_node(edge.name)
-    began = time.monotonic()
-    upheavals.until_agent_on(clusters, edge.name, edge.name)
-    cluster.print_step(edge.name, f"the agent is back {time.monotonic() - began:.0f} s after the loss")
-    edge.release("nodes", 4)
-    edge.assert_undisturbed("nodes")
 
 
 def a_copy_of_the_credential_is_refused(edge: Edge) -> None:
@@ -226,7 +207,6 @@ Step = Callable[[Edge], None]
 
 STEPS: dict[str, tuple[Step, ...]] = {
     "bergen": (
-        a_drain_and_a_lost_node_do_not_change_the_model,
         a_copy_of_the_credential_is_refused,
         a_deleted_edge_cluster_returns_with_a_token,
         an_agent_is_installed_again_while_its_claims_are_being_deleted,
@@ -256,6 +236,7 @@ def clusters(machine: choose.Machine, kubectl: Path) -> Iterator[Clusters]:
 def outcomes(clusters: Clusters) -> Iterator[dict[Step, concurrent.futures.Future[None]]]:
     """Start the steps. One that still waits at the end fails when the lab is gone."""
     Edge(clusters, "bergen").train("undisturbed")
+    clusters.ended("undisturbed")
     threads = {name: concurrent.futures.ThreadPoolExecutor(1) for name in STEPS}
     yield {
         step: threads[name].submit(announced, step, Edge(clusters, name))

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
+import functools
 import json
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -21,8 +23,10 @@ from federation.wire import addresses
 from federation.wire import hanse_pb2 as pb
 from federation.wire import hanse_pb2_grpc as pb_grpc
 from hanse.lab import choose
+from hanse.lab.bare import provider
+from hanse.lab.together import together
 from tests.cluster import conftest as cluster
-from tests.cluster.federation import conftest, counting, trainings
+from tests.cluster.federation import conftest, counting, trainings, upheavals
 from tests.cluster.federation.trainings import HUB, Clusters, eventually
 from tests.fakes import ca_changes
 
@@ -123,9 +127,32 @@ def replace_the_ca_after_a_leak(years: Years) -> None:
     assert not years.admits(ca_changes.forged(leaked, STAYING, bundle_pem, years.directory / "forged"))
 
 
+def move_the_hub(years: Years) -> None:
+    upheavals.move_hub(years.clusters)
+    together(functools.partial(upheavals.follow_hub, years.clusters), EDGES)
+
+
+def drain_a_node(years: Years) -> None:
+    clusters = years.clusters
+    second = upheavals.add_node(clusters, STAYING)
+    upheavals.drain(clusters, STAYING, STAYING)
+    upheavals.until_agent_on(clusters, STAYING, second)
+
+
+def lose_a_node(years: Years) -> None:
+    """Agent and client run on the second node, because the first was drained."""
+    clusters = years.clusters
+    clusters.kubectl(STAYING, "uncordon", STAYING)
+    clusters.lab.stop_second_node(STAYING)
+    upheavals.until_agent_on(clusters, STAYING, STAYING)
+
+
 STEPS: tuple[Callable[[Years], None], ...] = (
     rotate_the_ca_while_an_edge_is_off,
     replace_the_ca_after_a_leak,
+    move_the_hub,
+    drain_a_node,
+    lose_a_node,
 )
 
 
@@ -155,8 +182,12 @@ def print_logs(clusters: Clusters) -> None:
             print(place, name, clusters.kubectl(place, *log, check=False), sep="\n")
 
 
-@pytest.mark.promise("A training survives a new CA, a leak of its key, and an edge that is switched off")
+@pytest.mark.promise(
+    "A training survives a new CA, a leak of its key, a new address, and drained and lost nodes"
+)
 def test_a_training_lasts_through_the_years(clusters: Clusters, tmp_path: Path) -> None:
+    if not isinstance(clusters.lab, provider.Bare):
+        pytest.skip("only the bare provider has second nodes")
     years, held_rounds = Years(clusters, tmp_path), range(2, 2 * len(STEPS) + 1, 2)
     try:
         begin(clusters, "undisturbed", range(0))
@@ -166,8 +197,10 @@ def test_a_training_lasts_through_the_years(clusters: Clusters, tmp_path: Path) 
         for number, step in zip(held_rounds, STEPS, strict=True):
             for edge in EDGES:
                 until_held(clusters, edge, number)
-            cluster.print_step("years", step.__name__)
+            cluster.print_step("years", f"{time.strftime('%X')} {step.__name__}")
             step(years)
+            for edge in EDGES:  # a client that was ended repeats its round
+                until_held(clusters, edge, number)
             clusters.until(TRAINING, all_train)
             clusters.release(TRAINING)
         status = clusters.ended(TRAINING)
