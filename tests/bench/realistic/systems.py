@@ -91,7 +91,7 @@ def start_flower(group: processes.Group, workload: Workload, network: lines.Line
 def start_nvflare(group: processes.Group, workload: Workload, network: lines.Lines) -> None:
     """A provisioned project with mutual TLS. A server with the name localhost listens on loopback."""
     directory, port = group.directory, stock.free_port()
-    sites = [
+    sites: list[dict[str, object]] = [
         {
             "name": site,
             "type": "client",
@@ -99,8 +99,8 @@ def start_nvflare(group: processes.Group, workload: Workload, network: lines.Lin
         }
         for site in SITES
     ]
-    server = {"name": "localhost", "type": "server", "fed_learn_port": port}
-    admin = {"name": _ADMIN, "type": "admin", "role": "project_admin"}
+    server: dict[str, object] = {"name": "localhost", "type": "server", "fed_learn_port": port}
+    admin: dict[str, object] = {"name": _ADMIN, "type": "admin", "role": "project_admin"}
     builders = ("workspace.Workspace", "static_file.StaticFile", "cert.Cert", "signature.Signature")
     project = {
         "api_version": 3,
