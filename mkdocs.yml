@@ -30,8 +30,10 @@ nav:
       - guide/first-training.md
       - guide/csv-to-report.md
       - edge/first-approval.md
+      - guide/pytorch-app.md
   - Data scientists:
       - guide/tables.md
+      - guide/images.md
       - guide/flower-apps.md
       - guide/packages.md
       - guide/trainings.md

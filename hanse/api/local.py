@@ -36,8 +36,8 @@ def new(
 
     template, app: an app for any tables, or a copy of your Flower app (default: a small example, and with
         `partition` the template sklearn).
-    partition: a CSV, Parquet or Excel file, or the columns of a pandas.DataFrame, to divide evenly among
-        `edges`. What is left out or assumed is printed.
+    partition: a CSV, Parquet or Excel file, or the columns of a pandas.DataFrame, or a folder of images, to
+        divide evenly among `edges`. What is left out or assumed is printed.
     by: a column whose values become the edges. With `edges`, rows with the same value stay together.
     dirichlet: alpha of a distribution that divides each class of `label` unevenly; 0.5 is usual.
     """

@@ -15,8 +15,8 @@ from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from hanse.session import bundled
 from hanse.session.errors import Refused
-from hanse.simulation import templates
-from hanse.simulation.partitions import schemes, table_parts
+from hanse.simulation import example_images, templates
+from hanse.simulation.partitions import image_parts, schemes, table_parts
 
 STARTER = bundled.SIMULATIONS / "starter"
 
@@ -87,7 +87,7 @@ spec:
 class Created:
     name: str
     template: templates.Template | None
-    partition: table_parts.Partition | None
+    partition: table_parts.Partition | image_parts.Partition | None
 
 
 def create(
@@ -102,13 +102,19 @@ def create(
         raise Refused("--app and --template both name the app; leave one out")
     if table is None and scheme != schemes.Scheme():
         raise Refused("--edges, --by, --dirichlet, --label and --seed divide a table; add --partition TABLE")
-    if table is not None and app is None:
+    is_folder = table is not None and table.is_dir()
+    has_images = template is templates.Template.IMAGES or (template is None and is_folder)
+    if table is not None and app is None and has_images:
+        template = templates.Template.IMAGES
+    elif table is not None and app is None:
         template = template or templates.Template.SKLEARN  # the example knows only its own columns
     target = directory.resolve()  # `missing/..` does not exist, but leads to a directory that does
     name = re.sub(r"[^a-z0-9]+", "-", target.name.lower())[:63].strip("-") or NAME
     try:
         if target.exists() and (not target.is_dir() or any(target.iterdir())):
             raise Refused(f"{directory} exists already; choose a new directory")
+        if has_images:
+            return Created(name, template, _create_for_images(directory, name, app, table, scheme))
         partition = table_parts.Partition(table, scheme, for_template=template is not None) if table else None
         with _removed_on_failure(target):
             if template is not None:
@@ -176,6 +182,30 @@ def _make_from(
     _write_manifests(directory, training, list(partition.rows) if partition else templates.EDGES)
     for edge in () if partition else templates.EDGES:
         (directory / "edges" / edge / "data" / "data.csv").write_text(templates.example_table(edge), "utf-8")
+
+
+def _create_for_images(
+    directory: Path, name: str, app: Path | None, folder: Path | None, scheme: schemes.Scheme
+) -> image_parts.Partition | None:
+    if folder is not None and not folder.is_dir():
+        raise Refused(f"--partition {folder}: want a folder with one folder of images for each class")
+    partition = image_parts.Partition(folder, scheme) if folder else None
+    edges = list(partition.rows) if partition else list(templates.EDGES)
+    with _removed_on_failure(directory.resolve()):
+        if app is None:
+            (source,) = templates.Template.IMAGES.directories
+            _copy(source, directory, frozenset({directory.resolve()}))
+            templates.add_confusion(directory / "app")
+            training = _TRAINING.format(name=name, run_config=templates.IMAGES_RUN_CONFIG)
+            _write_manifests(directory, training, edges)
+        else:
+            _make_for(app, directory, name, edges)
+        places = [directory / "edges" / edge / "data" for edge in edges]
+        if partition:
+            partition.write(places)
+        for number, place in enumerate(() if partition else places):
+            example_images.write(place, number)
+    return partition
 
 
 def _write_manifests(directory: Path, training: str, edges: Sequence[str]) -> None:

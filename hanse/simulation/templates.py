@@ -28,6 +28,9 @@ _TEST_SET = """\
   #   data:
   #     path: test-set  # a directory with tables on which the hub evaluates each round
 """
+IMAGES_RUN_CONFIG = """
+      num-server-rounds: 10
+      classes: ""  # separated by commas (default: the names of the edges' folders)"""
 _GROWING_ARRAYS = """\
   updateChecks:
     structure: Any  # an update has new trees, so its size varies
@@ -35,15 +38,17 @@ _GROWING_ARRAYS = """\
 
 
 class Template(enum.StrEnum):
-    """Each value is the name of a library's module."""
+    """For tables, the value is the name of a library's module."""
 
     SKLEARN = "sklearn"
     TORCH = "torch"
     XGBOOST = "xgboost"
+    IMAGES = "images"
 
     @property
-    def directories(self) -> tuple[Path, Path]:
-        return _SOURCES / "common", _SOURCES / self.value
+    def directories(self) -> tuple[Path, ...]:
+        own = _SOURCES / self.value
+        return (own,) if self is Template.IMAGES else (_SOURCES / "common", own)
 
     @property
     def further_spec(self) -> str:
@@ -52,6 +57,8 @@ class Template(enum.StrEnum):
     @property
     def missing_package(self) -> str:
         """What the first run has to fetch; empty if the library is there."""
+        if self is Template.IMAGES:
+            return "a pretrained network of 47 MB, with torchvision,"
         package = "scikit-learn" if self is Template.SKLEARN else self.value
         return "" if importlib.util.find_spec(self.value) else package
 
@@ -59,6 +66,11 @@ class Template(enum.StrEnum):
 def run_config(label: str = "", ignore: str = "", task: str = "") -> str:
     """Return the lines below spec.app.runConfig."""
     return _RUN_CONFIG.format(label=json.dumps(label), ignore=json.dumps(ignore), task=json.dumps(task))
+
+
+def add_confusion(app: Path) -> None:
+    """Give the app for images the same metrics of classes as the apps for tables have."""
+    (app / "images" / "confusion.py").write_bytes((_SOURCES / "common/app/tabular/confusion.py").read_bytes())
 
 
 def add_reader(app: Path) -> None:

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import random
+import re
 import subprocess
 import sys
+import urllib.request
 from pathlib import Path
 
 import arro3.core
@@ -95,3 +98,31 @@ def test_a_template_learns_a_number_from_a_workbook(tmp_path: Path, template: st
         [sys.executable, "-c", ASK, run.report["results"], question], cwd=tmp_path
     )
     assert json.loads(answer)[0]["cost"] == pytest.approx(2100, rel=0.1)
+
+
+@pytest.mark.timeout(900)
+def test_the_template_for_images_learns_shapes_and_answers(tmp_path: Path) -> None:
+    """It fetches torchvision and the pretrained network. One edge lacks a class, and has a damaged file."""
+    study, runner = tmp_path / "study", testing.CliRunner()
+    assert runner.invoke(root.app, ["new", str(study), "--template", "images"]).exit_code == 0
+    rings = (study / "edges/west/data/ring").rename(tmp_path / "rings")
+    (study / "edges/west/data/disc/cut.png").write_bytes((rings / "00.png").read_bytes()[:200])
+    locking = runner.invoke(root.app, ["app", "lock", str(study / "app")])
+    assert locking.exit_code == 0, locking.output
+
+    run = running.simulate(tmp_path, study, module="hanse.cli.main")
+
+    assert run.process.returncode == 0, run.diagnostics()
+    assert run.report["metrics"][-1]["values"]["accuracy"] > 0.9
+    card = json.loads((Path(run.report["results"]) / "card.json").read_text())
+    (unused,) = (entry for entry in card["data_use"]["files"] if not entry["used"])
+    assert (unused["clusters"], unused["reason"]) == (["west"], "damaged, or too large to open")
+    question = json.dumps([{"image": base64.b64encode((rings / "01.png").read_bytes()).decode()}])
+    command = [sys.executable, "-m", "hanse.cli.main", "serve", run.report["results"], "--port", "0"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as server:
+        try:
+            url = next(filter(None, (re.search(r"http://\S+/infer", line) for line in server.stdout)))[0]
+            with urllib.request.urlopen(url, question.encode(), timeout=120) as answer:
+                assert json.load(answer)[0]["class"] == "ring"
+        finally:
+            server.terminate()

@@ -13,7 +13,7 @@ from hanse.cli.common import output
 from hanse.display import tables
 from hanse.session import suggestions
 from hanse.simulation import projects, templates
-from hanse.simulation.partitions import schemes, table_parts
+from hanse.simulation.partitions import image_parts, schemes, table_parts
 
 
 def new(
@@ -34,7 +34,8 @@ def new(
         templates.Template | None,
         typer.Option(
             help="Create an app that predicts a class or a number from any tables, with this library. It "
-            "takes texts, dates, units, gaps, and several CSV, Parquet or Excel files for each edge."
+            "takes texts, dates, units, gaps, and several CSV, Parquet or Excel files for each edge. "
+            "`images` creates an app for one folder of images for each class."
         ),
     ] = None,
     table: Annotated[
@@ -43,7 +44,8 @@ def new(
             "--partition",
             metavar="TABLE",
             help="Divide this CSV, Parquet or Excel file evenly among the edges, for --app or --template "
-            f"(default: sklearn). Up to {table_parts.MAX_BYTES >> 30} GiB and {table_parts.MAX_ROWS:,} rows.",
+            f"(default: sklearn). Up to {table_parts.MAX_BYTES >> 30} GiB and {table_parts.MAX_ROWS:,} rows. "
+            "A folder of images is divided in the same way.",
         ),
     ] = None,
     edges: Annotated[
@@ -85,12 +87,23 @@ def new(
         if table is None:
             raise click.UsageError("Missing argument 'DIR'", click.get_current_context())
         directory = Path(table.name.partition(".")[0] or projects.NAME)
+        if table.is_dir():  # its own name is taken
+            directory = Path(f"{table.resolve().name}-federated")
     scheme = schemes.Scheme(edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed)
     created = projects.create(directory, app, template, table, scheme)
     template, partition = created.template, created.partition
     document: dict[str, object] = {"path": str(directory), "training": created.name}
     run = f"run it    {suggestions.command('simulate', shlex.quote(str(directory)))}"
-    if partition:
+    if isinstance(partition, image_parts.Partition):
+        sizes = partition.rows.values()
+        document |= {"rows": partition.rows, "notes": partition.notes}
+        lines = [
+            f"{directory} has a training and {len(sizes)} edges with {min(sizes):,} to {max(sizes):,} of the "
+            f"{sum(sizes):,} images of {table}",
+            *(f"note      {note}" for note in partition.notes),
+            run,
+        ]
+    elif partition:
         sizes = partition.rows.values()
         document |= {"rows": partition.rows, "notes": partition.notes}
         document |= {"label": partition.label, "task": partition.task} if template else {}

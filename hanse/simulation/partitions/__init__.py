@@ -1,1 +1,1 @@
-"""Divides one table among simulated edges: `schemes` assigns the rows, and `table_parts` reads and writes."""
+"""Divides data among simulated edges: `schemes` assigns rows, `table_parts` and `image_parts` copy them."""

@@ -1,0 +1,1 @@
+"""Classifies the images in folders, one folder for each class."""

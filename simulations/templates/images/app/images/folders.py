@@ -1,0 +1,72 @@
+"""Finds an edge's images and their classes: DATA/CLASS/…, or DATA/train/CLASS/… beside DATA/val/CLASS/…."""
+
+import collections
+import dataclasses
+import hashlib
+import os
+import unicodedata
+from pathlib import Path
+
+SUFFIXES = (".bmp", ".gif", ".jpeg", ".jpg", ".png", ".tif", ".tiff", ".webp")
+MAXIMUM_IMAGES = 1_000_000
+_VALIDATION = ("val", "valid", "validation")
+
+
+@dataclasses.dataclass
+class Listing:
+    """training, validation: paths with their classes. unused: by reason, the other files."""
+
+    training: list = dataclasses.field(default_factory=list)
+    validation: list = dataclasses.field(default_factory=list)
+    unused: dict = dataclasses.field(default_factory=lambda: collections.defaultdict(list))
+
+
+def class_name(text):
+    """`Cat`, `cat ` and `cat` are one class, on whichever system the folder was made."""
+    return unicodedata.normalize("NFC", text).strip().casefold()
+
+
+def read(directory, validation_fraction):
+    root, listing = Path(directory), Listing()
+    tops = {class_name(path.name) for path in root.iterdir() if path.is_dir()}
+    is_divided, has_validation = "train" in tops, not tops.isdisjoint(_VALIDATION)
+    if is_divided and tops.isdisjoint((*_VALIDATION, "test")) and len(tops) > 1:
+        is_divided = False  # a class of vehicles
+    for count, path in enumerate(_files(root)):
+        if count == MAXIMUM_IMAGES:
+            raise ValueError(f"{directory} has more than {MAXIMUM_IMAGES:,} files; use a sample")
+        folders = [class_name(name) for name in path.relative_to(root).parts[:-1]]
+        side = folders.pop(0) if is_divided and folders else "train"
+        if path.suffix.lower() not in SUFFIXES:
+            listing.unused[f"only {', '.join(SUFFIXES)} are read"].append(path)
+        elif side not in ("train", *_VALIDATION):
+            listing.unused["outside the folders train and val"].append(path)
+        elif not folders:
+            listing.unused["not in the folder of a class"].append(path)
+        else:
+            is_held_back = (
+                side != "train" if is_divided and has_validation else _share(path) < validation_fraction
+            )
+            (listing.validation if is_held_back else listing.training).append((path, folders[0]))
+    if not listing.training:
+        raise ValueError(f"{directory} has no images to train on; want one folder of images for each class")
+    return listing
+
+
+def _files(root):
+    visited = set()
+    for directory, subdirectories, names in os.walk(root, followlinks=True):
+        is_new = os.path.realpath(directory) not in visited
+        visited.add(os.path.realpath(directory))
+        subdirectories[:] = sorted(filter(_is_shown, subdirectories)) if is_new else []
+        yield from (Path(directory, name) for name in sorted(filter(_is_shown, names)) if is_new)
+
+
+def _is_shown(name):
+    return not name.startswith(".") and name not in ("__MACOSX", "Thumbs.db", "desktop.ini")
+
+
+def _share(path):
+    """Return a number from 0 to 1 that depends only on the file's content."""
+    with path.open("rb") as file:
+        return int.from_bytes(hashlib.file_digest(file, "sha256").digest()[:4]) / 2**32

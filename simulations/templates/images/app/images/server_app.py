@@ -1,0 +1,75 @@
+"""Runs at the hub: asks the edges for their classes, then averages their last layers in each round."""
+
+import json
+from pathlib import Path
+
+from flwr.app import Context, Message, RecordDict
+from flwr.serverapp import Grid, ServerApp
+from flwr.serverapp.strategy import FedAvg
+
+from . import confusion, folders, head
+
+app = ServerApp()
+MAXIMUM_CLASSES = 50  # the metrics have a count for each pair of classes
+
+
+class Strategy(FedAvg):
+    def configure_train(self, server_round, arrays, config, grid):
+        self.sent = arrays
+        return super().configure_train(server_round, arrays, config, grid)
+
+    def aggregate_train(self, server_round, replies):
+        arrays, metrics = super().aggregate_train(server_round, replies)
+        if arrays is not None:
+            arrays["classes"] = self.sent["classes"]  # text has no average
+        return arrays, metrics
+
+    def aggregate_evaluate(self, server_round, replies):
+        measured = [reply.content.get("metrics", {}) for reply in replies if reply.has_content()]
+        try:
+            return confusion.pooled(measured, head.unpack(self.sent)[1]) if measured else None
+        except KeyError:  # an owner withholds the counts
+            return super().aggregate_evaluate(server_round, replies)
+
+
+@app.main()
+def main(grid: Grid, context: Context) -> None:
+    classes = sorted(set(map(folders.class_name, context.run_config["classes"].split(","))) - {""})
+    summaries = {} if classes else _ask_for_summaries(grid)
+    classes = classes or sorted({name for summary in summaries.values() for name in summary["classes"]})
+    if not 2 <= len(classes) <= MAXIMUM_CLASSES:
+        raise ValueError(
+            f"want 2 to {MAXIMUM_CLASSES} classes, got {len(classes)}; give each class one folder at the "
+            "edges, or set classes in training.yaml"
+        )
+    Path("data-use.json").write_text(json.dumps(_data_use(classes, summaries), indent=1))
+    Strategy(min_train_nodes=1, min_evaluate_nodes=1, min_available_nodes=1).start(
+        grid=grid,
+        initial_arrays=head.pack(head.new(len(classes)), classes),
+        num_rounds=int(context.run_config["num-server-rounds"]),
+    )
+
+
+def _ask_for_summaries(grid):
+    """Return the summaries by the name of their edge."""
+    names = {node: str(node) for node in grid.get_node_ids()}
+    if hasattr(grid, "get_nodes"):  # Hanse's grid knows the names of the edges
+        names |= {node.node_id: node.name for node in grid.get_nodes() if node.node_id in names}
+    return {
+        names[reply.metadata.src_node_id]: json.loads(answer["json"])
+        for reply in grid.send_and_receive([Message(RecordDict(), node, "query") for node in names])
+        if reply.has_content() and "json" in (answer := reply.content.get("summary", {}))
+    }
+
+
+def _data_use(classes, summaries):
+    files = []
+    for edge, summary in sorted(summaries.items()):
+        files.append({"names": [f"{summary['images']:,} images"], "used": True, "clusters": [edge]})
+        for reason, count in summary["unused"].items():
+            names = [f"{count:,} file{'' if count == 1 else 's'}"]
+            files.append({"names": names, "used": False, "reason": reason, "clusters": [edge]})
+    return {
+        "task": f"classification: tells images of {', '.join(classes)} apart",
+        "files": files,
+    }

@@ -1,0 +1,89 @@
+"""`hanse new` divides folders of images, and the template finds classes in folders as people keep them."""
+
+import runpy
+import shutil
+import unicodedata
+from pathlib import Path
+
+import pytest
+from typer import testing
+
+from hanse.cli import root
+from hanse.session import bundled
+
+folders = runpy.run_path(str(bundled.SIMULATIONS / "templates/images/app/images/folders.py"))
+
+
+def save(directory: Path, *names: str) -> Path:
+    for name in names:
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_bytes(name.encode())
+    return directory
+
+
+def classes(images) -> list[str]:
+    return sorted(name for _, name in images)
+
+
+def new(*words):
+    return testing.CliRunner().invoke(root.app, ["new", *map(str, words)])
+
+
+def test_spellings_of_a_folder_are_one_class_and_other_files_are_listed(tmp_path):
+    on_a_mac = unicodedata.normalize("NFD", "Käfer")
+    save(tmp_path, f"{on_a_mac}/a.JPG", "käfer /2024/b.png", "ant/c.webp")
+    save(tmp_path, "ant/._c.webp", "ant/Thumbs.db", "ant/d.heic", "loose.png")
+    (tmp_path / "ant/again").symlink_to(tmp_path)
+    listing = folders["read"](tmp_path, 0)
+    assert classes(listing.training) == ["ant", "käfer", "käfer"]
+    assert sorted(path.name for paths in listing.unused.values() for path in paths) == ["d.heic", "loose.png"]
+
+
+def test_the_folders_train_and_val_are_no_classes(tmp_path):
+    save(tmp_path, "Train/cat/a.png", "Train/dog/b.png", "val/cat/c.png", "test/dog/d.png")
+    listing = folders["read"](tmp_path, 0.9)
+    assert (classes(listing.training), classes(listing.validation)) == (["cat", "dog"], ["cat"])
+    assert list(listing.unused) == ["outside the folders train and val"]
+
+
+def test_a_train_among_vehicles_is_a_class(tmp_path):
+    assert classes(folders["read"](save(tmp_path, "train/a.png", "bus/b.png"), 0).training) == [
+        "bus",
+        "train",
+    ]
+
+
+def test_copies_of_an_image_stay_on_one_side(tmp_path):
+    save(tmp_path, *(f"cat/{number}.png" for number in range(40)))
+    shutil.copytree(tmp_path / "cat", tmp_path / "cat/copies")
+    listing = folders["read"](tmp_path, 0.5)
+    training, validation = (
+        {path.name for path, _ in side} for side in (listing.training, listing.validation)
+    )
+    assert len(training) + len(validation) == 40
+    assert min(len(training), len(validation)) > 10
+
+
+def test_a_folder_is_divided_with_its_classes(tmp_path, monkeypatch):
+    names = [f"{kind}/{number}.jpg" for kind in ("cat", "dog") for number in range(6)]
+    save(tmp_path / "pets", *names, "notes.txt")
+    monkeypatch.chdir(tmp_path)
+    result = new("--partition", "pets")
+    assert "3 edges with 4 to 4 of the 12 images of pets" in result.stdout
+    assert "were not copied: 1" in result.stdout
+    copies = Path("pets-federated/edges").glob("*/data/*/*")
+    assert sorted(f"{path.parent.name}/{path.name}" for path in copies) == names
+    assert Path("pets-federated/app/images/confusion.py").is_file()
+
+
+@pytest.mark.parametrize(
+    ("names", "options", "cause"),
+    [
+        (["a.csv", "b.csv"], [], "found 0 such folders"),
+        (["cat/a.png", "dog/b.png", "dog/c.png"], ["--by", "ward"], "the class of an image is its folder"),
+    ],
+)
+def test_a_folder_that_cannot_be_divided_leaves_nothing(tmp_path, names, options, cause):
+    result = new(tmp_path / "study", "--partition", save(tmp_path / "in", *names), *options)
+    assert (result.exit_code, cause in result.stderr) == (2, True), result.output
+    assert not (tmp_path / "study").exists()
