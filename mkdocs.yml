@@ -29,8 +29,9 @@ nav:
   - Tutorials:
       - guide/first-training.md
       - guide/csv-to-report.md
-      - edge/first-approval.md
       - guide/pytorch-app.md
+      - guide/three-clusters.md
+      - edge/first-approval.md
   - Data scientists:
       - guide/tables.md
       - guide/images.md

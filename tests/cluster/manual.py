@@ -38,13 +38,15 @@ class Shell:
 
     directory: Path
     environment: dict[str, str]
+    enter: tuple[str, ...] = ()
+    """What precedes each command, so that it reaches the tests' own Docker."""
 
     def type(self, commands: str) -> str:
         """Type commands, and return what they printed; the first that fails, fails the test."""
         exported = self.directory / "environment"
         script = f"{commands}\nenv -0 > {shlex.quote(str(exported))}"
         done = subprocess.run(
-            ["bash", "-e", "-o", "pipefail", "-c", script],
+            [*self.enter, "bash", "-e", "-o", "pipefail", "-c", script],
             cwd=self.directory,
             env=self.environment,
             capture_output=True,
@@ -59,7 +61,7 @@ class Shell:
     def typing(self, command: str, stdout: int = subprocess.DEVNULL) -> Iterator[subprocess.Popen[str]]:
         """Leave a command running, and end it at last."""
         running = subprocess.Popen(
-            shlex.split(command),
+            [*self.enter, *shlex.split(command)],
             cwd=self.directory,
             env=self.environment,
             stdout=stdout,

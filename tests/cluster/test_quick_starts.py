@@ -1,55 +1,70 @@
-"""Runs the commands of the manual's quick starts, for three users on a separate lab.
+"""Follows the tutorial "Three clusters with kind", and some commands of other pages, on a separate lab.
 
-Commands are changed only where the manual says to: the line with the token comes from the hub, and
-cleveland's owner does the same as zurich's. Where the manual says to wait, or to use another shell, the test
-does so.
+Where the manual says to wait, or to press Ctrl-C, the test does so.
 """
 
 from __future__ import annotations
 
 import dataclasses
 import json
+import os
 import re
-from pathlib import Path
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
-from tests.cluster import labs, manual
-from tests.cluster.manual import ROOT, Shell, blocks, without_secrets
+from hanse.lab import images
+from hanse.simulation.clusters import engine as simulation
+from tests.cluster import engine, labs, manual
+from tests.cluster.manual import ROOT, Shell, blocks
 
 pytestmark = pytest.mark.full
 
 shell = manual.shell
+PAGE = "guide/three-clusters.md"
 EDGES = ("zurich", "cleveland")
 
 
+@pytest.fixture(params=["bare", "kind"])
+def reader(request: pytest.FixtureRequest, shell: Shell, tmp_path_factory) -> Iterator[Shell]:
+    """A shell on a machine without Docker, or with it."""
+    if request.param == "bare":
+        yield shell
+        return
+    images.ready(simulation.TARGETS, print)  # into the cache, as an engine of the tests has no way out
+    with engine.running(manual.NAME, tmp_path_factory.mktemp("engine"), print) as docker:
+        with_docker = Shell(shell.directory, shell.environment | docker.environment, docker.enter)
+        with_docker.environment["PATH"] += os.pathsep + shell.environment["PATH"]
+        try:
+            yield with_docker
+        finally:
+            with_docker.type(".venv/bin/hanse lab down")
+
+
 @pytest.mark.promise("The quick starts of the manual work as written")
-def test_the_quick_starts_work_as_written(shell: Shell, kubectl: Path) -> None:
+def test_the_quick_starts_work_as_written(reader: Shell) -> None:
     """Hub, edges and data scientist: from an empty machine to a model, a suspension, a refusal, a goodbye."""
-    _, lab_up, install, offer, approve = blocks("operate/install.md", "Try it on one machine")
-    (join,) = blocks("edge/first-approval.md", "1. Join")
-    apply, lower_and_fetch, start_longer, suspend, resume = blocks("guide/first-training.md", "On clusters")
+    _, lab_up = blocks(PAGE, "1. Start the clusters")
+    (install,) = blocks(PAGE, "2. Install the hub")
+    join, approve = blocks(PAGE, "3. Join the edges")
+    apply, lower_and_fetch = blocks(PAGE, "4. Train")
+    start_longer, suspend, resume = blocks(PAGE, "5. Suspend and resume")
     (journal,) = blocks("guide/troubleshooting.md", "What happened in each round")
     change_of_mind, restore = blocks("edge/policies.md", "Stop a training")
     (leave,) = blocks("edge/join.md", "Leave")
     assert "/.cache/hanse/lab/bin:" in lab_up
 
-    shell.type(lab_up)
-    hub = dataclasses.replace(shell)
-    printed = hub.type(install)
+    shell = hub = reader
+    for commands in (lab_up, install, join, approve):
+        shell.type(commands)
     owners = {edge: dataclasses.replace(shell) for edge in EDGES}
     for edge, owner in owners.items():
-        (line,) = re.findall(rf"^hanse join .* --name {edge} .*$", printed, re.MULTILINE)
-        (documented,) = re.findall(r"^hanse join .*$", join, re.MULTILINE)
-        assert without_secrets(line) == without_secrets(documented).replace("zurich", edge), (
-            "the page has the line as it is printed"
-        )
-        owner.type(f"{join}\n{offer}".replace(documented, line).replace("zurich", edge))
-    hub.type(approve)
+        owner.type(f"export KUBECONFIG=$(hanse lab kubeconfig {edge})")
     for edge in EDGES:
         row = re.compile(rf"^{edge} +Accepted +True +heart-disease ", re.MULTILINE)
         labs.wait_for(lambda row=row: row.search(hub.type("hanse clusters list")), f"cluster {row.pattern}")
+    print(hub.type("hanse clusters list"))
 
     scientist = dataclasses.replace(shell)
     assert re.search(r"^cardiology +hospitals ", scientist.type(apply), re.MULTILINE)
@@ -96,6 +111,7 @@ def test_the_quick_starts_work_as_written(shell: Shell, kubectl: Path) -> None:
     assert "the hub knows that zurich left" in zurich.type(leave)
     left = re.compile(r"^zurich +Accepted +Left ", re.MULTILINE)
     labs.wait_for(lambda: left.search(hub.type("hanse clusters list")), f"cluster {left.pattern}")
+    hub.type(*blocks(PAGE, "6. Clean up"))
 
 
 def until(scientist: Shell, predicate: Any) -> dict[str, Any]:

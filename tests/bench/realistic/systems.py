@@ -106,7 +106,7 @@ def start_nvflare(group: processes.Group, workload: Workload, network: lines.Lin
         "api_version": 3,
         "name": "bench",
         "description": "",
-        "participants": [participant | {"org": "bench"} for participant in (server, *sites, admin)],
+        "participants": [{**participant, "org": "bench"} for participant in [server, *sites, admin]],
         "builders": [{"path": f"nvflare.lighter.impl.{builder}Builder"} for builder in builders],
     }
     (directory / "project.yml").write_text(json.dumps(project), encoding="utf-8")
