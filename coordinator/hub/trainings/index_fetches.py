@@ -24,6 +24,9 @@ from federation.apps import lock as locks
 from federation.kube import client, containers, errors
 from federation.runtime import index_access, pod_states, pods, port
 from federation.system import backoff, tasks
+from federation.telemetry import logs
+
+_log = logs.get_logger(__name__)
 
 PREFIX = "wheels-"
 FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS = 30.0, 600.0
@@ -126,6 +129,7 @@ class IndexFetches:
         fetch.due_at = self._now() + backoff.seconds(fetch.tries, FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS)
         fetch.tries += 1
         if failure:
+            _log.warning("wheels not fetched", namespace=fetch.namespace, error=failure)
             fetch.processors, fetch.message = frozenset(), f"{failure.rstrip('.')}. The hub tries again."
         else:  # if an aggregator still lacks something after a second fetch, its own sentence says what
             fetch.message, fetch.has_succeeded = "" if fetch.has_succeeded else _DONE, True

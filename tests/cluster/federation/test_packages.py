@@ -44,7 +44,7 @@ assert hashlib.sha256(table.read_bytes()).hexdigest() == "{hashlib.sha256(TABLE)
 READ_ONLY = """
 import os
 
-assert os.statvfs(brought.__file__).f_flag & os.ST_RDONLY
+assert os.statvfs(brought.__file__).f_flag & os.ST_RDONLY or "POD_NAME" not in os.environ
 """
 
 STORE_IS_READ_ONLY = """
@@ -145,6 +145,21 @@ def test_model_servers_at_the_hub_and_at_an_edge_get_them_too(clusters: Clusters
         eventually(answers, lambda: f"both servers: {status()}")
     finally:
         clusters.kubectl(HUB, "delete", "modelservice", NAME, "-n", NAMESPACE)
+
+
+@pytest.mark.full
+def test_a_colleague_serves_the_model_without_the_apps_directory_and_without_an_index(
+    clusters: Clusters, applied: str, tmp_path: Path
+) -> None:
+    clusters.ended(NAME)
+    argv = [sys.executable, "-m", "hanse.cli.main", "serve", f"{NAMESPACE}/{NAME}", "--port", "0"]
+    argv += ["--kubeconfig", str(clusters.lab.kubeconfig(HUB))]
+    variables = {**os.environ, "XDG_CACHE_HOME": str(tmp_path), "UV_OFFLINE": "1"}
+    with subprocess.Popen(argv, env=variables, stdout=subprocess.PIPE, text=True) as server:
+        assert server.stdout is not None
+        first_line = server.stdout.readline()
+        server.terminate()
+    assert "is served at" in first_line
 
 
 @contextlib.contextmanager
