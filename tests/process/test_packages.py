@@ -111,7 +111,7 @@ def test_a_resumed_run_has_its_packages_also_after_the_cache_was_deleted(
     ).write(tmp_path / "scenario")
     user = {**variables, "XDG_STATE_HOME": str(tmp_path / "user-state")}
     first = start("simulate", scenario, "--keep", tmp_path / "run", environment=user)
-    first.until(held.exists, "the second round")
+    first.until(lambda: held.exists() and "round 1" in first.stdout, "the second round")
     first.signal(signal.SIGINT)
     assert first.wait() == 130, first.diagnostics()
     hold.unlink()
