@@ -72,6 +72,16 @@ nav:
       - Metrics: reference/metrics.md
       - Benchmark results: reference/benchmarks.md
       - changelog.md
+  - Details:
+      - reference/details/attestation.md
+      - reference/details/faults.md
+      - reference/details/flower-apps.md
+      - reference/details/installation.md
+      - reference/details/joining.md
+      - reference/details/security.md
+      - reference/details/serving.md
+      - reference/details/simulations.md
+      - reference/details/storage.md
   - Developers:
       - contributing.md
       - contribute/architecture.md
