@@ -140,7 +140,7 @@ class RunProcesses:
     async def switch_off(self, edge: str) -> None:
         """Kill an edge's agent, with which its gate and clients end, and do not restart it."""
         self._switched_off.add(edge)
-        self._children[edge].process.kill()
+        os.kill(self._children[edge].process.pid, signal.SIGKILL)
         await self._children[edge].process.wait()
 
     async def switch_on(self, edge: str, **settings: str) -> None:

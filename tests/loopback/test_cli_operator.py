@@ -296,9 +296,9 @@ def test_a_hub_moves_to_another_api_server(hub: Terminal, tmp_path: pathlib.Path
     passphrase.write_text("short")
     assert "12 to 1024" in run(hub, "operator", "export", *options, code=2)
     passphrase.write_text("salt and herring\n")
-    exported = run(hub, "operator", "export", *options)
-    assert f"copy separately: Secret {TEAM}/weather" in exported
-    assert f"still running: {TEAM}/tides." in exported
+    exported = hub.hanse("export", *options, kubeconfig=hub.kubeconfig.with_name("operator.kubeconfig"))
+    assert f"copy separately: Secret {TEAM}/weather" in exported.stdout
+    assert f"still running: {TEAM}/tides." in exported.stderr
     assert file.stat().st_mode & 0o077 == 0
     assert "exists" in run(hub, "operator", "export", *options, code=2)
     assert "administrator" in run(hub, "operator", "import", *options, code=2)
