@@ -35,8 +35,8 @@ def of_file(path: str, content: bytes) -> dict[str, Any]:
 def of_changes(before: app_reviews.App, after: app_reviews.App) -> dict[str, Any]:
     """Return `lines` as [kind, old number, new number, text], and the number of lines that are `leftOut`."""
     rows = list(_changes(before, after))
-    shown = rows[: len(_first([row[-1] for row in rows]))]
-    return {"lines": shown, "leftOut": len(rows) - len(shown)}
+    kept_rows = rows[: len(_first([row[-1] for row in rows]))]
+    return {"lines": kept_rows, "leftOut": len(rows) - len(kept_rows)}
 
 
 def _changes(before: app_reviews.App, after: app_reviews.App) -> Iterator[tuple[str, int, int, str]]:

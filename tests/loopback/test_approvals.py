@@ -127,6 +127,19 @@ def test_an_older_agent_gets_no_approval_that_it_would_widen(
     cluster.do(lambda api: api.delete("EdgePolicy", "mine", where))
 
 
+def test_a_stop_is_a_policy_until_it_is_undone(control_plane: controlplane.ControlPlane) -> None:
+    cluster, where = Terminal(control_plane.kubeconfig), "stopping"
+    cluster.put(resources.namespace(where))
+    command = ("policy", "stop", NAME, "-n", where)
+    assert "is not stopped" in cluster.hanse(*command, "--undo").stderr
+    for _ in range(2):
+        name = json.loads(cluster.hanse(*command, "-o", "json").stdout)["policy"]
+    assert stops.stopped_by(cluster.get("EdgePolicy", name, where)) == NAME
+    assert cluster.hanse("policy", "stop", "cardiology/*", "-n", where).exit_code == 2
+    assert cluster.hanse(*command, "--undo").exit_code == 0
+    assert cluster.get("EdgePolicy", name, where) is None
+
+
 async def test_a_waiting_app_takes_the_room_of_an_approved_one(
     cluster: kubernetes_edge.Cluster, tmp_path: pathlib.Path
 ) -> None:

@@ -131,6 +131,7 @@ async def test_an_owner_decides_about_what_the_page_shows(
         await agent.hub.hear_state("WAITING", "asks for the owner's approval")
 
 
+@pytest.mark.full
 async def test_the_page_names_each_missing_permission(
     cluster: kubernetes_edge.Cluster, control_plane: controlplane.ControlPlane, chromium: Browser
 ) -> None:

@@ -70,6 +70,13 @@ def running(training: str, phase: str = "Running") -> tuple[str, str]:
 
 MEDIAN = 'hanse_round_median_seconds{training="a/b"}', "20x600"
 LABELS = 'training="a/b",phase="Evaluate"'
+BUDGET = 'hanse_edge_budget_epsilon{dataset="a"}', "3x600"
+EDGE_RULES = (pathlib.Path(__file__).parents[3] / "manifests/edge-monitoring/rules.yaml").read_text()
+RULES = {
+    rule["alert"]: rule
+    for spec in (rule_groups(), yaml.safe_load(EDGE_RULES)["spec"])
+    for rule in spec["groups"][0]["rules"]
+}
 CASES = {
     "HanseHasNoLeader": ([("hanse_leader", "0x600")], [("hanse_leader", "1x600")]),
     "HanseClusterDisconnected": (
@@ -108,16 +115,35 @@ CASES = {
         [running("a/b"), ('hanse_cluster_drift{training="a/b",cluster="c"}', "1.6x600")],
         [running("a/b", "Completed"), ('hanse_cluster_drift{training="a/b",cluster="c"}', "1.6x600")],
     ),
+    "HanseApprovalWaits": (
+        [("hanse_edge_approvals_waiting", "1x600")],
+        [("hanse_edge_approvals_waiting", "1x200 0x400")],
+    ),
+    "HanseReplyStopped": (
+        [("hanse_edge_replies_stopped_total", "0x235 1x365")],
+        [("hanse_edge_replies_stopped_total", "0x100 1x135 0x365")],  # an earlier one, and a restart
+    ),
+    "HanseBudgetLow": (
+        [BUDGET, ('hanse_edge_budget_left_epsilon{dataset="a"}', "0.5x600")],
+        [BUDGET, ('hanse_edge_budget_left_epsilon{dataset="a"}', "1x600")],
+    ),
+    "HanseAuditLogNearlyFull": (
+        [("hanse_edge_audit_log_fill_ratio", "0.9x600")],
+        [("hanse_edge_audit_log_fill_ratio", "0.5x600")],
+    ),
+    "HanseAuditVolumeNearlyFull": (
+        [("hanse_edge_gate_free_bytes", "1000000x600")],
+        [("hanse_edge_gate_free_bytes", "900000000x600")],
+    ),
 }
 """For each alert, series with one value a minute for which it fires, and for which it is silent."""
 
 
-@pytest.mark.parametrize("alert", [rule["alert"] for rule in rule_groups()["groups"][0]["rules"]])
+@pytest.mark.parametrize("alert", RULES)
 @pytest.mark.linux
 def test_each_alert_fires_and_stays_silent(alert: str, tmp_path: pathlib.Path) -> None:
     """`promtool` runs its rule on series of ten hours."""
-    (group,) = rule_groups()["groups"]
-    group["rules"] = [rule for rule in group["rules"] if rule["alert"] == alert]
+    group = {"name": "one", "rules": [RULES[alert]]}
     (tmp_path / "rules.yaml").write_text(json.dumps({"groups": [group]}))
     cases = []
     for fires, series in zip((True, False), CASES[alert], strict=True):
@@ -134,9 +160,5 @@ def test_each_alert_fires_and_stays_silent(alert: str, tmp_path: pathlib.Path) -
     assert tested.returncode == 0, tested.stdout + tested.stderr
 
 
-@pytest.mark.linux
-def test_the_alerts_of_an_edge_parse_and_name_its_metrics(tmp_path: pathlib.Path) -> None:
-    text = (pathlib.Path(__file__).parents[3] / "manifests/edge-monitoring/rules.yaml").read_text()
-    assert set(re.findall(r"\bhanse_\w+", text)) <= {metric.name for metric in owner_metrics.ALL}
-    checked = promtool(tmp_path, "check", yaml.safe_load(text)["spec"])
-    assert "5 rules found" in checked.stdout, checked.stderr
+def test_the_alerts_of_an_edge_name_its_metrics() -> None:
+    assert set(re.findall(r"\bhanse_\w+", EDGE_RULES)) <= {metric.name for metric in owner_metrics.ALL}
