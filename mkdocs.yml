@@ -74,10 +74,12 @@ nav:
       - changelog.md
   - Details:
       - reference/details/attestation.md
+      - reference/details/certificate-authority.md
       - reference/details/faults.md
       - reference/details/flower-apps.md
       - reference/details/installation.md
       - reference/details/joining.md
+      - reference/details/s3-datasets.md
       - reference/details/security.md
       - reference/details/serving.md
       - reference/details/simulations.md
