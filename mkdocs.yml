@@ -59,6 +59,7 @@ nav:
       - edge/page.md
       - edge/gate.md
       - edge/privacy.md
+      - edge/trainer.md
       - edge/masks.md
       - edge/attestation.md
   - Reference:

@@ -342,8 +342,8 @@ spec:
                     parts:
                       description: parts is how many copies of the app run, each beside its own part. Twice the
                         parts need half the noise, and more records alone do not lower it. Each part must have enough
-                        records for the app. Default 30. Range 2 to 200. May change at any time; applies to trainings
-                        that start afterwards.
+                        records for the app. A reviewed trainer runs once, whatever this says. Default 30. Range
+                        2 to 200. May change at any time; applies to trainings that start afterwards.
                       default: 30
                       maximum: 200
                       minimum: 2

@@ -89,9 +89,9 @@ def _event(
     if isinstance(decided, decision.Allowed):
         kind, reason, message = events.Kind.ALLOWED, "", f"may send {summaries.of_release(decided.release)}"
         if (terms := decided.privacy) is not None:
-            message = (
-                f"may send {summaries.of_privacy(terms, accountant.spent_text(terms.allowance, terms.delta))}"
-            )
+            epsilon = accountant.spent_text(terms.allowance, terms.delta)
+            message = f"may send {summaries.of_privacy(terms, epsilon, has_trainer=terms.has_trainer)}"
+            details["trainer_persons"] = str(terms.trainer_persons or "")
         if decided.attestation is not None:
             message += "; only to an attested aggregator"
         if "service" in details:

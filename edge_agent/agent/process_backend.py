@@ -89,7 +89,7 @@ class ProcessBackend(backends.Backend):
         source = await asyncio.to_thread(offers.place, offer, self.paths.data)
         parts = self.paths.data / client.name
         await asyncio.to_thread(processes.remove_tree, parts)
-        targets = {part: parts / str(part) for part in range(order.privacy.parts)}
+        targets = {part: parts / str(part) for part in range(order.parts)}
         return copy_workloads.division_process(
             client, order.model_copy(update={"source": source, "targets": targets})
         )

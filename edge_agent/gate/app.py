@@ -50,9 +50,12 @@ def _handler_of(outlet: sessions.Outlet) -> sessions.RouteHandler:
     if (terms := outlet.route.privacy) is not None:
         private = privacy.PrivacyStep(outlet.route, terms, outlet.state_directory)
         route_steps = steps.Steps(
-            combine=private.combine, needed_noise=private.needed_noise, waits_for_client=False
+            filters=private.filters,
+            combine=private.combine,
+            needed_noise=private.needed_noise,
+            waits_for_client=False,
         )
-        copies = terms.privacy.parts
+        copies = terms.copies
     if outlet.route.masks is not None:
         route_steps = masking.Masking(outlet.route, outlet.state_directory, route_steps).steps
     return session.Filtering(outlet, outlet.route.release, route_steps, copies)

@@ -6,6 +6,7 @@ other rows may lead to a refusal, and never to another result.
 
 - `division`: divides a directory. Start reading here.
 - `persons`: to which part a person belongs.
+- `person_lines`: what a reviewed trainer gets in place of parts of tables.
 - `table_parts`: what both kinds of tables have in common.
 - `text_records`, `text_headers`, `text_parts`: split a text into records, find its header, and divide it.
 - `parquet_parts`: divides a Parquet file. `ordered_categories` and `thrift` write what arro3 cannot.

@@ -16,7 +16,7 @@ from pathlib import Path, PurePosixPath
 
 import pydantic
 
-from edge_agent.parts import parquet_parts, persons, table_parts, text_parts
+from edge_agent.parts import parquet_parts, person_lines, persons, table_parts, text_parts
 from federation.api import dataset_privacy, sentences
 from federation.apps.comparison.dataset_statistics import table_files
 
@@ -42,6 +42,12 @@ class Order(pydantic.BaseModel):
     """The directory of each part to write. Without any, the data are only checked."""
     numbered_digest: str | None = None
     """That of the training's first `Summary`."""
+    is_for_trainer: bool = False
+    """There is one part. It has all files, and `person_lines.FILE` in place of the tables."""
+
+    @property
+    def parts(self) -> int:
+        return 1 if self.is_for_trainer else self.privacy.parts
 
 
 class Summary(pydantic.BaseModel):
@@ -60,7 +66,12 @@ class Summary(pydantic.BaseModel):
 def divide(order: Order) -> Summary:
     """Write the parts. After an error they must not be used. Raises: persons.NotDivisible, OSError."""
     privacy = order.privacy
+    part_of: Callable[[str], int]
     part_of = functools.partial(persons.part_of, secret=order.secret.encode(), parts=privacy.parts)
+    lines = None
+    if order.is_for_trainer:
+        lines = person_lines.Persons(keeps_rows=bool(order.targets))
+        part_of = lines.number_of
     numbered, filled, notes = _NumberedTables(), set[int](), dict[str, list[str]]()
     for target in order.targets.values():
         target.mkdir(parents=True, exist_ok=True)
@@ -70,9 +81,11 @@ def divide(order: Order) -> Summary:
             _copy(path, _targets(order, name, order.targets))
         elif (person := _person(name, privacy.person_folders)) is not None:
             filled.add(part_of(person))
-            _copy(path, _targets(order, name, [part_of(person)]))
+            _copy(path, _targets(order, name, [part_of(person) if lines is None else 0]))
+            if lines is not None:
+                lines.add_file(part_of(person), name)
         else:
-            table = _divide_table(order, name, part_of, numbered)
+            table = _divide_table(order, name, part_of, numbered, lines)
             filled.update(part for part in table.row_parts if part is not None)
             for note in table.notes:
                 notes.setdefault(note, []).append(table.title)
@@ -85,13 +98,22 @@ def divide(order: Order) -> Summary:
             "a table without a key has changed during the training, or an upgrade divides it in another way; "
             "restore it, or start another training"
         )
+    if lines is not None:
+        for target in order.targets.values():
+            lines.write(target)
+        count = f"the trainer gets {len(lines):,} persons"
+        return Summary(numbered_digest=numbered.digest(), notes=_sentence(notes, count))
     return Summary(
         numbered_digest=numbered.digest(), empty_parts=privacy.parts - len(filled), notes=_sentence(notes)
     )
 
 
 def _divide_table(
-    order: Order, name: PurePosixPath, part_of: Callable[[str], int], numbered: _NumberedTables
+    order: Order,
+    name: PurePosixPath,
+    part_of: Callable[[str], int],
+    numbered: _NumberedTables,
+    lines: person_lines.Persons | None,
 ) -> table_parts.Table:
     _check_is_table(order, name)
     path, has_key = order.source / name, order.privacy.record_key is not None
@@ -99,8 +121,11 @@ def _divide_table(
     is_parquet = name.name.lower().endswith(table_files.PARQUET_SUFFIXES)
     assign = parquet_parts.assign if is_parquet else text_parts.assign
     table = assign(path, str(name), order.privacy, lambda key: part_of(prefix + key))
-    with_rows = {part for part in table.row_parts if part is not None}
-    table.write(_targets(order, name, order.targets if str(name) in order.named_files else with_rows))
+    if lines is None:
+        with_rows = {part for part in table.row_parts if part is not None}
+        table.write(_targets(order, name, order.targets if str(name) in order.named_files else with_rows))
+    else:
+        lines.add_table(table)
     if _digest(path) != version:
         raise persons.NotDivisible(f"{name} changed while it was divided; finish writing it first")
     if not has_key:
@@ -144,10 +169,10 @@ class _NumberedTables:
         return self._hash.hexdigest()
 
 
-def _sentence(notes: Mapping[str, Sequence[str]]) -> str:
+def _sentence(notes: Mapping[str, Sequence[str]], *first: str) -> str:
     """notes: the tables for each note."""
     lines = (f"{sentences.listed(titles, 1)}: {note}" for note, titles in notes.items())
-    return "; ".join(lines).encode(errors="replace").decode()[:MAXIMUM_TEXT_CHARACTERS]
+    return "; ".join((*first, *lines)).encode(errors="replace").decode()[:MAXIMUM_TEXT_CHARACTERS]
 
 
 def _files(directory: Path, root: Path, above: tuple[Path, ...] = ()) -> Iterator[Path]:

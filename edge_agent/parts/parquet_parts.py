@@ -10,7 +10,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -78,7 +78,15 @@ def assign(
     schema = table_formats.parquet_batches(path).schema
     form, row_parts = _form(path, title, schema, row_persons), list(map(part_of, row_persons))
     write = functools.partial(_write, path, form, row_parts)
-    return table_parts.Table(title, layout.header, row_parts, _notes(schema, form), write)
+    read = functools.partial(_cells, path, layout)
+    return table_parts.Table(title, layout.header, row_parts, _notes(schema, form), write, read)
+
+
+def _cells(path: Path, layout: table_formats.Layout) -> Iterator[list[str]]:
+    try:
+        yield from (cells for _, cells in table_formats.rows(path, layout))
+    except table_formats.Unreadable as error:
+        raise persons.NotDivisible(str(error)) from None
 
 
 def _form(path: Path, title: str, schema: core.Schema, row_persons: Sequence[str]) -> _Form:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from edge_agent.parts import persons
@@ -21,6 +21,8 @@ class Table:
     row_parts: the part of each row; None for a row of totals.
     notes: what the division assumes, leaves out or changes, for the owner.
     write: writes the header and the rows of each of these parts. Raises: persons.NotDivisible, OSError.
+    cells: reads the rows again, one for each of `row_parts`. Raises: the same.
+    has_row_numbers: the first of `columns` numbers the rows.
     """
 
     title: str
@@ -28,6 +30,8 @@ class Table:
     row_parts: Sequence[int | None]
     notes: Sequence[str]
     write: Callable[[Mapping[int, Path]], None]
+    cells: Callable[[], Iterator[Sequence[str]]]
+    has_row_numbers: bool = False
 
 
 def key_position(title: str, columns: Sequence[str], record_key: str) -> int:

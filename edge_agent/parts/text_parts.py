@@ -55,7 +55,15 @@ def assign(
     is_numbered = _is_numbered(header) and position != 0
     notes = _notes(header, privacy, row_parts) + [table_parts.RENUMBERED] * is_numbered
     write = functools.partial(_write, file, header, row_parts, is_numbered=is_numbered)
-    return table_parts.Table(title, header.columns, row_parts, notes, write)
+    return table_parts.Table(
+        title,
+        header.columns,
+        row_parts,
+        notes,
+        write,
+        cells=lambda: (cells for _, cells in header.rows(file)),
+        has_row_numbers=_is_numbered(header),
+    )
 
 
 def _label(cell: str) -> str:

@@ -10,6 +10,9 @@ strategies) say which trainings it is about. Its conditions (schedule, approval,
 allows them now. Its protections (release, masks, attestation, the daily limit) hold for every training that
 it selects, whichever rule allows it. Otherwise a hub could shed a protection by breaking a condition, or by
 waiting for the night. The owner's rejection of a training holds against all rules.
+
+Trust in a trainer is a permission: only a rule that allows the training gives it. While such a rule waits, no
+other rule starts the training, because copies of the app would then spend the budget.
 """
 
 from __future__ import annotations
@@ -113,6 +116,7 @@ class Allowed:
     policy: the EdgePolicy that has the rule.
     egress_rule: the policy and the rule that set the daily limit, if that is another rule.
     higher_limits: policy, rule and bytes of the other daily limits, which other trainings can use up.
+    trusts_trainer: the rule trusts the app to clip each person's change.
     privacy: set by `private_data` for a private data set.
     other_rules: those that select the training too, so that their protections hold.
     verdict, is_approved_by_name: the owner's approval, if the rule needs one.
@@ -133,6 +137,7 @@ class Allowed:
     signed_by: tuple[signatures.Verified, ...] = ()
     verdict: approvals.Verdict | None = None
     is_approved_by_name: bool = False
+    trusts_trainer: bool = False
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -266,7 +271,8 @@ def decide_by_rules(
             return Refused(_Reason.POLICY_DENIED, "", message, rejection)
     allowing: list[rules.Rule] = []
     closest: tuple[tuple[object, ...], rules.Rule, _Finding] | None = None
-    for rule in ordered:
+    trusting = [rule for rule in ordered if _trusts(request, rule, now)]
+    for rule in trusting or ordered:
         if rule.denies:
             continue
         depth, finding = _first_finding(request, rule, now)
@@ -294,6 +300,14 @@ def decide_by_rules(
         terms = request.terms if finding.reason is _Reason.APPROVAL_NEEDED else None
         return Waiting(finding.reason, rule.name, finding.until, message, rule.policy, terms)
     return Refused(finding.reason, rule.name, message)
+
+
+def _trusts(request: Request, rule: rules.Rule, now: dt.datetime) -> bool:
+    """Whether a rule allows the training as a reviewed trainer, now or after a wait."""
+    if rule.denies or not rule.trusts_trainer:
+        return False
+    _, finding = _first_finding(request, rule, now)
+    return finding is None or finding.waits
 
 
 def _binds(request: Request, rule: rules.Rule, now: dt.datetime) -> bool:
@@ -337,6 +351,7 @@ def _by_strictest(
         signed_by=_signatures(request, rule),
         verdict=verdict,
         is_approved_by_name=rule.manual_approval and verdict is None,
+        trusts_trainer=rule.trusts_trainer,
         egress_bytes_per_day=limiting.egress_bytes_per_day,
         egress_rule=None if limiting is rule else (limiting.policy, limiting.name),
         higher_limits=tuple(
@@ -788,7 +803,12 @@ _CHECKS: tuple[_Check, ...] = (
 
 
 def _granted(request: Request, rule: rules.Rule) -> dict[str, str]:
-    """Return the client's limits: the requested ones, or the rule's limits if none were requested."""
+    """Return the client's limits: the requested ones, or the rule's limits if none were requested.
+
+    A trainer gets only its devices from the hub. With a tight limit, one person could make it fail.
+    """
+    if rule.trusts_trainer and request.use is Use.TRAINING:
+        return {**rule.ceilings, **{name: wish for name, wish in request.limits.items() if "/" in name}}
     requested = {
         name: wish
         for name, wish in request.limits.items()

@@ -30,11 +30,10 @@ def restrict(
     """
     title = f"data set {request.dataset} of {request.cluster}"
     if protection is None:
-        if allowed.release is None or allowed.release.epsilon is None:
+        if not allowed.trusts_trainer and (allowed.release is None or allowed.release.epsilon is None):
             return allowed
-        message = (
-            f"policy {allowed.rule} sets release.epsilon, and {title} has no spec.privacy; ask its owner"
-        )
+        field = "privacy.trainer" if allowed.trusts_trainer else "release.epsilon"
+        message = f"policy {allowed.rule} sets {field}, and {title} has no spec.privacy; ask its owner"
         return decision.Refused(_Reason.PRIVACY_INSUFFICIENT, allowed.rule, message)
     if allowed.masks is not None and allowed.masks.has_all_metrics:  # its release only stands for "no limits"
         allowed = dataclasses.replace(
@@ -47,6 +46,12 @@ def restrict(
     clip_norm = _smallest(rule.clip_norm, _promised(request, "clippingNorm"), default=DEFAULT_CLIP_NORM)
     if cause := _unsuitable(request, epsilon, clip_norm):
         return decision.Refused(_Reason.PRIVACY_INSUFFICIENT, allowed.rule, f"{title} is private, {cause}")
+    if allowed.trusts_trainer and rule.filters:
+        message = (
+            f"policy {allowed.rule} of {request.cluster} trusts a trainer, and release.filters would act on "
+            "all persons before the noise; ask its owner to remove them for this app"
+        )
+        return decision.Refused(_Reason.POLICY_DENIED, allowed.rule, message)
     allowance = accountant.cost_of(epsilon, protection.delta)
     if allowance > available + budget.TOLERANCE:
         message = f"{title} {_shortfall(request.rounds, allowance, available, protection.delta)}"
@@ -60,7 +65,11 @@ def restrict(
         # The minimum is about the whole data set. Each copy reports only the examples of its part.
         release=rule.model_copy(update={"metric_names": names, "minimum_examples": None}),
         privacy=budget.Terms(
-            privacy=protection.privacy, marks=protection.marks, allowance=allowance, clip_norm=clip_norm
+            privacy=protection.privacy,
+            marks=protection.marks,
+            trainer_persons=request.declared_examples if allowed.trusts_trainer else None,
+            allowance=allowance,
+            clip_norm=clip_norm,
         ),
     )
 
@@ -68,15 +77,30 @@ def restrict(
 def describe(terms: budget.Terms, rule: release.Release) -> list[str]:
     """Return what leaves, as sentences for the owner."""
     privacy, epsilon = terms.privacy, accountant.spent_text(terms.allowance, terms.delta)
+    source = (
+        f"Only the noisy average of {privacy.parts} copies of the app, each beside its own part of the data."
+    )
+    caution = (
+        "An app that is written to leak can also signal to the hub through load, so name the apps you allow."
+    )
+    if terms.has_trainer:
+        source = (
+            f"Only the app's sum over all persons, with noise, divided by the {terms.divisor:,} that the "
+            "data set declares."
+        )
+        caution = (
+            "You trust this app as a reviewed trainer: it sees all persons, and the gate cannot check that "
+            "it clips each one's change. If it does not, this epsilon does not hold."
+        )
     return [
-        f"Only the noisy average of {privacy.parts} copies of the app, each beside its own part of the data.",
+        source,
         f"Arrays: {', '.join(rule.arrays) or 'none'}. Metrics: {', '.join(rule.app_metrics) or 'none'}.",
         "Arrays of integers do not change in a model that has floats.",
         f"This spends epsilon {epsilon} of {privacy.epsilon}: {accountant.meaning(terms.allowance)}.",
         f"Each reply takes {len(terms.turns) * privacy.turn_seconds} s; a round's deadline must be longer."
         if privacy.reply_time is dataset_privacy.ReplyTime.FIXED
         else "The time of each reply, which the app can choose: spec.privacy.replyTime is WhenReady.",
-        "An app that is written to leak can also signal to the hub through load, so name the apps you allow.",
+        caution,
     ]
 
 

@@ -137,6 +137,7 @@ class Rule:
     serves: whether it allows or denies model servers; None if it does neither.
     unusable: why this rule, or an allowing rule beside it, cannot be enforced; None if it can.
     known_members, attested_members: `knownMembers` of masks and of attestation; 0 if that is not demanded.
+    trusts_trainer: its apps clip each person's change themselves.
     ceilings: Kubernetes quantities by resource name.
     approved: trainings (NAMESPACE/NAME) that the owner has approved with any app.
     verdicts: the approvals and rejections in the rule's policy.
@@ -163,6 +164,7 @@ class Rule:
     queue: queues.Queue | None = None
     known_members: int = 0
     attested_members: int = 0
+    trusts_trainer: bool = False
     egress_bytes_per_day: int | None = None
     maximum_rounds: int | None = None
     minimum_examples: int | None = None
@@ -258,6 +260,7 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
             read_part,
             windows=tuple(parse(text) for text in rule.schedule.windows) if rule.schedule else None,
             maximum_epsilon=_epsilon(rule),
+            trusts_trainer=_trusts_trainer(rule),
             ceilings=_ceilings(limits),
             package_bytes=_package_bytes(rule),
             maximum_rounds=limits.rounds,
@@ -273,6 +276,16 @@ def _epsilon(rule: api.PolicyRule) -> decimal.Decimal | None:
     if privacy is None or privacy.maximum_epsilon is None:
         return None
     return decimal.Decimal(privacy.maximum_epsilon)
+
+
+def _trusts_trainer(rule: api.PolicyRule) -> bool:
+    """Raises: ValueError if the hub could choose the code. The schema refuses such a rule too."""
+    if rule.privacy is None or rule.privacy.trainer is None:
+        return False
+    names_apps = rule.apps is not None and (rule.apps.digests, rule.apps.signed_by) != (None, None)
+    if not names_apps or any("*" in pattern for pattern in rule.images or ()):
+        raise ValueError("privacy.trainer needs apps, and images without *")
+    return True
 
 
 def _package_bytes(rule: api.PolicyRule) -> int | None:

@@ -88,13 +88,14 @@ def of_release(release: release_api.Release | None) -> str:
     return f"{arrays}; {metrics}; up to {release_words.bytes_per_round(release):,} bytes a round"
 
 
-def of_privacy(protection: budget.Protection, epsilon: str | None) -> str:
+def of_privacy(protection: budget.Protection, epsilon: str | None, *, has_trainer: bool) -> str:
     """Like `of_release`, for a private data set. epsilon: of one training; None for the whole budget."""
     privacy = protection.privacy
+    sums = "noisy sums of a reviewed trainer" if has_trainer else f"noisy averages of {privacy.parts} parts"
+    turns = 1 if has_trainer else len(protection.turns)
     return (
-        f"noisy averages of {privacy.parts} parts, each after up to "
-        f"{len(protection.turns) * privacy.turn_seconds} s, for epsilon {epsilon or privacy.epsilon} of a "
-        f"budget of {privacy.epsilon}"
+        f"{sums}, each after up to {turns * privacy.turn_seconds} s, for epsilon "
+        f"{epsilon or privacy.epsilon} of a budget of {privacy.epsilon}"
     )
 
 
@@ -117,9 +118,12 @@ def _of_rule(rule: rules.Rule, protection: budget.Protection | None) -> str:
     if needs := [need for need, is_needed in conditions.items() if is_needed]:
         subject += f" with {' and '.join(needs)}"
     epsilon = rule.release.epsilon if rule.release else None
-    parts = [
-        f"{subject} may send {of_privacy(protection, epsilon) if protection else of_release(rule.release)}"
-    ]
+    leaves = of_release(rule.release)
+    if protection is not None:
+        leaves = of_privacy(protection, epsilon, has_trainer=rule.trusts_trainer)
+    elif rule.trusts_trainer:
+        leaves = "nothing, because the rule is for private data sets"
+    parts = [f"{subject} may send {leaves}"]
     if rule.egress_bytes_per_day is not None:
         parts.append(f"up to {sentences.size(rule.egress_bytes_per_day, binary=True)} a day")
     if rule.windows is not None:

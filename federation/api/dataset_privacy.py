@@ -19,6 +19,9 @@ meta.PATTERN_WORDS[RELATIVE_PATH_PATTERN] = "a path within the volume, such as i
 SIGNED_PATTERN = r"^-?[0-9]{1,18}(\.[0-9]{1,18})?$"
 meta.PATTERN_WORDS[SIGNED_PATTERN] = 'a decimal number such as "-1.5"'
 
+TRAINER_PERSONS, TRAINER_STEPS, TRAINER_METRICS = "hanse.persons", "hanse.steps", "hanse.metrics"
+"""The keys in the node config of a reviewed trainer. Each of its replies repeats the steps as a metric."""
+
 MAXIMUM_PARTS = 200
 MAXIMUM_HEADER_LINES = 100
 Paths = Annotated[
@@ -124,7 +127,8 @@ class DatasetPrivacy(Model):
         Field(ge=2, le=MAXIMUM_PARTS),
         Doc(
             "is how many copies of the app run, each beside its own part. Twice the parts need half the "
-            "noise, and more records alone do not lower it. Each part must have enough records for the app.",
+            "noise, and more records alone do not lower it. Each part must have enough records for the app. "
+            "A reviewed trainer runs once, whatever this says.",
             _NEXT,
         ),
     ] = 30

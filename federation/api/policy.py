@@ -155,10 +155,16 @@ class PolicyAttestation(Model):
     ] = training.MINIMUM_MEMBERS
 
 
+class Trainer(StrEnum):
+    """Who limits the influence of each person of a private data set, if not the gate."""
+
+    REVIEWED = "Reviewed"
+
+
 class PolicyPrivacy(Model):
     """The privacy that a training must promise."""
 
-    CEL = (meta.any_of("differentialPrivacy", "secureAggregation", "attestation"),)
+    CEL = (meta.any_of("differentialPrivacy", "secureAggregation", "attestation", "trainer"),)
 
     differential_privacy: Annotated[
         PolicyDifferentialPrivacy | None,
@@ -178,6 +184,17 @@ class PolicyPrivacy(Model):
             "refuses matching trainings without spec.confidential, even if another rule allows them. The "
             f"gate verifies their aggregators against the ConfigMap {AGGREGATORS}: see `hanse gate "
             "evidence`. The ServerApp reads the updates, so name the apps too.",
+            _ANY,
+        ),
+    ] = None
+    # This is not in differentialPrivacy, where the admission policy hanse-keep-rules would not see it.
+    trainer: Annotated[
+        Trainer | None,
+        Doc(
+            "trusts the rule's apps to clip each person's change. On a private data set, such an app runs "
+            "once, and the gate adds noise to its sum. Other data sets are refused, and so are trainings "
+            "under release.filters. The rule needs apps, and images without *. Without this field, copies of "
+            "the app run.",
             _ANY,
         ),
     ] = None
@@ -229,6 +246,9 @@ class Schedule(Model):
     ]
 
 
+_NO_TRAINER = "!has(self.privacy) || !has(self.privacy.trainer)"
+
+
 class PolicyRule(Model):
     """One rule of the owner."""
 
@@ -247,6 +267,17 @@ class PolicyRule(Model):
             "!has(self.packages) || !has(self.effect) || self.effect == 'Allow'",
             "a rule that denies trainings allows no packages; set packages in the rules that allow",
             ".packages",
+        ),
+        Rule(
+            f"{_NO_TRAINER} || (has(self.apps) && (!has(self.effect) || self.effect == 'Allow'))",
+            "privacy.trainer trusts certain apps; name them in apps.digests or apps.signedBy of a rule "
+            "that allows",
+            ".privacy",
+        ),
+        Rule(
+            f"{_NO_TRAINER} || !has(self.images) || self.images.all(image, !image.contains('*'))",
+            "privacy.trainer trusts the image's code too; name each image without *, or leave images out",
+            ".images",
         ),
     )
 

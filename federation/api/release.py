@@ -50,6 +50,8 @@ class Notice(StrEnum):
     VALUES_DROPPED = "ValuesDropped"
     NOISE_ADDED = "NoiseAdded"
     COUNTERS_UNCHANGED = "CountersUnchanged"
+    PRIVATE_METRICS_WITHHELD = "PrivateMetricsWithheld"
+    PRIVATE_METRICS_POSTPONED = "PrivateMetricsPostponed"
 
 
 class CustomFilter(Model):
@@ -136,7 +138,8 @@ class Release(Model):
         _Positive | None,
         Doc(
             "is the most that one training spends of a private data set's budget; without it, all. On such a "
-            "data set, clipNorm (default: 0.1) limits each copy's change. Other data sets are refused.",
+            "data set, clipNorm (default: 0.1) limits the change of each copy, or for a reviewed trainer of "
+            "each person. Other data sets are refused.",
             _ANY,
         ),
     ] = None

@@ -31,6 +31,7 @@ def new(
     dirichlet: float | None = None,
     label: str = "",
     seed: int = 0,
+    private: bool = False,
 ) -> Path:
     """Create a federation in a new directory, and return that directory.
 
@@ -40,6 +41,7 @@ def new(
         divide evenly among `edges`. What is left out or assumed is printed.
     by: a column whose values become the edges. With `edges`, rows with the same value stay together.
     dirichlet: alpha of a distribution that divides each class of `label` unevenly; 0.5 is usual.
+    private: with the template torch, a trainer that clips each person's gradient, and edges that add noise.
     """
     with calls.session() as session, scratch.directory("table") as temporary:
         if template is not None and template not in list(templates.Template):
@@ -53,6 +55,7 @@ def new(
             templates.Template(template) if template else None,
             calls.optional_path(partition),
             schemes.Scheme(edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed),
+            is_private=private,
         )
         if parts := created.partition:
             task = [f"the template predicts {parts.label!r} by {parts.task}"] if parts.task else []

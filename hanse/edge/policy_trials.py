@@ -187,6 +187,7 @@ def _document(
         "bytesPerRound": eventual.release and release_words.bytes_per_round(eventual.release),
         "egressBytesPerDay": eventual.egress_bytes_per_day,
         "attested": eventual.attestation is not None,
+        "reviewedTrainer": eventual.trusts_trainer,
         "leaves": leaves,
     }
 

@@ -108,11 +108,17 @@ def _packages(rule: api.PolicyRule) -> Iterator[str]:
 
 def _leaves(rule: api.PolicyRule) -> Iterator[str]:
     masks = rule.privacy and rule.privacy.secure_aggregation
+    has_trainer = rule.privacy is not None and rule.privacy.trainer is not None
+    if has_trainer:
+        yield (
+            "You trust these apps as reviewed trainers: each sees all persons, and must clip each one's "
+            "change. The data set must be private, and only noisy sums leave."
+        )
     if rule.release is not None:
         yield from release_words.describe(rule.release)
         if rule.release.epsilon:
             yield f"The data set must be private. A training spends at most epsilon {rule.release.epsilon}."
-    elif not masks:
+    elif not masks and not has_trainer:
         yield "This rule filters nothing: arrays, metrics, error texts and log lines may leave."
     if masks:
         yield f"Updates leave only under masks, in sums of at least {masks.known_members} known gates."

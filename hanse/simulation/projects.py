@@ -15,7 +15,7 @@ from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from hanse.session import bundled
 from hanse.session.errors import Refused
-from hanse.simulation import example_images, templates
+from hanse.simulation import example_images, private_template, templates
 from hanse.simulation.partitions import image_parts, schemes, table_parts
 
 STARTER = bundled.SIMULATIONS / "starter"
@@ -96,10 +96,17 @@ def create(
     template: templates.Template | None,
     table: Path | None,
     scheme: schemes.Scheme,
+    *,
+    is_private: bool = False,
 ) -> Created:
     """Write the whole federation, or refuse and leave nothing. Raises: SimulationError."""
     if app is not None and template is not None:
         raise Refused("--app and --template both name the app; leave one out")
+    if is_private and template is not templates.Template.TORCH:
+        raise Refused(
+            "--private creates a reviewed trainer, and needs --template torch; any other app trains with "
+            "privacy through `hanse simulate --private`"
+        )
     if table is None and scheme != schemes.Scheme():
         raise Refused("--edges, --by, --dirichlet, --label and --seed divide a table; add --partition TABLE")
     is_folder = table is not None and table.is_dir()
@@ -117,7 +124,9 @@ def create(
             return Created(name, template, _create_for_images(directory, name, app, table, scheme))
         partition = table_parts.Partition(table, scheme, for_template=template is not None) if table else None
         with _removed_on_failure(target):
-            if template is not None:
+            if is_private:
+                _make_trainer(directory, name, partition)
+            elif template is not None:
                 _make_from(template, directory, name, partition)
             elif app is None:
                 _copy_example(directory, name)
@@ -125,6 +134,8 @@ def create(
                 _make_for(app, directory, name, list(partition.rows) if partition else EDGES)
             if partition:
                 partition.write([directory / "edges" / edge / "data" for edge in partition.rows])
+                if is_private:
+                    partition.notes += private_template.add_columns(directory, partition)
     except app_errors.AppError as error:
         raise Refused(f"--app {app}: {error}") from error
     except OSError as error:
@@ -206,6 +217,20 @@ def _create_for_images(
         for number, place in enumerate(() if partition else places):
             example_images.write(place, number)
     return partition
+
+
+def _make_trainer(directory: Path, name: str, partition: table_parts.Partition | None) -> None:
+    _copy(private_template.SOURCE, directory, frozenset({directory.resolve()}))
+    task = partition.task if partition else ""
+    training = _TRAINING.format(name=name, run_config=private_template.run_config(task)) + templates.TEST_SET
+    (directory / "training.yaml").write_text(training, "utf-8")
+    rows = partition.rows if partition else dict.fromkeys(templates.EDGES, templates.EXAMPLE_ROWS)
+    for edge, count in rows.items():
+        data = directory / "edges" / edge / "data"
+        data.mkdir(parents=True)
+        (data.parent / "site.yaml").write_text(private_template.edge_manifests(count, task), "utf-8")
+        if partition is None:
+            (data / "data.csv").write_text(templates.example_table(edge), "utf-8")
 
 
 def _write_manifests(directory: Path, training: str, edges: Sequence[str]) -> None:

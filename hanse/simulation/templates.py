@@ -13,6 +13,7 @@ from federation.apps import comparison
 from hanse.session import bundled
 
 EDGES = ("north", "south", "west")
+EXAMPLE_ROWS = 150
 
 _SOURCES = bundled.SIMULATIONS / "templates"
 _READER = Path(comparison.__file__).parent / "dataset_statistics"
@@ -23,7 +24,7 @@ _RUN_CONFIG = """
       label: {label}  # the column to predict (default: the last one)
       task: {task}  # classification or regression (default: the values of the label decide)
       ignore: {ignore}  # columns that the model must not see, separated by commas"""
-_TEST_SET = """\
+TEST_SET = """\
   # server:
   #   data:
   #     path: test-set  # a directory with tables on which the hub evaluates each round
@@ -52,7 +53,7 @@ class Template(enum.StrEnum):
 
     @property
     def further_spec(self) -> str:
-        return (_GROWING_ARRAYS if self is Template.XGBOOST else "") + _TEST_SET
+        return (_GROWING_ARRAYS if self is Template.XGBOOST else "") + TEST_SET
 
     @property
     def missing_package(self) -> str:
@@ -100,7 +101,7 @@ def example_table(edge: str) -> str:
     """Return made-up inspections of machines as CSV, with a text column and gaps."""
     generator = random.Random(edge)  # noqa: S311 - the same example each time
     lines = ["age,temperature,load,condition"]
-    for _ in range(150):
+    for _ in range(EXAMPLE_ROWS):
         age, heat = generator.randint(1, 12) + 3 * EDGES.index(edge), generator.gauss(0, 1)
         load, strain = generator.choice([("light", -1), ("normal", 0), ("heavy", 1)])
         scores = {"good": 0.3, "worn": (age - 10) / 3 + strain, "overheated": 2 * heat - 0.5}

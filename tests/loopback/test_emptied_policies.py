@@ -54,3 +54,18 @@ async def test_a_list_without_entries_is_refused_or_allows_nothing(
     status = owner_objects.invalid_status(owned.invalid[0], owned, NOW).manifest()
     stored = await api.replace_status("EdgePolicy", "owner", namespace, status)
     assert "spec.rules[0].datasets: has no value" in stored["status"]["conditions"][0]["message"]
+
+
+async def test_a_trainer_needs_named_apps_and_images(
+    control_plane: controlplane.ControlPlane, api: client.Client, tmp_path: pathlib.Path
+) -> None:
+    await api.apply(resources.namespace("trainers"))
+
+    def send(text: str) -> str:
+        (tmp_path / "policy.yaml").write_text(f"{text}      privacy: {{trainer: Reviewed}}\n")
+        arguments = ("apply", "-n", "trainers", "-f", str(tmp_path / "policy.yaml"))
+        return kubectl.run(*arguments, kubeconfig=control_plane.kubeconfig).stderr
+
+    assert not send(POLICY)
+    assert "name them in apps.digests" in send(POLICY.partition("      apps:")[0])
+    assert "name each image without *" in send(f"{POLICY}      images: ['*@sha256:*']\n")

@@ -21,6 +21,12 @@ pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
 HOSPITALS = bundled.SIMULATIONS / "hospitals"
 
 
+def simulated(place: Path, *arguments: object) -> dict[str, Any]:
+    run = running.simulate(place, *arguments, module="hanse.cli.main")
+    assert run.process.returncode == 0, run.diagnostics()
+    return run.report
+
+
 @pytest.mark.promise("Each copy of an app sees only its own persons, and the hub sees none of its failures")
 def test_copies_take_turns_with_their_state_while_the_aggregator_dies(tmp_path: Path) -> None:
     scenario = federations.SimulationFiles(
@@ -43,7 +49,7 @@ def test_copies_take_turns_with_their_state_while_the_aggregator_dies(tmp_path: 
     dataset["spec"]["privacy"] = privacy
     federations.write_yaml(scenario / "edges" / "edge-1" / "dataset.yaml", dataset)
 
-    outcome = hanse(tmp_path, "simulate", scenario, "--drill", "aggregator@2")
+    outcome = simulated(tmp_path, scenario, "--drill", "aggregator@2")
 
     results = Path(outcome["results"])
     log = (results / "logs" / "edge-1.client.log").read_text()
@@ -59,7 +65,7 @@ def test_copies_take_turns_with_their_state_while_the_aggregator_dies(tmp_path: 
 
 @pytest.mark.promise("The hospitals train with epsilon 3 for each patient")
 def test_the_hospitals_learn_with_120_copies(tmp_path: Path) -> None:
-    privacy = hanse(tmp_path, "simulate", HOSPITALS, "--private")["privacy"]
+    privacy = simulated(tmp_path, HOSPITALS, "--private")["privacy"]
     assert [(budget["spentEpsilon"], budget["leftEpsilon"]) for budget in privacy["budgets"]] == [
         ("3", "0")
     ] * 4

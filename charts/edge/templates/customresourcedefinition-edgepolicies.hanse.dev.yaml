@@ -322,11 +322,22 @@ spec:
                               nullable: true
                           type: object
                           nullable: true
+                        trainer:
+                          description: trainer trusts the rule's apps to clip each person's change. On a private
+                            data set, such an app runs once, and the gate adds noise to its sum. Other data sets
+                            are refused, and so are trainings under release.filters. The rule needs apps, and images
+                            without *. Without this field, copies of the app run. No default. One of Reviewed. May
+                            change at any time.
+                          enum:
+                          - Reviewed
+                          type: string
+                          nullable: true
                       type: object
                       x-kubernetes-validations:
-                      - message: is empty; give differentialPrivacy, secureAggregation or attestation, or leave
-                          it out to restrict nothing
+                      - message: is empty; give differentialPrivacy, secureAggregation, attestation or trainer,
+                          or leave it out to restrict nothing
                         rule: has(self.differentialPrivacy) || has(self.secureAggregation) || has(self.attestation)
+                          || has(self.trainer)
                       nullable: true
                     limits:
                       description: limits are the most that a training may use; without it, there is no limit. No
@@ -520,8 +531,9 @@ spec:
                           nullable: true
                         epsilon:
                           description: 'epsilon is the most that one training spends of a private data set''s budget;
-                            without it, all. On such a data set, clipNorm (default: 0.1) limits each copy''s change.
-                            Other data sets are refused. No default. At most 42 characters. May change at any time.'
+                            without it, all. On such a data set, clipNorm (default: 0.1) limits the change of each
+                            copy, or for a reviewed trainer of each person. Other data sets are refused. No default.
+                            At most 42 characters. May change at any time.'
                           maxLength: 42
                           pattern: ^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$
                           type: string
@@ -624,6 +636,16 @@ spec:
                   - fieldPath: .packages
                     message: a rule that denies trainings allows no packages; set packages in the rules that allow
                     rule: '!has(self.packages) || !has(self.effect) || self.effect == ''Allow'''
+                  - fieldPath: .privacy
+                    message: privacy.trainer trusts certain apps; name them in apps.digests or apps.signedBy of
+                      a rule that allows
+                    rule: '!has(self.privacy) || !has(self.privacy.trainer) || (has(self.apps) && (!has(self.effect)
+                      || self.effect == ''Allow''))'
+                  - fieldPath: .images
+                    message: privacy.trainer trusts the image's code too; name each image without *, or leave images
+                      out
+                    rule: '!has(self.privacy) || !has(self.privacy.trainer) || !has(self.images) || self.images.all(image,
+                      !image.contains(''*''))'
                 maxItems: 64
                 type: array
                 x-kubernetes-list-map-keys:

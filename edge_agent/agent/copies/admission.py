@@ -50,8 +50,13 @@ class Admission:
         title = f"data set {request.dataset} of {request.cluster}"
         name = workloads.name_of(assignment.uid, assignment.name)
         pin = pinning.read(routes.state_of(self._state_directory, name))
+        if protection is not None and decided.trusts_trainer:
+            protection = protection.model_copy(update={"trainer_persons": request.declared_examples or 1})
         if pin is not None and pin.settings != pinning.settings_of(protection):
-            message = f"{title} is no longer divided as when the training began; start another training"
+            message = (
+                f"{title} is no longer divided as when the training began, because its spec.privacy or a "
+                "rule's privacy.trainer has changed; start another training"
+            )
             return decision.Refused(_Reason.DATASET_UNAVAILABLE, decided.rule, message)
         if protection is None:
             return private_data.restrict(request, decided, None, 0.0)

@@ -32,7 +32,8 @@ def settings_of(protection: budget.Protection | None) -> str:
         return ""
     # The pins of release 0.2.0 lack this field, and must still match.
     fields = _FIELDS - {"header_lines"} if protection.privacy.header_lines is None else _FIELDS
-    return protection.model_dump_json(include={"marks": True, "privacy": fields})
+    settings = protection.model_dump_json(include={"marks": True, "privacy": fields})
+    return f"{settings} for a trainer" if protection.has_trainer else settings
 
 
 def read(route_directory: pathlib.Path) -> Pin | None:

@@ -2,7 +2,7 @@
 
 That client has started once the data are divided, and ends only when it is stopped. Whether a copy starts,
 fails or ends may depend on a person, so only the owner's log shows it. In a queue, the client waits
-whenever its reservation has no quota.
+whenever its reservation has no quota. A reviewed trainer is a group of one copy.
 
 With a fixed reply time, a turn's copies start at a moment that no copy can move: they could read a delay from
 their clocks, and one person would then influence all of them.
@@ -123,6 +123,8 @@ class Supervisor:
         group = self._groups.get(route.name)
         if group is None or group.summary is None or route.privacy is None:
             return False
+        if route.privacy.has_trainer != group.protection.has_trainer:
+            return False
         group.protection = route.privacy
         return group.has_quota.is_set()
 
@@ -133,7 +135,10 @@ class Supervisor:
             answered = notes.read(group.directory, notes.ANSWERED)
             if group.offer.name != dataset or group.summary is None:
                 continue
-            if answered is not None:
+            if answered is not None and group.protection.has_trainer:
+                outcome = "answered" if answered else "did not answer"
+                sentences.append(f"{group.assignment.training}: the trainer {outcome} the last message")
+            elif answered is not None:
                 sentences.append(
                     f"{group.assignment.training}: {answered} of {group.protection.privacy.parts} copies "
                     f"answered the last message (empty parts: {group.summary.empty_parts})"
@@ -189,9 +194,8 @@ class Supervisor:
 
     def _report_start(self, group: _Group) -> None:
         if group.summary is not None and group.has_quota.is_set():
-            self._events.put_nowait(
-                port.Started(group.client.name, f"{group.protection.privacy.parts} copies")
-            )
+            handle = "a trainer" if group.protection.has_trainer else f"{group.protection.copies} copies"
+            self._events.put_nowait(port.Started(group.client.name, handle))
 
     async def _run_copies(self, group: _Group) -> port.Exited:
         name = group.client.name
@@ -226,6 +230,7 @@ class Supervisor:
             secret=pin.secret,
             named_files=offers.named_files(group.offer),
             numbered_digest=pin.numbered_digest,
+            is_for_trainer=group.protection.has_trainer,
         )
         workload = await self._backend.division_workload(group.client, group.offer, order)
         ended = await self._run(workload, group.stopping, lambda: 0)

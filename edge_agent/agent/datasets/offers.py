@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
+import json
 import pathlib
 import tempfile
 from collections.abc import Iterable, Mapping, Sequence
 
-from edge_agent.policy.privacy import budget
+from edge_agent.parts import person_lines
+from edge_agent.policy.privacy import budget, grid
 from federation.api import dataset as api
-from federation.api import manifests, meta
+from federation.api import dataset_privacy, manifests, meta
 from federation.runtime import port
 
 Scalar = bool | int | float | str
@@ -70,6 +72,19 @@ def declared(spec: api.EdgeDatasetSpec) -> Offer:
         node_config=spec.node_config,
         protection=budget.protection_of(spec),
     )
+
+
+def under(offer: Offer, terms: budget.Terms | None) -> Offer:
+    """Return the offer as one training gets it. The node config tells a trainer what the gate expects."""
+    if terms is None or not terms.has_trainer:
+        return offer
+    ranges = {metric.name: [float(metric.minimum), float(metric.maximum)] for metric in terms.privacy.metrics}
+    for_trainer: dict[str, Scalar] = {
+        dataset_privacy.TRAINER_PERSONS: f"{api.MOUNT_PATH_TEXT}/{person_lines.FILE}",
+        dataset_privacy.TRAINER_STEPS: grid.STEPS,
+        dataset_privacy.TRAINER_METRICS: json.dumps(ranges),
+    }
+    return dataclasses.replace(offer, protection=terms, node_config={**offer.node_config, **for_trainer})
 
 
 def labels_left_out(spec: api.EdgeDatasetSpec) -> str:

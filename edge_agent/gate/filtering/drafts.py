@@ -74,8 +74,9 @@ def plain(request: reading.Request, reply: replies.Reply) -> Draft:
             array = released.get((record.name, entry.name))
             contents.append(chunks_of(message.arrays[entry.digest]) if array is None else _serialised(array))
     metrics = request.released(reply.metrics)
-    header.notices.extend(notices.of_form(request, metrics))
-    if "privacy" in reply.passed:
+    is_private = "privacy" in reply.passed
+    header.notices.extend(notices.of_form(request, metrics, is_private=is_private))
+    if is_private:
         header.notices.extend(notices.of_privacy(reply.arrays))
     # A notice about values that masks hide would tell the hub something about this one edge.
     if request.masked_round is None and not {"masks", "privacy"} & set(reply.passed):

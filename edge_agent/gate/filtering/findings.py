@@ -15,8 +15,8 @@ import pydantic
 
 from edge_agent.gate.filtering import reading
 from edge_agent.gate.filters import replies
+from federation.api import dataset_privacy, sentences
 from federation.api import release as api
-from federation.api import sentences
 from federation.wire import codec
 from federation.wire import hanse_pb2 as pb
 
@@ -98,6 +98,13 @@ class Findings(pydantic.BaseModel, frozen=True):
         return {name: str(count) for name, count in counts.items() if count}
 
 
+LATE_COPY = Findings(
+    cause=replies.Cause.DEADLINE_EXCEEDED,
+    sentence="no reply within spec.privacy.turnSeconds",
+    stopped_copies=1,
+)
+
+
 def of_error(error: Exception) -> Findings:
     """The text of any other exception than `Stopped` could quote the app's reply, so it is left out."""
     if isinstance(error, replies.Stopped):
@@ -140,7 +147,9 @@ def _dropped(header: pb.MessageHeader, filtered: replies.Reply) -> dict[str, int
     # Each name leaves once, however often the app repeats it.
     arrays = collections.Counter(array.name for array in filtered.arrays)
     arrays.update(array.name for array in filtered.own_arrays)
-    metrics = collections.Counter((*filtered.metrics, api.EXAMPLES_METRIC, "num_examples"))
+    metrics = collections.Counter(
+        (*filtered.metrics, api.EXAMPLES_METRIC, "num_examples", dataset_privacy.TRAINER_STEPS)
+    )
     dropped: collections.Counter[str] = collections.Counter()
     for array in codec.entries_of(header):
         arrays[array.name] -= 1

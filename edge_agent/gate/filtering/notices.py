@@ -22,7 +22,9 @@ Changes = Callable[[replies.Array], Iterable[replies.Block]]
 """Yields the blocks of an array's change, exactly as the hub will compute them from the reply."""
 
 
-def of_form(request: reading.Request, metrics: Mapping[str, float]) -> Iterator[api.Notice]:
+def of_form(
+    request: reading.Request, metrics: Mapping[str, float], *, is_private: bool
+) -> Iterator[api.Notice]:
     """Yield the notices about what a reply lacks. metrics: those that leave."""
     header, release = request.message.header, request.release
     if request.has_all_metrics:
@@ -37,7 +39,12 @@ def of_form(request: reading.Request, metrics: Mapping[str, float]) -> Iterator[
         yield api.Notice.QUERY_FILTERED
     if metrics:
         return
-    if not release.app_metrics:
+    if is_private and release.metrics is not api.MetricRounds.NEVER:  # the rule may have no release at all
+        if not release.app_metrics:
+            yield api.Notice.PRIVATE_METRICS_WITHHELD
+        elif not request.metric_names:
+            yield api.Notice.PRIVATE_METRICS_POSTPONED
+    elif not release.app_metrics:
         yield api.Notice.METRICS_WITHHELD
     elif not request.metric_names:
         yield api.Notice.METRICS_POSTPONED if request.states_rounds else api.Notice.METRICS_NEED_ROUNDS

@@ -10,7 +10,7 @@ import numpy as np
 import numpy.typing as npt
 
 from edge_agent.gate.filters import replies
-from federation.api import globs
+from federation.api import dataset_privacy, globs
 from federation.api import release as api
 from federation.masks import messages as mask_messages
 from federation.masks import rules
@@ -166,7 +166,13 @@ def reply_of(request: Request, message: codec.OutgoingMessage) -> replies.Reply:
         arrays.append(dataclasses.replace(array, values=read))
     numbers = _numbers(header, older_method(request.message.header))
     metrics = request.released(numbers)
-    reply = replies.Reply(tuple(arrays), metrics, numbers.get(api.EXAMPLES_METRIC), request.unchanged.passed)
+    reply = replies.Reply(
+        tuple(arrays),
+        metrics,
+        numbers.get(api.EXAMPLES_METRIC),
+        request.unchanged.passed,
+        claimed_steps=numbers.get(dataset_privacy.TRAINER_STEPS),
+    )
     return _with_the_rest(reply, request, message, hub_records) if request.has_all_metrics else reply
 
 

@@ -64,6 +64,7 @@ class Filtering:
     ) -> None:
         self._outlet, self._route, self._release = outlet, outlet.route, release
         self._steps = steps or step_types.Steps()
+        self._is_private = self._route.privacy is not None
         terms = self._route.model_dump_json(exclude=_UNRELATED_TO_CONTENT, exclude_defaults=True)
         self._terms = hashlib.sha256(terms.encode()).hexdigest()
         self._spool = spools.Spool(outlet.directory / "spool")
@@ -189,7 +190,11 @@ class Filtering:
 
         async def ask(copy: int) -> replies.Reply | None:
             nonlocal of_copies
-            reply, of_copy = await self._ask(entry, request, deadline, copy)
+            try:
+                reply, of_copy = await self._ask(entry, request, deadline, copy)
+            except asyncio.CancelledError:  # its turn is over
+                of_copies = of_copies.merged(findings.LATE_COPY)
+                raise
             of_copies = of_copies.merged(of_copy)
             return reply
 
@@ -202,7 +207,7 @@ class Filtering:
 
     @functools.cached_property
     def _filters(self) -> Sequence[chain.Link]:
-        return chain.load(self._release)
+        return self._steps.filters(self._release)
 
     def _request(self, entry: spools.Entry, message: codec.OutgoingMessage) -> reading.Request:
         """Raises: replies.Refused."""
@@ -237,7 +242,7 @@ class Filtering:
             stop = replies.Stopped(text, replies.Cause.DEADLINE_EXCEEDED)
         except Exception as error:  # no reply of one copy may stop the others
             stop = error
-        of_copy = findings.of_error(stop).model_copy(update={"stopped_copies": int(len(self._copies) > 1)})
+        of_copy = findings.of_error(stop).model_copy(update={"stopped_copies": int(self._is_private)})
         is_from_filter = of_copy.cause == replies.Cause.FILTER_STOPPED
         _log.warning(
             "reply of the app stopped",
@@ -254,7 +259,7 @@ class Filtering:
         message = message_files.read(path)
         taken = reading.reply_of(request, message)
         filtered = chain.apply(self._filters, taken)
-        examples = request.examples if len(self._copies) == 1 else None
+        examples = None if self._is_private else request.examples
         of_values = findings.of_reply(message.header, taken, filtered, examples)
         return filtered, of_values.merged(findings.of_record_names(request, message.header))
 
@@ -279,8 +284,8 @@ class Filtering:
             "error sent to the hub", name=self._route.name, message_id=entry.message_id, detail=detail
         )
         of_gate = findings.of_error(error)
-        # The only copy's failure is the cause of the gate's. Of several copies, any number may fail.
-        for_audit = of_copies.merged(of_gate) if len(self._copies) == 1 else of_gate.merged(of_copies)
+        # The app's failure is the cause of the gate's. On a private data set, any number of copies may fail.
+        for_audit = of_gate.merged(of_copies) if self._is_private else of_copies.merged(of_gate)
         self._store(entry, drafts.stopped(message.header, error), for_audit)
 
     # -- step 4 ----------------------------------------------------------------------------------------------

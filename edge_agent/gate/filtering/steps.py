@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeAlias
 
 from edge_agent.gate.filtering import drafts, reading
-from edge_agent.gate.filters import replies
+from edge_agent.gate.filters import chain, replies
+from federation.api import release
 from federation.masks import messages as mask_messages
 from federation.wire import codec
 from federation.wire import hanse_pb2 as pb
@@ -34,6 +35,7 @@ class Steps:
 
     answer: returns the gate's own reply to a message, which no copy gets and which leaves at once; otherwise
         None. It sees each message first, also while the steps below work on an earlier one.
+    filters: returns the filters for the reply of each copy.
     prepare: checks or changes a request before any copy gets it.
     combine: asks copies, for one message at a time. It is cancelled if the hub withdraws the message.
     encode: turns the combined reply into the message that leaves.
@@ -43,6 +45,7 @@ class Steps:
     """
 
     answer: Callable[[codec.OutgoingMessage], drafts.Draft | None] = lambda message: None
+    filters: Callable[[release.Release], Sequence[chain.Link]] = chain.load
     prepare: Callable[[reading.Request], reading.Request] = lambda request: request
     combine: Callable[[reading.Request, Ask], Awaitable[replies.Reply]] = only_copy
     encode: Callable[[reading.Request, replies.Reply], drafts.Draft] = drafts.plain

@@ -132,6 +132,7 @@ class Reply:
     arrays: the allowed ones, in the order of the hub's message.
     metrics: the allowed ones that the app reported as finite numbers.
     claimed_examples: the app's own count, which never leaves.
+    claimed_steps: the length to which a reviewed trainer says that it has clipped each person.
     passed: the names of the rule's filters. The hub reads them, so they must not depend on the data.
     own_arrays, loses_values: the app's other arrays, which leave masked or stop the reply; whether it has
         sent values that cannot leave at all. Both are set only for masks under a rule without `release`.
@@ -143,6 +144,7 @@ class Reply:
     passed: tuple[str, ...] = ()
     own_arrays: tuple[OwnArray, ...] = ()
     loses_values: bool = False
+    claimed_steps: float | None = None
 
     def with_earlier_integers(self, names: Container[str]) -> Reply:
         arrays = (dataclasses.replace(array, was_integer=array.name in names) for array in self.arrays)

@@ -49,6 +49,11 @@ class Changes:
     kind: budget.Kind = "arrays"
 
     @property
+    def reach(self) -> float:
+        """The longest contribution, in units of STEPS. The noise grows with it."""
+        return 1.0
+
+    @property
     def size(self) -> int:
         return sum(array.size for array in self.unchanged.arrays)
 
@@ -57,9 +62,9 @@ class Changes:
             change = np.concatenate(list(reply.changes()))
             return grid.clipped(np.where(self._may_change(), change, 0), self.clip_norm)
 
-    def reply(self, noisy: grid.Integers, parts: int) -> replies.Reply:
+    def reply(self, noisy: grid.Integers, divisor: int) -> replies.Reply:
         ends = np.cumsum([array.size for array in self.unchanged.arrays])
-        changed = functools.partial(_changed, step_of(self.clip_norm, parts))
+        changed = functools.partial(_changed, step_of(self.clip_norm, divisor))
         steps = np.split(np.where(self._may_change(), noisy, 0), ends[:-1])
         return dataclasses.replace(self.unchanged, arrays=tuple(map(changed, self.unchanged.arrays, steps)))
 
@@ -71,9 +76,9 @@ class Changes:
         )
 
 
-def step_of(clip_norm: float, parts: int) -> float:
+def step_of(clip_norm: float, divisor: int) -> float:
     """Return the change of the average for one step of the sum."""
-    return clip_norm / grid.STEPS / parts
+    return clip_norm / grid.STEPS / divisor
 
 
 def _changed(step: float, array: replies.Array, noisy: grid.Integers) -> replies.Array:
@@ -90,6 +95,10 @@ class Metrics:
     kind: budget.Kind = "metrics"
 
     @property
+    def reach(self) -> float:
+        return 1.0
+
+    @property
     def size(self) -> int:
         return len(self.ranges)
 
@@ -100,8 +109,8 @@ class Metrics:
         ]
         return grid.clipped(np.nan_to_num(np.array(positions)), math.sqrt(self.size))
 
-    def reply(self, noisy: grid.Integers, parts: int) -> replies.Reply:
-        positions = noisy * (math.sqrt(self.size) / grid.STEPS / parts)
+    def reply(self, noisy: grid.Integers, divisor: int) -> replies.Reply:
+        positions = noisy * (math.sqrt(self.size) / self.reach / grid.STEPS / divisor)
         metrics = {
             metric.name: float(np.interp(position, (-1, 1), _bounds(metric)))
             for metric, position in zip(self.ranges, positions, strict=True)

@@ -16,13 +16,14 @@ import dataclasses
 import hashlib
 import pathlib
 import secrets
+from collections.abc import Sequence
 
 import numpy as np
 
 from edge_agent.gate import routes
 from edge_agent.gate.filtering import reading, steps, waiting
-from edge_agent.gate.filters import replies, standard
-from edge_agent.gate.privacy import budget_file, mechanism, turns
+from edge_agent.gate.filters import chain, replies, standard
+from edge_agent.gate.privacy import budget_file, mechanism, trainer, turns
 from edge_agent.policy.privacy import budget, grid
 from federation.api import release
 from federation.masks import messages as mask_messages
@@ -38,7 +39,7 @@ _SPENT = (
 
 
 class PrivacyStep:
-    """`combine` is that of `steps.Steps`."""
+    """`filters`, `combine` and `needed_noise` are those of `steps.Steps`."""
 
     def __init__(self, route: routes.Route, terms: budget.Terms, state_directory: pathlib.Path) -> None:
         self._route, self._terms = route, terms
@@ -51,16 +52,21 @@ class PrivacyStep:
         self._spent = 0.0
         """The most that the budget file has shown."""
 
+    def filters(self, rule: release.Release) -> Sequence[chain.Link]:
+        """A trainer's sum gets its noise unfiltered. Raises: replies.Refused."""
+        return () if self._terms.has_trainer else chain.load(rule)
+
     async def combine(self, request: reading.Request, ask: steps.Ask) -> replies.Reply:
         """Raises: replies.Refused, OSError. Neither depends on the data."""
         question = self._question(request)
         reply = request.unchanged
         if question.size:
-            reply = question.reply(await self._noisy_sum(request, question, ask), self._terms.privacy.parts)
+            reply = question.reply(await self._noisy_sum(request, question, ask), self._terms.divisor)
         if request.release.round_to:
             reply = standard.round_changes(reply, {"step": request.release.round_to})
         reply = standard.round_metrics(reply, {"decimals": str(request.release.metric_decimals)})
-        return dataclasses.replace(reply, passed=(*reply.passed, "privacy"))
+        names = ("trainer", "privacy") if self._terms.has_trainer else ("privacy",)
+        return dataclasses.replace(reply, passed=(*reply.passed, *names))
 
     def needed_noise(self) -> mask_messages.Noise | None:
         """Return the noise of the next update; None if masks cannot share it. Raises: replies.Refused."""
@@ -72,14 +78,17 @@ class PrivacyStep:
             cost = self._cost(self._budgets.read(self._terms), "arrays", rule)
         except budget_file.BudgetLost as error:
             raise replies.Refused(str(error)) from error
-        step = mechanism.step_of(self._terms.clip_norm, self._terms.privacy.parts)
+        step = mechanism.step_of(self._terms.clip_norm, self._terms.divisor)
         # `combine` refuses a spent budget, unless the message is the one that has spent it.
         return mask_messages.Noise(step=step, sigma=mechanism.sigma_of(cost) if cost > 0 else 1.0)
 
     def _question(self, request: reading.Request) -> mechanism.Question:
-        header = request.message.header
+        header, has_trainer = request.message.header, self._terms.has_trainer
+        if has_trainer:
+            trainer.check(request)
         if reading.trains(header):
-            changes = mechanism.Changes(request.unchanged, self._terms.clip_norm)
+            changes_type = trainer.Changes if has_trainer else mechanism.Changes
+            changes = changes_type(request.unchanged, self._terms.clip_norm)
             if changes.size > MAXIMUM_VALUES:
                 raise replies.Refused(
                     f"a private data set trains at most {MAXIMUM_VALUES:,} values; use a smaller model"
@@ -88,7 +97,7 @@ class PrivacyStep:
         if header.message_type.partition(".")[0] != "evaluate":
             raise replies.Refused("a private data set answers no queries; send train and evaluate messages")
         ranges = [metric for metric in self._terms.privacy.metrics if metric.name in request.metric_names]
-        return mechanism.Metrics(request.unchanged, ranges)
+        return (trainer.Metrics if has_trainer else mechanism.Metrics)(request.unchanged, ranges)
 
     async def _noisy_sum(
         self, request: reading.Request, question: mechanism.Question, ask: steps.Ask
@@ -97,7 +106,7 @@ class PrivacyStep:
         cost = await waiting.in_thread(self._charge, question.kind, digest, request.release)
         if (stored := await waiting.in_thread(self._stored, digest)) is not None:
             return stored
-        sigma = mechanism.sigma_of(cost)
+        sigma = mechanism.sigma_of(cost) * question.reach
         if request.shared_noise is not None:
             sigma = request.shared_noise.own_sigma(sigma)
         schedule = turns.Turns(self._terms, self._directory)

@@ -32,10 +32,27 @@ class _Record(pydantic.BaseModel):
 
 
 class Protection(_Record):
-    """A private data set."""
+    """A private data set.
+
+    trainer_persons: set if a reviewed trainer runs in place of copies; the count that the owner declares.
+    """
 
     privacy: dataset_privacy.DatasetPrivacy
     marks: tuple[str, ...]
+    trainer_persons: Annotated[int, pydantic.Field(ge=1)] | None = None
+
+    @property
+    def has_trainer(self) -> bool:
+        return self.trainer_persons is not None
+
+    @property
+    def copies(self) -> int:
+        return 1 if self.has_trainer else self.privacy.parts
+
+    @property
+    def divisor(self) -> int:
+        """The public number that turns a noisy sum into an average."""
+        return self.trainer_persons or self.privacy.parts
 
     @property
     def delta(self) -> float:
@@ -52,7 +69,7 @@ class Protection(_Record):
     @property
     def turns(self) -> list[range]:
         """The copies of each turn."""
-        copies = range(self.privacy.parts)
+        copies = range(self.copies)
         size = self.privacy.copies_at_once or len(copies)
         return [copies[first : first + size] for first in copies[::size]]
 

@@ -38,6 +38,14 @@ def new(
             "`images` creates an app for one folder of images for each class."
         ),
     ] = None,
+    private: Annotated[
+        bool,
+        typer.Option(
+            "--private",
+            help="With --template torch: create a trainer that clips each person's gradient, and edges that "
+            "add noise to its sums. It takes numbers and categories from CSV or Parquet files.",
+        ),
+    ] = False,
     table: Annotated[
         Path | None,
         typer.Option(
@@ -90,7 +98,7 @@ def new(
         if table.is_dir():  # its own name is taken
             directory = Path(f"{table.resolve().name}-federated")
     scheme = schemes.Scheme(edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed)
-    created = projects.create(directory, app, template, table, scheme)
+    created = projects.create(directory, app, template, table, scheme, is_private=private)
     template, partition = created.template, created.partition
     document: dict[str, object] = {"path": str(directory), "training": created.name}
     run = f"run it    {suggestions.command('simulate', shlex.quote(str(directory)))}"
@@ -107,13 +115,15 @@ def new(
         sizes = partition.rows.values()
         document |= {"rows": partition.rows, "notes": partition.notes}
         document |= {"label": partition.label, "task": partition.task} if template else {}
+        settings = f"{directory / 'training.yaml'} sets label, task and ignore"
+        if private:
+            settings = f"{directory / 'app' / 'columns.json'} lists the columns"
         lines = [
             f"{directory} has a training and {len(sizes)} edges with {min(sizes):,} to {max(sizes):,} of the "
             f"{sum(sizes):,} rows of {table}",
             *(f"note      {tables.plain(note)}" for note in partition.notes),
             run,
-            f"next      it predicts {partition.label!r} by {partition.task}; {directory / 'training.yaml'} "
-            "sets label, task and ignore"
+            f"next      it predicts {partition.label!r} by {partition.task}; {settings}"
             if template
             else 'next      the ClientApp finds its part in the directory context.node_config["data"]',
         ]

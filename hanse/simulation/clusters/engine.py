@@ -32,7 +32,7 @@ from hanse.results import live_status, outcomes
 from hanse.session.errors import SimulationError, SimulationFailed
 from hanse.session.session import Session
 from hanse.simulation.clusters import federation, objects, pod_logs
-from hanse.simulation.local import known_members, monitor, scenario
+from hanse.simulation.local import known_members, monitor, reviewed_apps, scenario
 
 LAB = "simulation"
 SETTLE_SECONDS = 20.0
@@ -64,7 +64,7 @@ class Options:
 
 class Simulation:
     def __init__(self, plan: scenario.Scenario, options: Options, display: view.View) -> None:
-        self._plan = plan
+        self._plan = plan = reviewed_apps.filled_in(plan)
         self._options = options
         self._view = display
         self._edges = tuple(edge.name for edge in plan.edges)

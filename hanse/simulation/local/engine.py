@@ -48,6 +48,7 @@ from hanse.simulation.local import (
     private,
     processes,
     restarts,
+    reviewed_apps,
     scenario,
 )
 
@@ -175,7 +176,7 @@ class Simulation:
     def __init__(
         self, plan: scenario.Scenario, options: Options, display: view.View, new_token: NewToken
     ) -> None:
-        self._plan = plan
+        self._plan = plan = reviewed_apps.filled_in(plan)
         self._missing_files = list(missing_files.find(plan))
         self._new_token = new_token
         self._options = options

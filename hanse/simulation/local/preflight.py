@@ -23,7 +23,7 @@ from federation.system import scratch
 from federation.trust import identity as identities
 from hanse.apps import probe, signature_files
 from hanse.session.errors import SimulationError
-from hanse.simulation.local import missing_files, processes, shared_folders
+from hanse.simulation.local import missing_files, processes, reviewed_apps, shared_folders
 from hanse.simulation.local.scenario import EDGES, Scenario
 
 IMPORT_LIMIT_SECONDS = 180.0
@@ -94,6 +94,7 @@ def notes(scenario: Scenario, *, on_clusters: bool = False) -> list[str]:
         *_about_environment(scenario, on_clusters),
         *_about_tracking(scenario, on_clusters),
         *_about_keep(scenario),
+        *reviewed_apps.notes(scenario),
     ]
 
 

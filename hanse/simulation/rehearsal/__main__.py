@@ -31,7 +31,7 @@ from federation.flower import host, messages, model_files
 from federation.models import stored_models
 from hanse.apps import signature_files
 from hanse.session.errors import SimulationError
-from hanse.simulation.local import engine, known_members, private, scenario
+from hanse.simulation.local import engine, known_members, private, reviewed_apps, scenario
 from hanse.simulation.rehearsal import edges, grid, instances
 
 
@@ -39,6 +39,7 @@ class Federation:
     """The app of a scenario, with the edges that have its data set."""
 
     def __init__(self, plan: scenario.Scenario, scratch: Path) -> None:
+        plan = reviewed_apps.filled_in(plan)
         self._plan, self._scratch, spec = plan, scratch, plan.training.spec
         if plan.app_directory is None:
             raise SimulationError("this needs an app's directory")
@@ -131,17 +132,19 @@ class Federation:
 
     def _edge(self, node: int, epsilon: float | None, directory: Path) -> edges.Edge:
         edge, offer = self._nodes[node]
+        route = None if epsilon is None else self._route(edge, offer, epsilon)
+        offer = offers.under(offer, None if route is None else route.privacy)
 
         def new_worker(data: Path) -> worker.Worker:
             context = host.make_context(grid.RUN_ID, node, offers.node_config(offer, data), self._run_config)
             return self._instances.new_worker(context)
 
-        if epsilon is None:
+        if epsilon is None or route is None:
             return edges.plain(new_worker(offers.place(offer, self._scratch)))
         if not offers.named_files(offer):
             raise SimulationError(f"spec.nodeConfig of {edge.name} must name the data with $(MOUNT_PATH)")
         shares = edges.noise_shares((self._route(*pair, epsilon) for pair in self._nodes.values()), directory)
-        return edges.private(self._route(edge, offer, epsilon), offer, new_worker, directory, shares)
+        return edges.private(route, offer, new_worker, directory, shares)
 
     def _route(self, edge: scenario.Edge, offer: offers.Offer, epsilon: float) -> routes.Route:
         """Return the route that the edge's agent would publish if its budget were `epsilon`."""
@@ -185,7 +188,9 @@ class Federation:
         rule = decided.release and decided.release.model_copy(update={"epsilon": None})
         clipping = {"differentialPrivacy": {"clippingNorm": promise and promise.clipping_norm}}
         request = dataclasses.replace(request, privacy={**request.privacy, **clipping})
-        allowed = decision.Allowed("", masks=decided.masks, release=rule)
+        allowed = decision.Allowed(
+            "", masks=decided.masks, release=rule, trusts_trainer=decided.trusts_trainer
+        )
         restricted = private_data.restrict(request, allowed, protection, protection.limit)
         if isinstance(restricted, decision.Refused):
             raise SimulationError(restricted.message)

@@ -62,11 +62,13 @@ def private(
         privacy=terms.privacy,
         secret=secrets.token_hex(),
         named_files=offers.named_files(offer),
-        targets={part: directory / str(part) for part in range(terms.privacy.parts)},
+        targets={part: directory / str(part) for part in range(terms.copies)},
+        is_for_trainer=terms.has_trainer,
     )
     division.divide(order)
     copies = [plain(new_worker(part)) for part in order.targets.values()]
-    gate, filters = step.PrivacyStep(route, terms, directory), chain.load(release)
+    gate = step.PrivacyStep(route, terms, directory)
+    filters = gate.filters(release)
 
     def answer(message: codec.OutgoingMessage) -> Message:
         is_last_round = reading.round_of(message.header) == route.rounds

@@ -7,9 +7,10 @@ from typing import Any
 
 import pytest
 
+from federation.apps import bundle
 from tests.cluster.federation import trainings
 from tests.cluster.federation.trainings import HUB, Clusters, eventually
-from tests.fakes import private_data
+from tests.fakes import private_data, trainers
 from tests.process import federations
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
@@ -99,3 +100,45 @@ def test_pods_see_only_their_part_and_the_budget_outlives_everything(clusters: C
         lambda: "client-private" not in kubectl("get", "pvc,jobs"), "the end of the copies and their claims"
     )
     clusters.kubectl(HUB, "delete", "ft", NAME, renamed, "-n", trainings.NAMESPACE)
+
+
+@pytest.mark.promise("A reviewed trainer runs as one pod, with the owner's limits")
+def test_a_reviewed_trainer_is_one_pod_that_gets_all_persons(clusters: Clusters) -> None:
+    edge, name = clusters.edges[0], "trainer"
+    first_model = federations.INITIAL_ARRAYS.replace(', "bias": np.zeros(3, np.float32)', "")
+    digest = bundle.digest(trainings.packed(trainers.CLIENT_APP, first_model, federations.WITHOUT_SERVER_APP))
+    rule = trainers.RULE | {"datasets": [name], "apps": {"digests": [digest]}, "limits": {"memory": "1Gi"}}
+    clusters.offer(edge, name, files={"visits.csv": private_data.TABLE}, rules=[rule])
+    privacy = {"recordKey": "patient", "turnSeconds": 30}
+    patch = json.dumps({"spec": {"privacy": privacy, "declare": {"examples": 12}}})
+
+    def kubectl(*arguments: str) -> str:
+        return clusters.kubectl(edge, "-n", "hanse", *arguments, check=False)
+
+    kubectl("patch", "edgedataset", name, "--type=merge", "-p", patch)
+    eventually(lambda: kubectl("get", "edgedatasets", name).split()[-2:] == ["0", "3"], "the budget")
+    clusters.train(
+        name,
+        client_app=trainers.CLIENT_APP,
+        server_app=first_model,
+        pyproject=federations.WITHOUT_SERVER_APP,
+        strategy=federations.strategy(2),
+        clusters={"minimum": 1},
+        client={"resources": {"requests": {"memory": "100Mi"}, "limits": {"memory": "100Mi"}}},
+    )
+    selector = f"hanse.dev/training={name}"
+    eventually(
+        lambda: "SEES 12 persons" in kubectl("logs", "-l", selector, "--tail=-1"),
+        lambda: f"{clusters.status(name)} {kubectl('describe', 'pods', '-l', selector)}",
+    )
+    (pod,) = clusters.get(edge, "pods", "hanse", "-l", selector)
+    assert pod["spec"]["containers"][0]["resources"]["limits"]["memory"] == "1Gi"
+    listing = ("python3", "-c", "import os; print(*os.listdir('/data'))")
+    assert kubectl("exec", pod["metadata"]["name"], "--", *listing) == ".hanse-persons.jsonl\n"
+    eventually(
+        lambda: "the trainer answered" in kubectl("get", "edgedatasets", name, "-o", "jsonpath={.status}"),
+        lambda: kubectl("get", "edgedatasets", name, "-o", "yaml"),
+    )
+    assert clusters.ended(name)["phase"] == "Completed"
+    eventually(lambda: kubectl("get", "edgedatasets", name).split()[-2:] == ["3", "0"], "the charges")
+    clusters.kubectl(HUB, "delete", "ft", name, "-n", trainings.NAMESPACE)

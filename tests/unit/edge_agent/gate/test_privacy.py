@@ -246,6 +246,25 @@ def test_a_counter_beside_the_weights_neither_uses_the_norm_nor_gets_noise(count
     assert {"NoiseAdded", "CountersUnchanged"} <= set(drafts.plain(request, reply).header.notices)
 
 
+@pytest.mark.parametrize(
+    ("metrics", "release", "is_last_round", "notice"),
+    [
+        ([], None, True, "PrivateMetricsWithheld"),
+        ([{"name": "f1"}], Release(arrays=("*",)), True, "PrivateMetricsWithheld"),
+        ([{"name": "accuracy"}], None, False, "PrivateMetricsPostponed"),
+        ([{"name": "accuracy"}], Release(arrays=("*",), metrics="Never"), True, "MetricsWithheld"),
+    ],
+)
+def test_a_notice_blames_the_release_only_if_it_withholds_the_metrics(
+    edge, metrics, release, is_last_round, notice
+):
+    applied = edge.decide("a", protection(metrics=metrics), release=release).release
+    message = filtered_edge.message("m", {"weights": np.zeros(1)}, "evaluate")
+    request = reading.request_of(message, applied, examples=1, is_last_round=is_last_round)
+    reply = dataclasses.replace(request.unchanged, passed=("privacy",))
+    assert list(drafts.plain(request, reply).header.notices) == [notice]
+
+
 @pytest.mark.parametrize("shape", [(3, 1, 4), (2,) * 18, (3, 2000), (1100, 1000)])
 def test_an_array_in_fortran_order_has_the_same_values(shape):
     array = np.arange(float(math.prod(shape))).reshape(shape)

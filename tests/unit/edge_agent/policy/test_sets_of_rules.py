@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from edge_agent.policy import decision
 from federation.api import policy
+from federation.policy import members
 
 NOW = dt.datetime(2026, 3, 3, 12, tzinfo=dt.UTC)  # a Tuesday
 DIGEST = "sha256:" + "9f" * 32
@@ -92,7 +93,8 @@ def assert_no_more_leaves(together: decision.Decision, alone: decision.Decision)
         assert together.masks.known_members >= alone.masks.known_members
         assert together.masks.known_keys or not alone.masks.known_keys
     if alone.masks is None or not alone.masks.has_all_metrics:
-        assert alone.release in (None, together.release)
+        if alone.release is not None:  # another rule's knownMembers can narrow the metrics
+            assert together.release in (alone.release, members.with_few_metrics(alone.release))
     else:  # the release stands for the defaults of masks
         assert together.release.metric_decimals <= alone.release.metric_decimals
         assert together.release.metrics != "EachRound" or alone.release.metrics == "EachRound"

@@ -39,6 +39,7 @@ RULE = {
         "differentialPrivacy": {"maximumEpsilon": "3"},
         "secureAggregation": {"knownMembers": 5},
         "attestation": {"knownMembers": 5},
+        "trainer": "Reviewed",
     },
     "limits": {
         "cpu": "1",

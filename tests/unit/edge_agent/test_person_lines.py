@@ -1,0 +1,74 @@
+"""What a reviewed trainer gets of a data set."""
+
+import json
+from pathlib import Path
+
+from edge_agent.agent.datasets import offers
+from edge_agent.parts import division, person_lines
+from federation.api import dataset_privacy
+from tests.fakes import trainers
+
+PANDAS_FILE = Path(__file__).parents[2] / "golden" / "pandas-patients.parquet"
+
+
+def persons_of(directory, files, **privacy):
+    """Return the lines, the other files of the part, and the owner's notes."""
+    for name, content in files.items():
+        (directory / "data" / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / "data" / name).write_bytes(content)
+    part = directory / "part"
+    order = division.Order(
+        source=directory / "data",
+        privacy=dataset_privacy.DatasetPrivacy(**privacy),
+        secret="of this test",
+        targets={0: part},
+        is_for_trainer=True,
+    )
+    notes = division.divide(order).notes
+    assert division.divide(order.model_copy(update={"targets": {}})).notes == notes
+    lines = list(map(json.loads, (part / person_lines.FILE).read_text().splitlines()))
+    return lines, sorted(str(path.relative_to(part)) for path in part.rglob("[!.]*.*")), notes
+
+
+def test_a_line_has_all_rows_and_files_of_one_person_and_nothing_of_others(tmp_path):
+    files = {
+        "a.csv": ";ID;Größe\n1;P-007;1,8\n2;12;1,6\n3;7.0;1,9\n;Total;5,3\n".encode("cp1252"),
+        "b.csv": b"id,dose\n7,20\n",
+        "scans/7.png": b"scan",
+        "codes.txt": b"shared",
+    }
+    privacy = {"record_key": "id", "person_folders": ("scans",), "shared_files": ("codes.txt",)}
+    lines, others, notes = persons_of(tmp_path, files, **privacy)
+    rows = [{"id": "P-007", "grösse": "1,8"}, {"id": "7.0", "grösse": "1,9"}, {"id": "7", "dose": "20"}]
+    assert lines == [
+        {"rows": rows, "files": ["scans/7.png"]},
+        {"rows": [{"id": "12", "grösse": "1,6"}], "files": []},
+    ]
+    assert others == ["codes.txt", "scans/7.png"]
+    assert notes.startswith("the trainer gets 2 persons")
+
+
+def test_without_a_key_each_row_of_each_table_is_a_person(tmp_path):
+    files = {"a.csv": b"5,6\n5,6\n", "b.csv": b"7,8\n"}
+    lines, _, _ = persons_of(tmp_path, files, unit="Record", header_lines=0)
+    assert [line["rows"] for line in lines] == [[{"1": "5", "2": "6"}]] * 2 + [[{"1": "7", "2": "8"}]]
+
+
+def test_the_cells_of_a_parquet_file_are_texts_without_the_index(tmp_path):
+    lines, _, _ = persons_of(tmp_path, {"a.parquet": PANDAS_FILE.read_bytes()}, unit="Record")
+    assert len(lines) > 5
+    for (row,) in (line["rows"] for line in lines):
+        assert row
+        assert all(isinstance(cell, str) and "__index" not in name for name, cell in row.items())
+
+
+def test_only_a_trusted_app_is_told_to_return_sums():
+    offer = offers.Offer("rows", node_config={"hanse.steps": 10**9, "data": "$(MOUNT_PATH)"})
+    assert offers.under(offer, trainers.decided({"name": "any-app"}).privacy) == offer
+    trusted = offers.under(offer, trainers.decided(trainers.RULE).privacy)
+    assert offers.node_config(trusted, Path("/data")) == {
+        "data": "/data",
+        "hanse.persons": "/data/.hanse-persons.jsonl",
+        "hanse.steps": 65536,
+        "hanse.metrics": '{"accuracy": [0.0, 1.0]}',
+    }
