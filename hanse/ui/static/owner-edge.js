@@ -198,7 +198,7 @@ export class EdgeView {
       el(
         "li",
         { class: "rule" },
-        el("h3", {}, name, " ", el("span", { class: `state ${denies ? "bad" : policy.problem ? "warn" : "good"}` }, denies ? "denies" : policy.problem ? "allows nothing until you correct its policy" : "allows"), " ", faint(`in the policy ${policy.name}`)),
+        el("h3", {}, name, " ", el("span", { class: `state ${denies ? "bad" : policy.problem ? "warn" : "good"}` }, denies ? "denies" : policy.problem ? "is not in force" : "allows"), " ", faint(`in the policy ${policy.name}`)),
         column("Which trainings", scope),
         column(denies ? "When" : "On which conditions", conditions),
         column("What can leave", leaves),
