@@ -122,7 +122,7 @@ def _metadata(content: bytes, wheel: resolver.Wheel) -> Iterator[str]:
     fields = email.parser.HeaderParser().parsestr(content.decode(errors="replace"))
     yield f"Metadata-Version: 2.4\nName: {wheel.package}\nVersion: {wheel.version}\n"
     licence = (fields["License-Expression"] or fields["License"] or "").strip().partition("\n")[0]
-    lists = {
+    lists: dict[str, list[str]] = {
         "License": [licence] if licence not in ("", "UNKNOWN") else [],
         "Classifier": [text for text in fields.get_all("Classifier", ()) if text.startswith("License")],
         "Provides-Extra": [canonicalize_name(extra) for extra in fields.get_all("Provides-Extra", ())],
