@@ -78,14 +78,14 @@ class Scientist:
         manifest = self.directory / "training.yaml"
         manifest.write_text(yaml.safe_dump(training))
         hub = ("--kubeconfig", str(self.clusters.lab.kubeconfig(HUB)))
-        command = (sys.executable, "-m", "hanse.cli.main", "apply", str(manifest), "--no-watch", "-y", "-q")
-        with self._phases(name) as phases:
+        command = (sys.executable, "-m", "hanse.cli.main", "apply", str(manifest), "--no-watch", "--yes")
+        with concurrent.futures.ThreadPoolExecutor(1) as thread, self._phases(name) as phases:
+            first_round = thread.submit(_time_of_first_round, phases)
             began = time.monotonic()
-            with subprocess.Popen([*command, *hub], env=self.variables) as applying:
-                next(phase for phase in phases if phase in ("Running", "Completed", "Failed"))
-                seconds = time.monotonic() - began
+            subprocess.run([*command, *hub], env=self.variables, check=True)
+            seconds = first_round.result() - began
         status = self.clusters.ended(name)
-        if applying.returncode or status["phase"] != "Completed":
+        if status["phase"] != "Completed":
             raise hanse.BenchError(f"the training has failed: {status}")
         trainings.eventually(self._has_no_clients, "the end of the client's pod")
         return seconds
@@ -104,6 +104,11 @@ class Scientist:
 
     def _has_no_clients(self) -> bool:
         return not self.clusters.get(EDGE, "pods", "hanse", "-l", "app.kubernetes.io/component=client")
+
+
+def _time_of_first_round(phases: Iterator[str]) -> float:
+    next(phase for phase in phases if phase in ("Running", "Completed", "Failed"))
+    return time.monotonic()
 
 
 def _counter(clusters: Clusters) -> Callable[[], int]:
