@@ -15,8 +15,7 @@ from pathlib import Path
 
 NOT_IN_IMAGES = frozenset(
     {
-        # tools for a checkout
-        "uv",
+        # a tool for a checkout
         "setuptools",
         # the picture of the learning curve, which only `hanse simulate` draws
         "matplotlib",

@@ -210,7 +210,7 @@ _BUILD_IT = "build a wheel with `uv build --wheel`, and name its path in [tool.u
 
 def uv_program() -> str:
     """Return the uv that Flower has installed. Raises: Refused."""
-    import uv  # the images lack it, and they import the command line
+    import uv  # only commands that resolve need it
 
     try:
         return uv.find_uv_bin()

@@ -22,6 +22,7 @@ COPY hanse/apps/image_locks.py .
 RUN python image_locks.py requirements packages > packages.txt && \
     pip install --no-cache-dir --no-deps --only-binary=:all: --require-hashes \
         --target /packages -r packages.txt && \
+    install -D -m 0755 /packages/bin/uv /tools/uv && \
     rm -rf /packages/bin
 
 FROM packages AS packages-torch
@@ -74,6 +75,7 @@ RUN echo 'hanse:x:65532:65532:hanse:/tmp:/sbin/nologin' >> /etc/passwd && \
 # The base image has Python's own modules uncompiled. On a read-only root each start would compile them again.
 RUN python -m compileall -q -j 0 --invalidation-mode unchecked-hash -x site-packages /usr/local/lib/python3.11
 COPY --from=packages /packages /usr/local/lib/python3.11/site-packages
+COPY --from=packages /tools/uv /usr/local/bin/uv
 LABEL org.opencontainers.image.licenses="Apache-2.0"
 WORKDIR /
 USER 65532:65532

@@ -16,7 +16,7 @@ import pytest
 
 from hanse.apps import image_locks
 from hanse.lab import choose, images, port, programs
-from hanse.lab.images.targets import DEFAULT, TARGETS
+from hanse.lab.images.targets import DEFAULT, PROGRAMS, TARGETS, site_packages
 
 pytestmark = pytest.mark.full
 
@@ -33,6 +33,7 @@ address = "{root}/socket"
 
 LOOKS = """
 import importlib.metadata, json, os, pathlib
+import uv
 import coordinator.hub.app, edge_agent.agent.app, edge_agent.client.app, flwr, grpc, kubernetes, numpy
 
 def writable(path):
@@ -46,6 +47,7 @@ print(json.dumps({
     "uid": os.getuid(), "gid": os.getgid(), "hanse": importlib.metadata.version("hanse"),
     "writable": [path for path in ("/", "/etc", "/usr", "/var", "/tmp") if writable(path)],
     "compiled": pathlib.Path(coordinator.hub.app.__cached__).exists(),
+    "layout": [str(pathlib.Path(path).resolve().parent) for path in (uv.find_uv_bin(), flwr.__path__[0])],
     "root_certificates": pathlib.Path(os.environ["SSL_CERT_FILE"]).stat().st_size > 100_000,
 }))
 """
@@ -132,6 +134,7 @@ def test_an_image_runs_as_nobody_on_a_read_only_root(
         "hanse": image.name.rpartition(":")[2],
         "writable": [],
         "compiled": True,
+        "layout": [PROGRAMS, site_packages("3.11")],
         "root_certificates": True,
     }
 

@@ -22,10 +22,10 @@ from hanse.apps import image_locks
 from hanse.lab import cache, debian, programs
 from hanse.lab.images import archive, source, wheels
 from hanse.lab.images.sbom import Component, distributions
-from hanse.lab.images.targets import MODELS, USER, Layer
+from hanse.lab.images.targets import MODELS, PROGRAMS, USER, Layer, site_packages
 from hanse.session import bundled
 
-RECIPE = "1"
+RECIPE = "2"
 """Increase this when the way in which layers are made changes, so that cached ones are not used."""
 KEPT = 6
 """How many versions of a layer stay in the cache, for several checkouts."""
@@ -48,7 +48,7 @@ DROPPED = (
     "usr/share/menu", "usr/share/pixmaps", "usr/share/python3", "usr/lib/*/gconv",
     "usr/lib/python3.*/ensurepip", "usr/lib/python3.*/idlelib", "usr/lib/python3.*/lib2to3",
     "usr/lib/python3.*/pydoc_data", "usr/lib/python3.*/test", "usr/lib/python3.*/tkinter",
-    "usr/lib/python3.*/turtledemo",
+    "usr/lib/python3.*/turtledemo", "usr/lib/python3.*/EXTERNALLY-MANAGED",
 )  # fmt: skip
 """Files that no program in an image reads. The licences in usr/share/doc stay."""
 
@@ -146,6 +146,7 @@ class Builder:
             debian.unpack(packages, root)
             _settle(root, packages)
             python = next(root.glob("usr/bin/python3.[0-9]*")).name.removeprefix("python")
+            _lay_out(root, python)
             wheels.compile_all(root / f"usr/lib/python{python}", f"/usr/lib/python{python}", python)
             archive.pack(root, scratch / "layer.tar")
             return [Component("deb", package.name, package.version) for package in packages]
@@ -177,16 +178,20 @@ class Builder:
         )
         unused = CUDA_UNUSED if layer is Layer.TORCH else ()
         python = self._python()
-        place = f"usr/local/lib/python{python}/dist-packages"
+        place = site_packages(python).lstrip("/")
 
         def fill(scratch: Path) -> list[Component]:
             self._on_progress(f"installing the {comment}")
-            target = scratch / "root"
+            root = scratch / "root"
+            target, commands = root / place, root / PROGRAMS.lstrip("/")
             wheels.install(lock, target, python, self._on_progress)
+            if (uv := target / "bin" / "uv").exists():
+                commands.mkdir(parents=True)
+                uv.rename(commands / "uv")
             for pattern in (*unused, *DROPPED_OF_WHEELS):
                 _remove(target, pattern)
             wheels.compile_all(target, f"/{place}", python)
-            archive.pack(target, scratch / "layer.tar", place)
+            archive.pack(root, scratch / "layer.tar")
             return distributions(target)
 
         return self._cached(layer, _key(lock, unused, DROPPED_OF_WHEELS, python), fill, comment)
@@ -206,12 +211,12 @@ class Builder:
 
     def _source(self) -> BuiltLayer:
         python = self._python()
-        place = f"usr/local/lib/python{python}/dist-packages"
+        place = site_packages(python).lstrip("/")
         key = _key(place, *((str(path), original.read_bytes()) for path, original in source.files().items()))
 
         def fill(scratch: Path) -> list[Component]:
             root = scratch / "root"
-            source.install(root / place, root / "usr/local/bin/hanse", "/usr/bin/python3")
+            source.install(root / place, root / PROGRAMS.lstrip("/") / "hanse", f"{PROGRAMS}/python3")
             wheels.compile_all(root / place, f"/{place}", python)
             archive.pack(root, scratch / "layer.tar")
             return [Component("pypi", "hanse", VERSION, "Apache-2.0")]
@@ -308,10 +313,18 @@ def _settle(root: Path, packages: list[debian.Package]) -> None:
     for package in packages:
         done = subprocess.run(["dpkg-deb", "--field", str(package.file)], capture_output=True, check=True)
         (status / package.name).write_bytes(done.stdout)
-    (root / "usr" / "local" / "bin").mkdir(parents=True, exist_ok=True)
-    (root / "usr" / "local" / "bin" / "python").symlink_to("/usr/bin/python3")
     (root / "tmp").mkdir(exist_ok=True)
     (root / "tmp").chmod(0o1777)
+
+
+def _lay_out(root: Path, python: str) -> None:
+    """Give Debian's Python the paths of the Dockerfile's, so that one recipe extends the images of both."""
+    commands, packages = (root / path.lstrip("/") for path in (PROGRAMS, site_packages(python)))
+    commands.mkdir(parents=True, exist_ok=True)
+    for name in ("python", "python3"):
+        (commands / name).symlink_to("/usr/bin/python3")
+    packages.mkdir(parents=True)
+    packages.with_name("dist-packages").symlink_to(packages.name)  # Debian's Python looks there
 
 
 def _merge(source: Path, target: Path) -> None:

@@ -1,4 +1,4 @@
-"""Describes each image: its layers, its user and its entrypoint. Pure data.
+"""Describes each image: its layers, its layout, its user and its entrypoint. Pure data.
 
 Images are built by manifests/images/Dockerfile with Docker, and by `build` without it. A test compares both
 with this module.
@@ -39,6 +39,8 @@ ENVIRONMENT: Mapping[str, str] = {
     "PYTHONDONTWRITEBYTECODE": "1",
     "FLWR_TELEMETRY_ENABLED": "0",
 }
+PROGRAMS = "/usr/local/bin"
+"""It has python, python3, uv and hanse."""
 MODELS = "/usr/share/huggingface/hub"
 """Where Hugging Face's libraries look for pretrained models. Images derived from these add them there."""
 
@@ -125,6 +127,11 @@ WITH_TRANSFORMERS = ("client-transformers", "aggregator-transformers")
 WITH_TORCH = ("client-torch", "aggregator-torch")
 WITH_SKLEARN = ("client-sklearn", "aggregator-sklearn")
 """The images for client and aggregator of an app that needs more packages."""
+
+
+def site_packages(python: str) -> str:
+    """Return the directory of all Python packages. python: as `3.11`."""
+    return f"/usr/local/lib/python{python}/site-packages"
 
 
 def reference(target: Target, version: str) -> str:

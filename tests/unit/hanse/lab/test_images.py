@@ -16,7 +16,7 @@ import pytest
 from hanse.apps import image_locks
 from hanse.lab import images
 from hanse.lab.images import archive, layers, sbom, source, with_docker
-from hanse.lab.images.targets import ENVIRONMENT, TARGETS, USER, Layer, reference
+from hanse.lab.images.targets import ENVIRONMENT, PROGRAMS, TARGETS, USER, Layer, reference, site_packages
 
 ROOT = Path(__file__).resolve().parents[4]
 DOCKERFILE = (ROOT / "manifests" / "images" / "Dockerfile").read_text()
@@ -153,6 +153,12 @@ def test_the_dockerfile_agrees_on_what_is_inside(name: str) -> None:
     assert TARGETS[name].layers[-1] is Layer.SOURCE
 
 
+@pytest.mark.parametrize("name", TARGETS)
+def test_the_dockerfile_agrees_on_the_layout(name: str) -> None:
+    places = set(re.findall(r"^COPY --from=\S+ \S+ (\S+)$", inherited(name), re.MULTILINE))
+    assert places - {f"{PROGRAMS}/envoy"} == {site_packages("3.11"), f"{PROGRAMS}/uv", f"{PROGRAMS}/hanse"}
+
+
 def test_the_dockerfile_names_only_stages_that_there_are() -> None:
     """Each COPY --from and each FROM leads to an earlier stage or to the one base."""
     earlier: list[str] = []
@@ -190,7 +196,7 @@ def test_the_dockerfile_gets_its_locks_from_a_file_that_runs_alone(selection: st
 def test_the_images_have_what_hanse_imports_and_no_tools() -> None:
     """The lock of the packages is base.txt without what only a checkout needs."""
     named = image_locks.entries(image_locks.select(ROOT / "requirements", "packages"))
-    assert {"flwr", "numpy", "grpcio", "kopf", "kubernetes", "pydantic", "cryptography"} <= set(named)
+    assert {"flwr", "numpy", "grpcio", "kopf", "kubernetes", "pydantic", "cryptography", "uv"} <= set(named)
     assert not set(named) & image_locks.NOT_IN_IMAGES
     assert not set(named) & {"pytest", "ruff", "mypy", "torch"}
 

@@ -1,0 +1,105 @@
+"""The manual's recipe for system libraries, built by buildah on an image that has no shell.
+
+No registry is asked. mmdebstrap makes Debian's image from this machine's package sources. Both tools are
+unpacked from Debian packages, and nothing is installed.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from hanse.lab import cache, choose, hosttools, images, port, programs, releases
+from hanse.lab.images import archive
+from hanse.lab.images.targets import ENVIRONMENT
+
+pytestmark = pytest.mark.full
+
+MANUAL = Path(__file__).parents[2] / "docs" / "guide" / "packages.md"
+CACHE = cache.directory(os.environ) / "tests"
+TOOLS = [releases.HostTools(name, (name,)) for name in ("buildah", "mmdebstrap")]
+
+CHECK = """
+import ctypes.util, getpass, os
+import edge_agent.client.app, openslide
+
+print(os.getuid(), getpass.getuser(), ctypes.util.find_library("openslide"), openslide.__library_version__[0])
+"""
+
+
+def run(*command: object) -> str:
+    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout[-2000:] + done.stderr[-2000:]
+    return done.stdout.strip()
+
+
+@pytest.fixture
+def tools(machine: choose.Machine) -> dict[str, Path]:
+    if reason := machine[port.Provider.BARE]:
+        pytest.skip(f"it runs containers: {reason}")
+    with cache.locked(CACHE, "tools", print):
+        return hosttools.unpack(TOOLS, CACHE, print)
+
+
+@pytest.fixture
+def buildah(tools: dict[str, Path], tmp_path: Path) -> Iterator[Callable[..., str]]:
+    """The program, with a storage of its own."""
+    (tmp_path / "policy.json").write_text('{"default": [{"type": "insecureAcceptAnything"}]}')
+    storage = ("--root", tmp_path / "root", "--runroot", tmp_path / "run", "--storage-driver", "overlay")
+    policy = ("--signature-policy", tmp_path / "policy.json")
+    runc = programs.ensure(programs.quickest_minor(), print).path("runc")
+    running = ("--isolation", "oci", "--runtime", runc, "--network", "host")
+    options = {"pull": policy, "build": (*policy, *running), "from": policy, "run": running}
+
+    def call(command: str, *arguments: object) -> str:
+        return run(tools["buildah"], *storage, command, *options.get(command, ()), *arguments)
+
+    yield call
+    call("rm", "--all")
+    call("rmi", "--all", "--force")
+
+
+def debian(mmdebstrap: Path, place: Path) -> Path:
+    """Return an archive with a minimal Debian as `debian:bookworm-slim`. It stays in the cache."""
+    kept, file = CACHE / "debian-bookworm.tar", place / "debian.tar"
+    if not kept.exists():
+        sources = [*Path("/etc/apt").glob("sources.list"), *Path("/etc/apt/sources.list.d").glob("debian.*")]
+        run(mmdebstrap, "--variant=apt", "--include=passwd", "bookworm", file, *sources)
+        image = archive.Image(
+            reference="localhost/debian:bookworm-slim",
+            layers=(archive.LayerFile(file, archive.file_digest(file), file.stat().st_size, "Debian"),),
+            architecture=programs.architecture(),
+            entrypoint=(),
+            environment={"PATH": hosttools.SYSTEM_PATH},
+            user="0",
+            labels={},
+        )
+        with cache.new_file(kept) as partial:
+            archive.write([image], partial)
+    return kept
+
+
+@pytest.mark.promise("Five lines add a system library to Hanse's image")
+def test_the_recipe_adds_a_library_that_a_package_loads(
+    tools: dict[str, Path], buildah: Callable[..., str], tmp_path: Path
+) -> None:
+    recipe, with_package = re.findall(r"```dockerfile\n(.+?)```", MANUAL.read_text(), re.DOTALL)
+    assert len(recipe.splitlines()) == 5
+    (client,) = images.build(["client"], print)
+    for image in (images.together([client]), debian(tools["mmdebstrap"], tmp_path)):
+        buildah("pull", f"docker-archive:{image}")
+    context = tmp_path / "context"
+    context.mkdir()
+    (context / "Dockerfile").write_text(
+        recipe.replace("YOUR.REGISTRY/hanse/client:VERSION", client.name) + with_package
+    )
+    # The machine's package sources may have certificates that only the machine trusts.
+    roots = ENVIRONMENT["SSL_CERT_FILE"]
+    buildah("build", "--pull-never", "--volume", f"{roots}:{roots}:ro", "--tag", "ours", context)
+    container = buildah("from", "--pull-never", "ours")
+    assert buildah("run", container, "python3", "-P", "-c", CHECK) == "65532 hanse libopenslide.so.0 3"
