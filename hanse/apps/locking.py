@@ -26,7 +26,6 @@ AUTOMATIC = "HANSE_AUTO_LOCK"
 """With the value 0, only `hanse app lock` writes a lock."""
 
 _GPU_PACKAGES = ("nvidia-", "cuda-", "triton")
-_LARGE_BYTES = 500 * 10**6
 
 
 @dataclasses.dataclass(frozen=True)
@@ -185,13 +184,6 @@ def summary(lock: locks.Lock) -> str:
             f", of which {sentences.size(of_gpus)} serve only GPUs (without a GPU, depend on xgboost-cpu, or "
             "take torch from its index for CPUs)"
         )
-    first, *others = lock.machines
-    of_first = dataclasses.replace(lock, packages=contents.choose(lock, target, {}).packages).blobs
-    if (of_others := sum(blob.size for blob in {*lock.blobs} - {*of_first})) > _LARGE_BYTES:
-        text += (
-            f"; the hub also stores {sentences.size(of_others)} for {sentences.listed(others)} (if no "
-            f'cluster has that processor, add machines = ["{first}"] to [tool.hanse])'
-        )
     return text
 
 
@@ -223,7 +215,7 @@ def _packages(
     if others := needs.other_versions(source.needs.provided, stock_images.packages()):
         session.note(f"an app cannot replace Flower, so it gets {', '.join(others)}")
     if not source.needs.requirements:
-        return source.needs.machines, ()
+        return locks.MACHINES, ()
     preferred = [
         source.needs.uv_versions,
         [(package.name, package.version) for package in (earlier.packages if earlier else ())],
@@ -233,7 +225,7 @@ def _packages(
     building = dataclasses.replace(source, on_source=lambda name: session.note(blobs.about_building([name])))
     if not chosen:  # a package with wheels for only one processor is not pure Python, and is never built
         with contextlib.suppress(resolver.Unresolvable):
-            building.resolve(source.needs.machines[0], preferred=_first_of_each(preferred))
+            building.resolve(locks.MACHINES[0], preferred=_first_of_each(preferred))
         if source.from_source:  # both resolvers share it
             chosen, failures = _for_each_machine(source, preferred)
     for machine, failure in failures.items():
@@ -261,7 +253,7 @@ def _for_each_machine(
     preferred = list(preferences)
     chosen: dict[str, list[resolver.Wheel]] = {}
     failures: dict[str, resolver.Unresolvable] = {}
-    for machine in source.needs.machines:
+    for machine in locks.MACHINES:
         try:
             offered = source.resolve(machine, preferred=_first_of_each(preferred))
             chosen[machine] = best_wheels(offered, contents.Target.of_image(machine))

@@ -4,7 +4,6 @@
     dependencies = ["flwr>=1.22", "lifelines"]
 
     [tool.hanse]
-    machines = ["x86_64"]
     models = ["org/name", {name = "org/other", revision = "v2", files = ["*.json", "*.safetensors"]}]
 
 `bundle.declared_files` reads the files.
@@ -43,7 +42,7 @@ class Needs:
     """requirements: the dependencies except Flower and Hanse, by normalised name; a name may occur twice.
 
     provided: the dependencies on Flower and Hanse. uv: the table `[tool.uv]`.
-    uv_versions: the names and versions in the app's `uv.lock`. machines: the processors to lock for.
+    uv_versions: the names and versions in the app's `uv.lock`.
     """
 
     requirements: tuple[Requirement, ...]
@@ -51,15 +50,12 @@ class Needs:
     models: tuple[Model, ...]
     uv: Mapping[str, Any]
     uv_versions: tuple[tuple[str, str], ...]
-    machines: tuple[str, ...] = locks.MACHINES
 
     @property
     def digest(self) -> str:
         """A hash of everything but the declared files, for `Lock.inputs`."""
         models = [dataclasses.astuple(model) for model in self.models]
         described = [sorted(map(str, self.requirements)), models, self.uv, self.uv_versions]
-        if self.machines != locks.MACHINES:
-            described.append(self.machines)
         return hashlib.sha256(json.dumps(described, sort_keys=True, default=str).encode()).hexdigest()
 
     def absent(self, present: Mapping[str, str], markers: Mapping[str, str] | None = None) -> list[str]:
@@ -107,17 +103,7 @@ def read(app: Path) -> Needs:
         models=tuple(_model(entry, file) for entry in declared),
         uv=uv,
         uv_versions=_uv_versions(app / UV_LOCK),
-        machines=_machines(own.get("machines", list(locks.MACHINES)), file),
     )
-
-
-def _machines(declared: object, file: Path) -> tuple[str, ...]:
-    if not isinstance(declared, list) or not declared or any(name not in locks.MACHINES for name in declared):
-        raise errors.InvalidProject(
-            f"machines in [tool.hanse] of {file} must list {' or '.join(map(json.dumps, locks.MACHINES))}, "
-            "or both"
-        )
-    return tuple(name for name in locks.MACHINES if name in declared)
 
 
 class UnreadableDependency(errors.InvalidProject):

@@ -6,7 +6,6 @@ edges as its app needs, because each edge unpacks the packages.
 
 from __future__ import annotations
 
-import platform
 import random
 import shutil
 from pathlib import Path
@@ -34,13 +33,6 @@ def patients(seed: int) -> str:
 def project_of(app: str, directory: Path, clusters: Clusters) -> Project:
     shutil.copytree(APPS / app, directory / "app")
     return Project(directory, {clusters.edges[0]: patients(1)})
-
-
-def lock_only_this_processor(project: Project) -> None:
-    """torch has 3 GB of wheels for each processor."""
-    pyproject = project.directory / "app" / "pyproject.toml"
-    start, _, of_hanse = pyproject.read_text().partition("[tool.hanse]\n")
-    pyproject.write_text(f'{start}\n[tool.hanse]\nmachines = ["{platform.machine()}"]\n{of_hanse}')
 
 
 def assert_trains_as_simulated(project: Project, clusters: Clusters) -> None:
@@ -86,7 +78,6 @@ def test_jax(clusters: Clusters, tmp_path: Path) -> None:
 @pytest.mark.torch
 def test_pinned_torch_with_torchvision(clusters: Clusters, tmp_path: Path) -> None:
     project = project_of("vision", tmp_path / "torchvision", clusters)
-    lock_only_this_processor(project)
     assert_trains_as_simulated(project, clusters)
 
 
@@ -101,5 +92,4 @@ def test_clinic_lora_with_its_base_model(clusters: Clusters, tmp_path: Path) -> 
         run_config={"num-server-rounds": 2},
         node_config={"data": "$(MOUNT_PATH)/data.csv"},
     )
-    lock_only_this_processor(project)
     assert_trains_as_simulated(project, clusters)

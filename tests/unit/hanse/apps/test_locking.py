@@ -151,16 +151,6 @@ def test_a_wheel_beside_the_app_is_a_source(tmp_path: Path, session: Session) ->
         assert installed_in(directory) == {"ours": "1.0"}
 
 
-def test_an_app_can_leave_a_processor_out(tmp_path: Path, session: Session) -> None:
-    app = write_app(tmp_path, "curves")
-    locking.write(session, app)
-    write_app(tmp_path, "curves", more='[tool.hanse]\nmachines = ["aarch64"]')
-    locking.ensure(session, app, IMAGES)
-    assert locking.check(app).machines == ("aarch64",)
-    with pytest.raises(Refused, match='must list "x86_64" or "aarch64", or both'):
-        locking.write(session, write_app(tmp_path, "curves", more='[tool.hanse]\nmachines = ["arm"]'))
-
-
 def test_a_source_package_is_built_and_another_machine_builds_the_same_wheel(
     tmp_path: Path,
     session: Session,
