@@ -230,7 +230,7 @@ class Environments:
                 kube_objects.claim(metadata, self._claim.size, self._claim.storage_class)
             )
         if claim["metadata"].get("deletionTimestamp"):
-            raise port.RuntimeUnavailable(kube_objects.still_deleted(package_pods.CLAIM))
+            raise port.RuntimeUnavailable(kube_objects.still_deleted(environment_mounts.CLAIM))
         return claim
 
 
