@@ -75,14 +75,21 @@ nav:
       - changelog.md
   - Details:
       - reference/details/attestation.md
+      - reference/details/audit-log.md
       - reference/details/certificate-authority.md
       - reference/details/faults.md
       - reference/details/flower-apps.md
+      - reference/details/gate.md
       - reference/details/installation.md
       - reference/details/joining.md
+      - reference/details/masks.md
+      - reference/details/packages.md
+      - reference/details/policies.md
+      - reference/details/privacy.md
       - reference/details/s3-datasets.md
       - reference/details/security.md
       - reference/details/serving.md
+      - reference/details/signatures.md
       - reference/details/simulations.md
       - reference/details/storage.md
   - Developers:

@@ -23,8 +23,8 @@ ROOT = Path(__file__).resolve().parents[2]
 def test_the_commands_of_the_manual_work(tmp_path: Path) -> None:
     if not (cosign := conda.program("cosign")):
         pytest.skip("there is no cosign; install it, or micromamba")
-    section = (ROOT / "docs/edge/policies.md").read_text("utf-8").partition("\n## Trust a reviewer\n")[2]
-    blocks = re.findall(r"(?:^ {4}.*\n)+", section.partition("\n## ")[0], re.MULTILINE)
+    page = (ROOT / "docs/reference/details/signatures.md").read_text("utf-8")
+    blocks = re.findall(r"(?:^ {4}.*\n)+", page, re.MULTILINE)
     with_hanse, with_cosign, verifying = map(textwrap.dedent, blocks)
     of_signature, of_review = verifying.splitlines()
     signatures = tmp_path / "mine/app/.signatures"

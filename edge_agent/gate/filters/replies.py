@@ -28,7 +28,7 @@ Read: TypeAlias = Callable[[int, int], Block]
 
 
 class Cause(enum.StrEnum):
-    """Why a reply was stopped, as the audit log states it. docs/edge/gate.md explains each."""
+    """Why a reply was stopped, as the audit log states it. The manual's audit-log.md explains each."""
 
     APP_FAILED = "AppFailed"
     CLIENT_FAILED = "ClientFailed"
