@@ -92,6 +92,7 @@ nav:
       - reference/details/signatures.md
       - reference/details/simulations.md
       - reference/details/storage.md
+      - reference/details/trainings.md
   - Developers:
       - contributing.md
       - contribute/architecture.md
