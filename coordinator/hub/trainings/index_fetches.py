@@ -147,7 +147,7 @@ class IndexFetches:
                         )
                 elif fetch.is_running:
                     progress = await self._progress(uid, fetch)
-                    if fetch.is_running and progress not in ("", fetch.message):
+                    if fetch.pod and progress not in ("", fetch.message):  # it may have ended meanwhile
                         fetch.message = progress
                         self.on_change(uid)
 
