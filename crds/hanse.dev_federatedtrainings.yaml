@@ -315,6 +315,15 @@ spec:
                       minimum: 1
                       type: integer
                       format: int32
+                    trainOnly:
+                      description: trainOnly is the one cluster that gets the app's Train messages; without it,
+                        all do. The other clusters answer queries, and receive this cluster's own model to evaluate
+                        it. `hanse report --compare` sets it. No default. At most 63 characters. Cannot change after
+                        creation.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
                   type: object
                   x-kubernetes-validations:
                     - fieldPath: .maximum
@@ -1000,6 +1009,11 @@ spec:
                   message: rounding does not make masked updates smaller; leave it out
                   rule: '!has(self.privacy.secureAggregation) || !has(self.communication.updatePrecision) || self.communication.updatePrecision
                     == ''Exact'''
+                - fieldPath: .clusters.trainOnly
+                  message: a model of one cluster shows its updates, which privacy and confidential promise to hide;
+                    leave it out
+                  rule: '!has(self.clusters.trainOnly) || (!has(self.privacy.secureAggregation) && !has(self.privacy.differentialPrivacy)
+                    && !has(self.confidential))'
                 - fieldPath: .model.store
                   message: a confidential aggregator cannot write to a claim; set it to s3://BUCKET
                   rule: '!has(self.confidential) || (has(self.model.store) && self.model.store.startsWith(''s3://''))'
@@ -1493,6 +1507,11 @@ spec:
                 || self.spec.strategy.name == oldSelf.spec.strategy.name)
               message: name cannot change after creation; create another FederatedTraining instead
               fieldPath: .spec.strategy.name
+            - rule: (has(oldSelf.status) && has(oldSelf.status.completedAt) && has(oldSelf.spec.retrainPolicy) &&
+                oldSelf.spec.retrainPolicy == 'OnChange') || (has(self.spec.clusters.trainOnly) == has(oldSelf.spec.clusters.trainOnly)
+                && (!has(self.spec.clusters.trainOnly) || self.spec.clusters.trainOnly == oldSelf.spec.clusters.trainOnly))
+              message: trainOnly cannot change after creation; create another FederatedTraining instead
+              fieldPath: .spec.clusters.trainOnly
             - rule: (has(oldSelf.status) && has(oldSelf.status.completedAt) && has(oldSelf.spec.retrainPolicy) &&
                 oldSelf.spec.retrainPolicy == 'OnChange') || (has(self.spec.client.image) == has(oldSelf.spec.client.image)
                 && (!has(self.spec.client.image) || self.spec.client.image == oldSelf.spec.client.image))

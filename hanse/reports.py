@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import dataclasses
+import functools
 from pathlib import Path
 
 from federation.models.runs import Record
 from federation.system import durable, scratch
-from hanse.display import report_page
+from hanse.display import model_matrix, report_page, report_sentence
 from hanse.hub import downloads
+from hanse.hub import training_alone as alone_on_hub
 from hanse.results import outcomes, records
 from hanse.session import kube_api
 from hanse.session.errors import Refused
@@ -15,6 +18,14 @@ from hanse.session.session import Session
 from hanse.simulation import training_alone
 
 FILE = "report.html"
+
+
+@dataclasses.dataclass(frozen=True)
+class Report:
+    """summary: the sentence with which it begins; empty without a model."""
+
+    path: Path
+    summary: str
 
 
 def write(
@@ -25,9 +36,15 @@ def write(
     alone: bool,
     copies: int | None,
     federation: Path | None,
+    compare: bool = False,
+    timeout: float | None = None,
     hub_namespace: str = kube_api.HUB_NAMESPACE,
-) -> Path:
-    """Write the report about a simulation or about NAMESPACE/NAME, and return its path."""
+) -> Report:
+    """Write the report about a simulation or about NAMESPACE/NAME.
+
+    alone: show each cluster's own model. compare: train these even on a hub, or for many clusters.
+    copies: of release 0.2.0; any number counts as `compare`. timeout: for the trainings on a hub.
+    """
     path = to or (source / FILE if isinstance(source, Path) else Path(f"{source.partition('/')[2]}-{FILE}"))
     if to is not None and (
         to.suffix.lower() not in (".html", ".htm") or to.is_dir() or not to.parent.is_dir()
@@ -37,20 +54,36 @@ def write(
         raise Refused(f"--copies {copies}: give a number from 1 to 1000")
     if (copies or federation) and not (alone and isinstance(source, Path)):
         raise Refused("--copies and --federation are for a simulation whose clusters train alone")
-    if isinstance(source, Path):
-        text = _of_simulation(session, source, alone, copies, federation)
-    else:
-        text = _of_training(session, source, hub_namespace)
+    if compare and not alone:
+        raise Refused("--compare trains each cluster alone, and --no-alone forbids that; leave one out")
+    if timeout is not None and (isinstance(source, Path) or not compare):
+        raise Refused("--timeout is for --compare on a hub")
+    if copies:
+        session.note("--copies has the effect of --compare; a cluster now trains alone without copies")
+    with scratch.directory("report") as place:
+        run = (
+            _simulation(source)
+            if isinstance(source, Path)
+            else _fetched(session, source, place, hub_namespace)
+        )
+        if not alone:
+            rivals = model_matrix.Rivals()
+        elif isinstance(source, Path):
+            rivals = training_alone.compare(session, run, federation, is_asked=compare or bool(copies))
+        else:
+            comparison = functools.partial(alone_on_hub.compare, starts=compare, timeout=timeout)
+            rivals = session.run(comparison, run, hub_namespace)
+        _note_gaps(session, rivals)
+        matrix = model_matrix.Matrix(run, rivals)
+        text, summary = report_page.html(matrix), report_sentence.of(matrix)
     try:
         durable.replace(path, text.encode(errors="replace"))
     except OSError as error:
         raise Refused(f"{path}: {error.strerror}; name another file with --to") from error
-    return path
+    return Report(path, summary)
 
 
-def _of_simulation(
-    session: Session, directory: Path, trains_alone: bool, copies: int | None, federation: Path | None
-) -> str:
+def _simulation(directory: Path) -> Record:
     if outcomes.is_running(directory):
         raise Refused(f"{directory} is still running; wait for its end")
     run = records.read(directory)
@@ -58,18 +91,19 @@ def _of_simulation(
         raise Refused(
             f"{directory} has no training; give the directory of a run, as hanse simulate prints it"
         )
-    run = run.with_model()
-    alone = training_alone.compare(session, run, federation, copies) if trains_alone else report_page.Alone()
-    if alone.note:
-        session.note(f"no comparison with training alone: {alone.note}")
-    for cluster, problem in alone.problems.items():
-        session.note(f"{cluster} alone: {problem}")
-    return report_page.html(run, alone)
+    return run.with_model()
 
 
-def _of_training(session: Session, name: str, hub_namespace: str) -> str:
-    with scratch.directory("report") as place:
-        directory, training = session.run(downloads.into_directory, name, place / "model", hub_namespace)
-        run = Record(training, directory=directory).with_model()
-        alone = report_page.Alone(note="A report starts no training on the owners' clusters.")
-        return report_page.html(run, alone)
+def _fetched(session: Session, name: str, place: Path, hub_namespace: str) -> Record:
+    directory, training = session.run(downloads.into_directory, name, place / "model", hub_namespace)
+    return Record(training, directory=directory).with_model()
+
+
+def _note_gaps(session: Session, rivals: model_matrix.Rivals) -> None:
+    if rivals.note and not rivals.own:
+        session.note(rivals.note)
+    for cluster, model in rivals.own.items():
+        if model.problem:
+            session.note(f"there is no model of {cluster} alone. {model.problem}")
+    if rivals.pooled and rivals.pooled.problem:
+        session.note(f"there is no model of the pooled data. {rivals.pooled.problem}")

@@ -37,6 +37,7 @@ from coordinator.aggregator.serverapp import (
     model_saving,
     noise_secret,
     observer,
+    one_trainer,
     snapshots,
     total_rounds,
 )
@@ -462,7 +463,9 @@ class Aggregator:
         return noise_sources.installed_files((installed and installed.server_app) or "")
 
     def _grid(self, app: ServerApp) -> grid.HanseGrid:
-        return (masked_grid.MaskedGrid if self._spec.masks_updates else grid.HanseGrid)(
+        trainer = self._spec.clusters.train_only
+        plain_grid = one_trainer.OneTrainerGrid if trainer else grid.HanseGrid
+        app_grid = (masked_grid.MaskedGrid if self._spec.masks_updates else plain_grid)(
             self._service.driver,
             self._progress,
             self._history,
@@ -476,6 +479,9 @@ class Aggregator:
             spool_directory=self._spool,
             release_memory=allocator.return_free_pages,
         )
+        if trainer and isinstance(app_grid, one_trainer.OneTrainerGrid):
+            app_grid.trainer = node_ids.node_id(self._config.namespace, self._config.name, trainer)
+        return app_grid
 
     def _replied(self, replies: list[Message]) -> None:
         """The ServerApp is about to get these replies. Raises: TrainingOver."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -46,6 +47,22 @@ def bounded(message: str, characters: int) -> str:
 def listed(names: Sequence[str], most: int = 8) -> str:
     """Return `north, south and 3 more`."""
     return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
+
+
+def number(value: float | None) -> str:
+    """Return a metric for people: `0.812`, `0.00142`, `12.35`, `1235`, `1.23e+35`; a dash for None.
+
+    Terminal, status, page and report use this one format. `number` in hanse/ui/static/words.js repeats it.
+    """
+    if value is None:
+        return "–"
+    if not math.isfinite(value):
+        return "NaN" if math.isnan(value) else "∞" if value > 0 else "-∞"
+    size = abs(value)
+    if size >= 1e6 or 0 < size < 1e-3:
+        return f"{value:.2e}"
+    decimals = 5 if 0 < size < 0.01 else 3 if size < 10 else 2 if size < 100 else 1 if size < 1000 else 0
+    return f"{value or 0:.{decimals}f}"
 
 
 def transfer(status: Mapping[str, Any]) -> str:

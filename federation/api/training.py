@@ -285,6 +285,15 @@ class Clusters(Model):
         Field(ge=1, le=MAXIMUM_CLUSTERS),
         Doc("is how many clusters take part at most.", Change.NEXT_ROUND),
     ] = MAXIMUM_CLUSTERS
+    train_only: Annotated[
+        meta.DnsLabel | None,
+        Doc(
+            "is the one cluster that gets the app's Train messages; without it, all do. The other clusters "
+            "answer queries, and receive this cluster's own model to evaluate it. `hanse report --compare` "
+            "sets it.",
+            Change.NEVER,
+        ),
+    ] = None
 
 
 class Round(Model):
@@ -849,6 +858,13 @@ class FederatedTrainingSpec(Model):
             "self.communication.updatePrecision == 'Exact'",
             "rounding does not make masked updates smaller; leave it out",
             ".communication.updatePrecision",
+        ),
+        Rule(
+            "!has(self.clusters.trainOnly) || (!has(self.privacy.secureAggregation) && "
+            "!has(self.privacy.differentialPrivacy) && !has(self.confidential))",
+            "a model of one cluster shows its updates, which privacy and confidential promise to hide; leave "
+            "it out",
+            ".clusters.trainOnly",
         ),
         Rule(
             "!has(self.confidential) || (has(self.model.store) && self.model.store.startsWith('s3://'))",

@@ -13,7 +13,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
-from federation.api import metric_directions
+from federation.api import metric_directions, sentences
 
 MAXIMUM_METRICS: Final = 4000
 MAXIMUM_LIST_NUMBERS: Final = 20_000
@@ -145,7 +145,7 @@ def confusion_cell(name: str) -> re.Match[str] | None:
 def line(values: Mapping[str, Any], deciding: str = "") -> str:
     """Return `accuracy=0.812 loss=0.430`. values: numbers or decimal strings; None is skipped."""
     names = [name for name, value in values.items() if value is not None]
-    return " ".join(f"{name}={float(values[name]):.3f}" for name in shown(names, deciding))
+    return " ".join(f"{name}={sentences.number(float(values[name]))}" for name in shown(names, deciding))
 
 
 def for_status(scalars: Mapping[str, float], required: str = "") -> dict[str, float]:

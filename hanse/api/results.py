@@ -145,10 +145,13 @@ class Run:
         alone: bool = True,
         copies: int | None = None,
         federation: calls.PathLike | None = None,
+        compare: bool = False,
+        timeout: float | None = None,
     ) -> Path:
         """Write one HTML file about the model, and return its path. The options are those of `hanse report`.
 
         alone: the first report of a simulation trains once more for each cluster, with only its data.
+        compare: do so also on a hub, and wait at most `timeout` seconds there.
         """
         with calls.session(self._cluster) as session:
             return reports.write(
@@ -158,8 +161,10 @@ class Run:
                 alone=alone,
                 copies=copies,
                 federation=calls.optional_path(federation),
+                compare=compare,
+                timeout=timeout,
                 hub_namespace=self._hub_namespace,
-            )
+            ).path
 
     def edit(
         self,

@@ -16,10 +16,14 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
+from federation.api import sentences
 from federation.models import app_metrics, round_history
 
 ALL: Final = "all clusters"
 HUB: Final = "on the hub"
+
+FEW_ROWS: Final = 10
+"""With fewer rows of a class, the 95 % interval of its recall can span half of all values."""
 
 MAXIMUM_CLUSTERS: Final = 20
 MAXIMUM_CELLS: Final = 30_000
@@ -42,10 +46,11 @@ _Cells = dict[tuple[str, str], float]
 
 @dataclasses.dataclass(frozen=True)
 class Cell:
-    """shade: from 0 to 1."""
+    """shade: from 0 to 1. warning: why the value says little, such as `only 2 rows`."""
 
     text: str = "–"
     shade: float = 0.0
+    warning: str = ""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -96,7 +101,7 @@ def of_round(phases: Mapping[str, round_history.Phase], first_cluster: str = "")
         return True
 
     measure_tables = [
-        _measure_table(title, cells)
+        _measure_table(title, cells, _rows_behind(title, measures, matrices))
         for title, cells in measures.items()
         if fits(len({label for label, _ in cells}) * len(sources))
     ]
@@ -118,10 +123,18 @@ def general(metrics: Mapping[str, float]) -> list[str]:
     return [name for name in metrics if name not in of_classes and app_metrics.confusion_cell(name) is None]
 
 
-def number(value: float | None) -> str:
-    if value is None or not math.isfinite(value):
-        return "–"
-    return f"{value:.3f}" if value == 0 or 1e-3 <= abs(value) < 1e6 else f"{value:.2e}"
+def counts_of(measured: _Measured) -> _Cells:
+    """Return a confusion matrix of counts, by actual and predicted class; empty if there is none."""
+    complete = (cells for cells in _matrices(measured).values() if len(cells) > 1)
+    return next(filter(_are_counts, complete), {})
+
+
+def rows_by_class(cells: _Cells, *, predicted: bool = False) -> dict[str, float]:
+    """Return how many rows have each class, or are predicted to have it."""
+    rows: dict[str, float] = {}
+    for place, count in cells.items():
+        rows[place[predicted]] = rows.get(place[predicted], 0) + count
+    return rows
 
 
 def _is_matrix(name: str, items: Sequence[float]) -> bool:
@@ -231,18 +244,37 @@ def _cell(value: float, scale: float, *, is_count: bool) -> Cell:
     if not math.isfinite(value):
         return Cell()
     shade = round(value / scale, 2) if 0 < value <= scale else 0.0
-    return Cell(f"{int(value):,}" if is_count else number(value), shade)
+    return Cell(f"{int(value):,}" if is_count else sentences.number(value), shade)
 
 
-def _measure_table(title: str, cells: _Cells) -> Table:
+def _rows_behind(
+    title: str, measures: Mapping[str, _Cells], matrices: Mapping[str, Mapping[str, _Cells]]
+) -> _Cells:
+    """Return from how many rows each value of a measure comes, by class and source, if that is known."""
+    measure = title.partition(",")[0].lower()
+    if measure == "support" or not _MEASURE.fullmatch(measure):
+        return {}
+    rows = {} if measure == "precision" else dict(measures.get("support", {}))
+    for source, named in matrices.items():
+        for cells in filter(_are_counts, named.values()):
+            by_class = rows_by_class(cells, predicted=measure == "precision")
+            rows |= {(label, source): count for label, count in by_class.items()}
+    return rows
+
+
+def _measure_table(title: str, cells: _Cells, counts: _Cells) -> Table:
     labels = sorted({label for label, _ in cells}, key=_natural)
     sources = list(dict.fromkeys(source for _, source in cells))
     largest = max([1.0, *filter(math.isfinite, cells.values())])
     is_count = largest > 1 and _are_counts(cells)
-    rows = [
-        [_cell(cells.get((label, source), math.nan), largest, is_count=is_count) for source in sources]
-        for label in labels
-    ]
+
+    def cell(place: tuple[str, str]) -> Cell:
+        plain = _cell(cells.get(place, math.nan), largest, is_count=is_count)
+        if not (count := counts.get(place, FEW_ROWS)) < FEW_ROWS:
+            return plain
+        return Cell(plain.text, warning=f"only {count:.0f} row{'s' * (count != 1)}" if count else "no rows")
+
+    rows = [[cell((label, source)) for source in sources] for label in labels]
     return Table(title, "class", labels, sources, rows)
 
 

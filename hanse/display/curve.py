@@ -9,6 +9,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
+from federation.api import sentences
 from federation.models import round_history
 
 _LEVELS = "▁▂▃▄▅▆▇█"
@@ -74,7 +75,7 @@ def terminal(
         return ""
     values = [value for _, value in points]
     low, high = min(values), max(values)
-    label_width = max(len(f"{high:.3f}"), len(f"{low:.3f}"))
+    label_width = max(len(sentences.number(high)), len(sentences.number(low)))
     columns = max(width - label_width - len(" │"), _LEAST_COLUMNS)
     if len(points) > columns:
         points = [points[i * (len(points) - 1) // (columns - 1)] for i in range(columns)]
@@ -90,7 +91,7 @@ def terminal(
         for filled in heights:
             in_row = min(max(filled - row * len(_LEVELS), 0), len(_LEVELS))
             cells.append((_LEVELS[in_row - 1] if in_row else " ") * column_width)
-        label = f"{high:.3f}" if row == height - 1 else f"{low:.3f}" if row == 0 else ""
+        label = sentences.number(high) if row == height - 1 else sentences.number(low) if row == 0 else ""
         lines.append(f"{label:>{label_width}} │{''.join(cells)}")
     first, last = points[0][0], points[-1][0]
     axis = f"round {first}"

@@ -7,7 +7,6 @@ tracebacks, which may quote data.
 from __future__ import annotations
 
 import base64
-import dataclasses
 import math
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -18,7 +17,7 @@ from federation.api import sentences, training, yaml_text
 from federation.models import app_metrics, data_use, round_history, training_status
 from federation.models.runs import Record
 from federation.system import scratch
-from hanse.display import app_files, class_metrics, curve
+from hanse.display import app_files, class_metrics, curve, model_matrix, report_comparison, report_sentence
 from hanse.display.html_elements import Content, definitions, document, element, table_of
 
 MAXIMUM_METRICS: Final = 12
@@ -29,17 +28,21 @@ MAXIMUM_PICTURE_BYTES: Final = 12 * 2**20
 _Section = Iterator[ET.Element]
 
 
-def html(run: Record, alone: Alone) -> str:
+def html(matrix: model_matrix.Matrix) -> str:
     """Return the report about a run whose record has its model. Raises: OSError."""
-    title, note = run.notes.name or run.training.full_name, run.notes.note
-    task = sentences.sentence(data_use.of_card(run.card).task)
-    task = task[:1].upper() + task[1:]
-    introduction = filter(None, (run.app_text("project", "description"), task, note))
-    body = element("body", element("h1", title), *(element("p", text) for text in introduction))
+    run = matrix.run
+    title, answer = run.notes.name or run.training.full_name, report_sentence.of(matrix)
+    body = element("body", element("h1", title))
+    if answer:
+        body.append(element("p", answer, look="answer"))
+    body.extend(_unfinished(run))
+    body.extend(report_comparison.class_warnings(matrix))
+    metrics = _metric_names(run, matrix.metrics) if matrix.metrics else []
     sections = {
+        "Is federating worth it?": report_comparison.worth(matrix, metrics),
         "Result": _result(run),
         "Use and limits": _limits(run),
-        "At each cluster": _by_cluster(run, alone),
+        "At each cluster": report_comparison.by_cluster(matrix, metrics),
         "By class": _by_class(run),
         "Learning curves": _curves(run),
         "Whose data": _data(run),
@@ -61,18 +64,21 @@ def _metric_names(run: Record, metrics: Mapping[str, float]) -> list[str]:
     return sorted(app_metrics.leading(candidates, MAXIMUM_METRICS, main), key=lambda name: name != main)
 
 
-def _result(run: Record) -> _Section:
+def _unfinished(run: Record) -> _Section:
     status = run.training.status
     if (phase := training_status.phase(status)) != "Completed":
         reason = training_status.explanation(status)["reason"]
         ending = f"{phase}{f' ({reason})' if reason and phase == 'Failed' else ''}"
         model = f"This is the model of round {run.card['round']}." if run.card else "There is no model."
         yield element("p", f"The training has not completed: {ending}. {model}", look="warning")
+
+
+def _result(run: Record) -> _Section:
     for name, place in (("Evaluate", "by the clusters"), ("ServerEvaluate", "on the hub")):
         if metrics := run.kept_phases.get(name, round_history.Phase()).metrics:
             yield element("p", f"Measured {place} in round {run.card['round']}:")
             tiles = (
-                element("p", metric, element("b", class_metrics.number(metrics[metric])))
+                element("p", metric, element("b", sentences.number(metrics[metric])))
                 for metric in _metric_names(run, metrics)
             )
             yield element("div", *tiles, look="tiles")
@@ -81,6 +87,10 @@ def _result(run: Record) -> _Section:
 
 
 def _limits(run: Record) -> _Section:
+    task = sentences.sentence(data_use.of_card(run.card).task)
+    task = task[:1].upper() + task[1:]
+    for text in filter(None, (run.app_text("project", "description"), task, run.notes.note)):
+        yield element("p", text)
     if run.card:
         yield definitions(
             {
@@ -89,48 +99,6 @@ def _limits(run: Record) -> _Section:
                 for label, key in (("Intended for", "intended-use"), ("Must not be used for", "not-for"))
             }
         )
-
-
-def _by_cluster(run: Record, alone: Alone) -> _Section:
-    metrics = {name: value for reply in run.evaluations.values() for name, value in reply.metrics.items()}
-    if not metrics:
-        return
-    yield element(
-        "div", *(_comparison(run, alone, name) for name in _metric_names(run, metrics)), look="figures"
-    )
-    if alone.metrics:
-        method = (
-            "Alone: the same app, settings and rules of privacy, with only this cluster's data at "
-            f"{'one node' if alone.copies == 1 else f'each of {alone.copies} nodes'}. The cluster has "
-            "evaluated both models on its own examples; if the app also trains on those, that favours alone. "
-            "Each was trained once, so with few examples a small difference may be chance."
-        )
-        yield element("p", method, look="note")
-    if alone.note:
-        yield element("p", f"No comparison with training alone: {alone.note}", look="note")
-    if alone.problems:
-        yield element("p", f"There is no result for {', '.join(alone.problems)} alone.", look="warning")
-
-
-def _comparison(run: Record, alone: Alone, metric: str) -> ET.Element:
-    direction = run.training.direction(metric)
-    sign = 0 if not direction.is_known else 1 if direction.is_maximised else -1
-    rows, verdicts = [], []
-    for cluster, reply in sorted(run.evaluations.items()):
-        together, own = (
-            values.get(metric, math.nan) for values in (reply.metrics, alone.metrics.get(cluster, {}))
-        )
-        change = 0.0 if math.isclose(together, own, rel_tol=1e-6) else together - own
-        verdicts.append("better" if sign * change > 0 else "worse" if sign * change < 0 else "")
-        difference = element(
-            "td", f"{'+' if change > 0 else ''}{class_metrics.number(change)}", look=verdicts[-1]
-        )
-        row: list[Content] = [cluster, class_metrics.number(together), class_metrics.number(own), difference]
-        rows.append(row if alone.metrics else row[:2])
-    columns = ["cluster", "together", "alone", "change"] if alone.metrics else ["cluster", "together"]
-    tally = f": better at {verdicts.count('better')}, worse at {verdicts.count('worse')}"
-    tally += f" ({'higher' if direction.is_maximised else 'lower'} is better)"
-    return _figure(metric + (tally if any(verdicts) else ""), table_of(columns, rows))
 
 
 def _by_class(run: Record) -> _Section:
@@ -144,6 +112,8 @@ def _by_class(run: Record) -> _Section:
 
 def _heat_map(table: class_metrics.Table) -> ET.Element:
     def shaded(cell: class_metrics.Cell) -> ET.Element:
+        if cell.warning:
+            return element("td", cell.text, element("small", cell.warning), look="few")
         return element("td", cell.text, style=f"background:rgb(50 140 220/{0.6 * cell.shade:.2f})")
 
     rows: list[list[Content]] = [
@@ -297,13 +267,3 @@ def _figure(caption: str, content: ET.Element) -> ET.Element:
 def _image(path: Path, description: str) -> ET.Element:
     encoded = base64.b64encode(path.read_bytes()).decode("ascii")
     return element("img", src=f"data:{app_files.image_type(path)};base64,{encoded}", alt=description)
-
-
-@dataclasses.dataclass(frozen=True)
-class Alone:
-    """The metrics of each cluster's own model. problems, note: why those of one, or of all, are missing."""
-
-    metrics: Mapping[str, Mapping[str, float]] = dataclasses.field(default_factory=dict)
-    copies: int = 0
-    problems: Mapping[str, str] = dataclasses.field(default_factory=dict)
-    note: str = ""

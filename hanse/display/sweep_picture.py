@@ -8,6 +8,8 @@ import textwrap
 from collections.abc import Sequence
 from pathlib import Path
 
+from federation.api import sentences
+
 _NAMED_RUNS = 10
 """As many as matplotlib has colours. The curves of the other runs are grey."""
 
@@ -38,7 +40,11 @@ def draw(path: Path, title: str, metric: str, lines: Sequence[Line]) -> None:
         )
         ranking.plot(line.result, rank, "o", color=f"C{rank}", markersize=9)
         ranking.annotate(
-            f"{line.result:.4g}", (line.result, rank), (8, 0), textcoords="offset points", va="center"
+            sentences.number(line.result),
+            (line.result, rank),
+            (8, 0),
+            textcoords="offset points",
+            va="center",
         )
     values = [value for line in lines for _, value in line.points]
     if values and 0 < 1000 * min(values) < max(values):  # one diverging run would flatten all others

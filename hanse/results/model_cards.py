@@ -111,9 +111,12 @@ def metric_tables(titles: Sequence[str], cards: Sequence[Card]) -> Iterator[str]
         yield side_by_side("METRIC", titles, values)
 
 
-def side_by_side(head: str, titles: Sequence[str], rows: Mapping[str, Sequence[Any]]) -> str:
+def side_by_side(
+    head: str, titles: Sequence[str], rows: Mapping[str, Sequence[Any]], *, is_exact: bool = False
+) -> str:
     """Return a table with a column for each model."""
-    return tables.table((head, *titles), [[name, *map(shown, values)] for name, values in rows.items()])
+    cells = [[name, *(shown(value, is_exact=is_exact) for value in values)] for name, values in rows.items()]
+    return tables.table((head, *titles), cells)
 
 
 def _evaluation(card: Card) -> round_history.Phase:
@@ -138,12 +141,12 @@ def _by_name(columns: Sequence[Mapping[str, Any]]) -> dict[str, list[Any]]:
     return {name: [column.get(name) for column in columns] for name in names}
 
 
-def shown(value: Any) -> str:
-    """Return a value for people: numbers with four digits, digests shortened."""
+def shown(value: Any, *, is_exact: bool = False) -> str:
+    """Return a value for people, with digests shortened. is_exact: a setting, which is not rounded."""
     if isinstance(value, bool) or value is None:
         return "" if value is None else str(value).lower()
     if isinstance(value, float):
-        return f"{value:.4g}"
+        return repr(value) if is_exact else sentences.number(value)
     if isinstance(value, list | tuple):
         return ", ".join(map(str, value))
     return _short(str(value))
@@ -196,4 +199,4 @@ def _parent(parent: Mapping[str, Any]) -> str:
 
 
 def _pairs(values: Mapping[str, Any]) -> str:
-    return ", ".join(f"{name} {shown(value)}" for name, value in flat(values))
+    return ", ".join(f"{name} {shown(value, is_exact=True)}" for name, value in flat(values))

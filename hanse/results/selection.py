@@ -146,8 +146,7 @@ def value_of(record: Record, column: str) -> Any:
 def cell(record: Record, column: str) -> str:
     """Return a value for people. Metrics are rounded and settings are not."""
     value = value_of(record, column)
-    is_exact = isinstance(value, float) and column not in record.metrics
-    return repr(value) if is_exact else model_cards.shown(value)
+    return model_cards.shown(value, is_exact=column not in record.metrics)
 
 
 def _column(typed: str, records: Sequence[Record], option: str) -> str:
@@ -185,7 +184,7 @@ def _condition(text: str, records: Sequence[Record]) -> Callable[[Record], bool]
             return sign == "!="
         if sign == "~" or not _is_number(value):
             return _COMPARISONS[sign](
-                model_cards.shown(value).casefold(), model_cards.shown(operand).casefold()
+                model_cards.shown(value, is_exact=True).casefold(), model_cards.shown(operand).casefold()
             )
         try:
             return _COMPARISONS[sign](value, float(operand))

@@ -136,11 +136,11 @@ def _lines(
     outcome: outcomes.Outcome, series: dict[str, list[tuple[int, float]]]
 ) -> Iterator[tuple[str, str]]:
     if series:
-        values = "  ".join(f"{name} {points[-1][1]:.4f}" for name, points in series.items())
+        values = "  ".join(f"{name} {sentences.number(points[-1][1])}" for name, points in series.items())
         yield "last round", values + ("  (with noise, as the hub sees it)" if outcome.privacy else "")
     kept_round = (outcome.model or {}).get("round")
     if kept_values := [
-        f"{name} {value:.4f}"
+        f"{name} {sentences.number(value)}"
         for name in series
         for number, value in series[name][:-1]
         if number == kept_round
@@ -178,7 +178,8 @@ def _privacy(privacy: dict[str, Any]) -> Iterator[tuple[str, str]]:
         baseline = privacy["withoutPrivacy"].get(name, math.nan)
         yield (
             "exact",
-            f"{name} {value:.4f}, and {baseline:.4f} without privacy (only a simulation knows these)",
+            f"{name} {sentences.number(value)}, and {sentences.number(baseline)} without privacy (only a "
+            "simulation knows these)",
         )
     clusters_by_text: dict[str, list[str]] = {}
     for budget in privacy.get("budgets", ()):

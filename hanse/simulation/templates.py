@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import enum
 import importlib.util
 import json
@@ -83,18 +82,6 @@ def add_reader(app: Path) -> None:
     )
     for name in _READER_FILES:
         (package / name).write_bytes((_READER / name).read_bytes())
-
-
-def keep_scale(run_files: Path, app: Path) -> None:
-    """Let a copy of a template's regression scale its label as a run has. Other apps stay as they are.
-
-    With a scale of its own, the `loss` and `r2` of another training could not be compared with the run's.
-    run_files: the directory with the files that the run's ServerApp wrote.
-    """
-    with contextlib.suppress(FileNotFoundError, TypeError, ValueError):
-        columns = (run_files / "found-columns.json").read_bytes()
-        if (app / "tabular" / "agreement.py").is_file() and "target" in json.loads(columns):
-            (app / "columns.json").write_bytes(columns)
 
 
 def example_table(edge: str) -> str:

@@ -1,9 +1,10 @@
-"""Measures how good each cluster's model would be without the others, for any app.
+"""Trains each cluster's own model and the pooled one in simulations, and stores what all clusters measure.
 
-Most ServerApps wait for several nodes, so a federation of one cluster would never start. Instead the stored
-app runs again with its settings, and every node has the data of that one cluster.
+    RESULTS/alone.json  {"sha256": of the federation's model,
+                         "own": {NAME: {"clusters": evaluations, "missing": why}}, "pooled": the same}
 
-    RESULTS/alone.json  {"sha256": of the federation's model, "copies": 4, "clusters": {NAME: metrics}}
+Release 0.2.0 wrote `"clusters": {NAME: metrics}`, each own model on its own rows. These figures are shown if
+the models cannot be trained again.
 """
 
 from __future__ import annotations
@@ -15,82 +16,110 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from federation.api import overrides, training
+from federation.api import sentences, training
 from federation.api.dataset import EdgeDataset
 from federation.api.errors import ManifestError
+from federation.api.policy import EdgePolicy
 from federation.apps import bundle
-from federation.models import round_history
+from federation.models import round_history, training_status
 from federation.models.runs import Record
 from federation.system import durable, scratch
-from hanse.display import report_page, view
-from hanse.results import earlier_runs, outcomes, records
+from hanse.display import model_matrix, view
+from hanse.display.model_matrix import Model, Rivals
+from hanse.results import earlier_runs, outcomes, own_models, records
 from hanse.session.errors import Interrupted, SimulationError
 from hanse.session.session import Session
-from hanse.simulation import local_run, templates
+from hanse.simulation import local_run, pooled_data
 from hanse.simulation.local import engine, preflight, scenario
 
 FILE: Final = "alone.json"
 
-MAXIMUM_COPIES: Final = 8
-"""The work grows with the square of the number of clusters. Beyond this, the user chooses the copies."""
+_WITHOUT_PROMISES: Final = (
+    "The other models were trained without spec.privacy, spec.confidential and --private, which only a "
+    "simulation can do."
+)
+_POOLED: Final = ""
+"""The key of the pooled model among the clusters' names."""
 
 
-def compare(session: Session, run: Record, federation: Path | None, copies: int | None) -> report_page.Alone:
-    """Return the metrics of each cluster alone, or why it has none. Earlier results are used again.
+def compare(session: Session, run: Record, federation: Path | None, *, is_asked: bool) -> Rivals:
+    """Return the other models of a run, or why they are missing. Earlier results are used again.
 
     federation: the directory with the run's edges (default: the one around its app).
+    is_asked: train them even for many clusters.
 
     Raises: SimulationError or ManifestError if `federation` is unusable; Refused after Ctrl-C.
     """
-    names = sorted(run.evaluations)
-    if run.state != "Completed":
-        return report_page.Alone(note="The training has not completed.")
-    if len(names) < 2:
-        return report_page.Alone(note="Fewer than two clusters have evaluated the model.")
-    stored_copies, metrics = _stored(run, copies)
-    copies = copies or stored_copies
-    if missing := [name for name in names if name not in metrics]:
+    if obstacle := own_models.obstacle(run):
+        return Rivals(note=obstacle)
+    clusters, pools = model_matrix.clusters_of(run), pooled_data.is_supported(run)
+    models, older_models = _stored(run)
+    note = "" if pools else pooled_data.UNSUPPORTED
+    if own_models.promises(run.training.spec) or run.report.get("privacy"):
+        note = f"{_WITHOUT_PROMISES} {note}".strip()
+    missing = [name for name in (*clusters, *[_POOLED] * pools) if name not in models]
+    try:
+        if missing and len(clusters) > own_models.MAXIMUM_CLUSTERS and not is_asked:
+            raise SimulationError(f"It takes {len(missing)} further trainings; --compare starts them")
+        plan = _scenario(run, federation or _federation_of(run)) if missing else None
+    except (SimulationError, ManifestError) as error:
+        if federation is not None:
+            raise
+        plan, models = None, older_models | models
+        note = f"The comparison with training alone is {'incomplete' if models else 'missing'}. {error}."
+    for number, name in enumerate(missing if plan else (), start=1):
+        assert plan is not None
+        title = f"{name} alone" if name else "on the pooled data"
+        session.note(f"training {title} ({number} of {len(missing)}); --no-alone skips this")
         try:
-            copies = copies or _usual_copies(run)
-            plan = _scenario(run, federation or _federation_of(run))
-        except (SimulationError, ManifestError) as error:
-            if federation is not None:
-                raise
-            return report_page.Alone(metrics, copies, note=f"{error}.")
-    problems = {}
-    for number, name in enumerate(missing, start=1):
-        session.note(f"training {name} alone ({number} of {len(missing)}); --no-alone skips this")
-        try:
-            metrics[name] = _train(session, run, _with_data_of(plan, name, copies), name)
+            models[name] = _train(session, run, plan, name)
         except SimulationError as error:
-            problems[name] = str(error)
-            continue
-        clusters = {
-            cluster: round_history.measurements_document(round_history.Phase(metrics=values))
-            for cluster, values in metrics.items()
-        }
-        document = {"sha256": run.card["sha256"], "copies": copies, "clusters": clusters}
-        with contextlib.suppress(OSError):  # a run of another user is trained again each time
-            durable.replace(run.files / FILE, json.dumps(document).encode())
-    return report_page.Alone(metrics, copies, problems)
+            models[name] = Model(problem=sentences.of_error(str(error)))
+        _store(run, models)
+    own = {name: models[name] for name in clusters if name in models}
+    return Rivals(own, models.get(_POOLED), note)
 
 
-def _stored(run: Record, copies: int | None) -> tuple[int, dict[str, Mapping[str, float]]]:
+def _stored(run: Record) -> tuple[dict[str, Model], dict[str, Model]]:
+    """Return the models in FILE, and those of release 0.2.0."""
     document = earlier_runs.read_json(run.files / FILE)
     with contextlib.suppress(*earlier_runs.MALFORMED):
-        if document["sha256"] == run.card["sha256"] and copies in (None, document["copies"]):
-            clusters = document["clusters"].items()
-            return int(document["copies"]), {
-                name: round_history.phase_from(entry).metrics for name, entry in clusters
+        if document["sha256"] == run.card["sha256"]:
+            entries = document.get("own", {}) | (
+                {_POOLED: document["pooled"]} if "pooled" in document else {}
+            )
+            models = {
+                name: Model(round_history.phase_from(entry).clusters, dict(entry.get("missing", {})))
+                for name, entry in entries.items()
             }
-    return 0, {}
+            older = document.get("clusters", {})
+            return models, {name: _older_model(run, name, entry) for name, entry in older.items()}
+    return {}, {}
 
 
-def _usual_copies(run: Record) -> int:
-    count = len(run.evaluations.keys() | run.examples.keys())
-    if count > MAXIMUM_COPIES:
-        raise SimulationError(f"It takes {len(run.evaluations)} further trainings; --copies 2 starts them")
-    return count
+def _older_model(run: Record, name: str, entry: Mapping[str, Any]) -> Model:
+    reply = dataclasses.replace(
+        run.evaluations[name], metrics=round_history.phase_from(entry).metrics, lists={}
+    )
+    why = "An earlier release of Hanse has measured this model only on the rows of its own cluster."
+    return Model({name: reply}, dict.fromkeys(model_matrix.clusters_of(run), why))
+
+
+def _store(run: Record, models: Mapping[str, Model]) -> None:
+    """Store the models that have all evaluations of the run. The next report trains the others again."""
+    entries = {
+        name: round_history.measurements_document(round_history.Phase(clusters=model.evaluations))
+        | {"missing": dict(model.missing)}
+        for name, model in models.items()
+        if model.evaluations.keys() >= run.evaluations.keys()
+    }
+    document = {"sha256": run.card["sha256"], "own": {name: entries[name] for name in entries if name}}
+    document |= {"pooled": entries[_POOLED]} if _POOLED in entries else {}
+    earlier = earlier_runs.read_json(run.files / FILE)
+    if earlier.get("sha256") == document["sha256"]:
+        document = earlier | document
+    with contextlib.suppress(OSError):  # a run of another user is trained again each time
+        durable.replace(run.files / FILE, json.dumps(document).encode())
 
 
 def _federation_of(run: Record) -> Path:
@@ -102,53 +131,58 @@ def _federation_of(run: Record) -> Path:
 
 
 def _scenario(run: Record, federation: Path) -> scenario.Scenario:
-    """Return today's edges with the run's own settings. Nothing goes to the user's stores and trackers."""
+    """Return today's manifests of the edges that took part in the run."""
     if not run.training.spec:
         raise SimulationError("This run has no record of its settings; run it again")
-    plan = scenario.read(federation)
+    plan, clusters = scenario.read(federation), set(model_matrix.clusters_of(run))
     if len(run.training.clusters) != len(plan.edges):
         resized = scenario.with_edges(plan, len(run.training.clusters))
-        plan = resized if run.evaluations.keys() <= {edge.name for edge in resized.edges} else plan
-    spec: dict[str, Any] = {
-        name: value for name, value in run.training.spec.items() if name not in ("tracking", "clusters")
-    }
-    spec["model"] = {**spec.get("model", {}), "store": None}
+        plan = resized if clusters <= {edge.name for edge in resized.edges} else plan
+    if gone := sorted(clusters - {edge.name for edge in plan.edges}):
+        raise SimulationError(f"{scenario.EDGES}/{gone[0]} does not exist any more")
+    edges = tuple(
+        dataclasses.replace(edge, resources=tuple(map(_for_comparison, edge.resources)))
+        for edge in plan.edges
+        if edge.name in clusters
+    )
+    return dataclasses.replace(plan, edges=edges, clusters=())
+
+
+def _for_comparison(resource: scenario.EdgeResource) -> scenario.EdgeResource:
+    """Keep the run's results at the edge. Masks hide nothing on one machine, so no rule demands them."""
+    if isinstance(resource, EdgeDataset):
+        return resource.model_copy(update={"spec": resource.spec.model_copy(update={"results": None})})
+    if isinstance(resource, EdgePolicy):
+        rules = tuple(
+            rule.model_copy(update={"privacy": None}) if rule.effect == "Allow" else rule
+            for rule in resource.spec.rules
+        )
+        return resource.model_copy(update={"spec": resource.spec.model_copy(update={"rules": rules})})
+    return resource
+
+
+def _with_trainer(run: Record, plan: scenario.Scenario, trainer: str, place: Path) -> scenario.Scenario:
+    """Return the plan with the run's own app and settings. Nothing goes to the user's stores."""
+    spec = own_models.spec_of(run, trainer)
+    spec |= {"model": {**spec.get("model", {}), "store": None}, "privacy": {}, "confidential": None}
+    if run.app is not None:
+        bundle.unpack(run.app, place / "app")
+        spec["app"] = {**spec["app"], "source": {"path": str(place / "app")}, "digest": None}
     metadata = plan.training.metadata.model_copy(
         update={key: run.training.resource["metadata"][key] for key in ("name", "namespace")}
     )
     resource = plan.training.model_copy(update={"metadata": metadata, "spec": training.read_spec(spec)[0]})
-    return dataclasses.replace(plan, training=resource, clusters=())
+    return scenario.with_training(plan, resource)
 
 
-def _with_data_of(plan: scenario.Scenario, name: str, copies: int) -> scenario.Scenario:
-    edge = next((edge for edge in plan.edges if edge.name == name), None)
-    if edge is None:
-        raise SimulationError(f"{scenario.EDGES}/{name} does not exist any more")
-    resources = tuple(
-        resource.model_copy(update={"spec": resource.spec.model_copy(update={"results": None})})
-        if isinstance(resource, EdgeDataset)
-        else resource
-        for resource in edge.resources
-    )
-    names = [name, *(f"{name[:50]}-copy-{number}" for number in range(2, copies + 1))]
-    edges = tuple(
-        dataclasses.replace(edge, name=copy, resources=resources, is_copy=copy != name) for copy in names
-    )
-    return dataclasses.replace(
-        plan, edges=edges, training=overrides.apply(plan.training, [f"spec.clusters.minimum={copies}"])
-    )
-
-
-def _train(session: Session, run: Record, plan: scenario.Scenario, name: str) -> Mapping[str, float]:
+def _train(session: Session, run: Record, plan: scenario.Scenario, name: str) -> Model:
     """Raises: SimulationError."""
     with scratch.directory("alone") as place:
-        if run.app is not None:
-            bundle.unpack(run.app, place / "app")
-            templates.keep_scale(run.files / outcomes.FILES, place / "app")
-            source = training.AppSource(path=str(place / "app"))
-            app = plan.training.spec.app.model_copy(update={"source": source, "digest": None})
-            spec = plan.training.spec.model_copy(update={"app": app})
-            plan = scenario.with_training(plan, plan.training.model_copy(update={"spec": spec}))
+        trainer = name or pooled_data.host_of(plan)
+        plan = _with_trainer(run, plan, trainer, place)
+        if not name:
+            (place / "pooled").mkdir()
+            plan = pooled_data.at(plan, trainer, place / "pooled")
         simulation = local_run.LocalRun(session, plan, engine.Options(place / "run"))
         try:
             with simulation.prepared(is_checked=True):
@@ -157,17 +191,13 @@ def _train(session: Session, run: Record, plan: scenario.Scenario, name: str) ->
             raise local_run.interruption() from None  # without a hint at logs that are removed
         if outcome.state == outcomes.INTERRUPTED:
             raise local_run.interruption()
+        own = records.read(simulation.directory)
         if not outcome.succeeded:
             preflight.check(simulation.plan, results=simulation.directory, port=0)  # names a missing package
-            lines = outcome.message.splitlines() or [outcome.state]
-            raise SimulationError(f"its training failed: {lines[-1].strip()}")
-        alone = records.read(simulation.directory).with_model()
-    evaluation = alone.evaluations.get(name) or next(iter(alone.evaluations.values()), None)
-    if evaluation is None:
-        raise SimulationError("the app did not evaluate its model")
-    has_other_rows = name in run.examples and set(alone.examples.values()) != {run.examples[name]}
-    if has_other_rows or evaluation.examples != run.evaluations[name].examples:
-        raise SimulationError(
-            "it has another number of examples than in the run; restore its data, or run again"
-        )
-    return evaluation.metrics
+            session.note(f"its training failed: {own.message or outcome.message}")
+            reason = training_status.explanation(own.training.status)["reason"] or outcome.state
+            return Model(problem=f"Its training failed. {own_models.explained(reason)}")
+        own.with_model()
+    if not name and run.examples and own.examples.get(trainer) == run.examples.get(trainer):
+        return Model(problem=f"The ClientApp has not trained on the edges in {pooled_data.NODES_KEY}.")
+    return own_models.measured(run, own, trainer, {}, examples=run.examples.get(name))

@@ -154,7 +154,7 @@ async def test_from_the_owners_permission_to_the_end_of_a_service(
         assert (await hear(the_hub, "WaitingForModel", "20")).answers
         await evaluate(the_hub, cluster, "21", value="0.79", beside="hospitals.20", beside_value="0.84")
         older = await hear(the_hub, "KeptOlderVersion", "20")
-        assert "Version 21 has auc 0.79 on this edge's data, and version 20 has 0.84" in older.message
+        assert "Version 21 has auc 0.790 on this edge's data, and version 20 has 0.840" in older.message
         serve(the_hub, "21", rollout="")
         assert (await hear(the_hub, "Starting", "21")).answers
         await deployed(cluster, "21")

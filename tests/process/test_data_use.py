@@ -62,9 +62,15 @@ def test_a_regression_alone_is_measured_on_the_scale_of_the_federation(tmp_path:
     run = running.simulate(tmp_path, study, "--set", "spec.app.runConfig.num-server-rounds=1")
     results = Path(run.report["results"])
 
-    reports.write(Session(), results, None, alone=True, copies=None, federation=None)
+    written = reports.write(Session(), results, None, alone=True, copies=None, federation=None)
 
     together = json.loads((results / "card.json").read_text())["kept_metrics"]["Evaluate"]["clusters"]
-    alone = json.loads((results / "alone.json").read_text())["clusters"]
+    stored = json.loads((results / "alone.json").read_text())
     for edge in ("edge-0", "edge-1"):
-        assert alone[edge]["metrics"]["baseline-loss"] == together[edge]["metrics"]["baseline-loss"]
+        for model in (*stored["own"].values(), stored["pooled"]):
+            assert (
+                model["clusters"][edge]["metrics"]["baseline-loss"]
+                == together[edge]["metrics"]["baseline-loss"]
+            )
+    assert "with mae" in written.summary
+    assert "95 % interval" in written.summary

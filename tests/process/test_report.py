@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 import hanse
+from tests.fakes import linear_model
 from tests.process import federations
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
@@ -52,12 +53,66 @@ def test_each_cluster_trains_alone_with_an_app_that_waits_for_two(
     original = manifest.read_text()
 
     manifest.write_text(original.replace("rows: 10", "rows: 11"))
-    assert "no result for kiel alone" in words(run.report())
+    assert "No model “kiel alone”. It has another number of examples" in words(run.report())
 
     manifest.write_text(original)
-    comparison = "bonn 1.000 3.000 -2.000 kiel 2.000 0.000 +2.000"
+    comparison = "federated 1.500 1.000 2.000 bonn alone 3.500 3.000 4.000 kiel alone 0.500 1.000 0.000"
     assert comparison in words(run.report())
 
     shutil.rmtree(study)
     assert comparison in words(run.report("again.html"))
     assert len(hanse.runs()) == 1
+
+
+def test_an_owners_release_holds_for_its_own_model_and_its_evaluations(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """No array leaves ulm, so its own model is the first one, 0. Its metric does not leave either."""
+    monkeypatch.chdir(tmp_path)
+    edges = {name: {"mean": 3, "truth": 5, "rows": 10} for name in ("bonn", "kiel", "ulm")}
+    release = {"arrays": [], "metricNames": ["loss"], "replyIntervalSeconds": 0}
+    policies = {"ulm": [federations.allow_all() | {"release": release}]}
+    files = federations.SimulationFiles(edges, client_app=CLIENT_APP, policies=policies)
+    run = hanse.simulate(files.write(tmp_path / "study"), settings={"wait-for": 3}, quiet=True)
+
+    page = words(run.report())
+
+    assert "kiel alone 2.000 2.000 2.000 – ulm alone 5.000 5.000 5.000 –" in page
+    assert "ulm has no figure for the models “federated”, “bonn alone”, “kiel alone”, “ulm alone”" in page
+
+
+def test_masks_do_not_prevent_the_comparison_in_a_simulation(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    edges = {name: {"mean": mean, "truth": 0, "rows": 10} for name, mean in (("a", 1), ("b", 2), ("c", 6))}
+    spec = {"clusters": {"minimum": 3}, "privacy": {"secureAggregation": "Required"}}
+    files = federations.SimulationFiles(edges, spec, client_app=CLIENT_APP)
+    run = hanse.simulate(files.write(tmp_path / "study"), quiet=True)
+
+    assert "c alone 6.000 6.000 6.000 6.000" in words(run.report())
+
+
+def test_an_edge_without_a_class_gains_on_the_rows_of_all(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    kinds = {"coast": ("gull", "tern"), "lake": ("gull", "tern", "swan")}
+    shapes = {"gull": (0, 9), "tern": (9, 0), "swan": (9, 9)}
+    rows = "".join(
+        f"{site},{shapes[kind][0] + row / 100},{shapes[kind][1] + row / 100},{kind}\n"
+        for site in kinds
+        for kind in kinds[site]
+        for row in range(100)
+    )
+    (tmp_path / "birds.csv").write_text(f"site,wing,beak,kind\n{rows}")
+    study = hanse.new(tmp_path / "study", partition=tmp_path / "birds.csv", by="site")
+    linear_model.put_into(study / "app")
+
+    page = words(hanse.simulate(study, quiet=True).report())
+
+    assert "predicts kind (one of 3 classes) from beak and wing, with accuracy 1.000" in page
+    assert "it is better than the own model of coast, and no cluster clearly gains or loses" in page
+    assert "coast has no evaluation row of the class swan" in page
+    assert "The own model of coast never predicts the class swan" in page
+    assert "pooled data 1.000" in page

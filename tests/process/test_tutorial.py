@@ -19,7 +19,7 @@ FENCED = re.compile(r"^```\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
 def without_decimals(text: str) -> str:
     """Metrics depend on the version of scikit-learn."""
-    return re.sub(r"\d\.\d{4}", "N", text)
+    return re.sub(r"\d\.\d{3}", "N", text)
 
 
 @pytest.mark.promise("The tutorial from a CSV file to a report works as written")

@@ -16,7 +16,7 @@ from typing import Any
 
 from flwr.app import ArrayRecord
 
-from federation.api import metric_directions, training
+from federation.api import metric_directions, sentences, training
 from federation.models import round_history, same_clusters
 
 _PHASES = (training.MetricPhase.SERVER_EVALUATE, training.MetricPhase.EVALUATE)
@@ -179,7 +179,8 @@ class RoundChoice:
             why = self.unknown or f"No evaluation had a usable {self._keep.metric}."
             return f"{why} The model of round {last} is kept."
         metric, best = self._keep.metric, self.best
-        result = f"The model of round {best.round} is kept, which has the best {metric} ({best.value:.4g})."
+        value = sentences.number(best.value)
+        result = f"The model of round {best.round} is kept, which has the best {metric} ({value})."
         direction = metric_directions.of(metric, self._keep.mode)
         warning = f" {direction.sentence()}." if direction.is_unusual else ""
         return result + self._about_clusters(metric) + warning

@@ -201,7 +201,7 @@ def _summary(
             f"{counters['current']}/{counters['total']}" if "total" in counters else f"{counters['current']}"
         )
     if metric := training_status.main_metric(status, spec.model.keep.metric if spec.model.keep else ""):
-        summary["metric"] = "{}={:.4g}".format(*metric)[:256]
+        summary["metric"] = f"{metric[0]}={sentences.number(metric[1])}"[:256]
     summary["reason"] = training_status.explanation(status)["reason"]
     return summary
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 
 import pydantic
 
-from federation.api import app_packages, reasons
+from federation.api import app_packages, reasons, sentences
 from federation.wire import served_models
 
 State = reasons.ServingState
@@ -139,4 +139,4 @@ def _waits(record: Record, now: str) -> Choice:
 
 
 def _short(value: decimal.Decimal) -> str:
-    return f"{value:.4g}"
+    return sentences.number(float(value))

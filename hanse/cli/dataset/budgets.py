@@ -8,6 +8,7 @@ from typing import Annotated
 
 import typer
 
+from federation.api import sentences
 from hanse.cli.common import options, output
 from hanse.display import tables
 from hanse.edge import access
@@ -113,7 +114,7 @@ def _row(
         "EPSILON": epsilon,
         "ATTACKER-IS-RIGHT": f"{best_guess:.0%}",
         "METRIC": metric,
-        "MEAN": f"{mean:.3f}",
+        "MEAN": sentences.number(mean),
         "CHANGE": f"{mean - baseline:+.3f}",
-        "RANGE": f"{min(values):.3f} to {max(values):.3f}",
+        "RANGE": f"{sentences.number(min(values))} to {sentences.number(max(values))}",
     }

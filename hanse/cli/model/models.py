@@ -189,5 +189,7 @@ def compare(
     typer.echo("\n".join(model_cards.metric_tables(titles, cards)))
     typer.echo("")
     typer.echo(
-        model_cards.side_by_side("SETTING", titles, different) if different else "the settings are the same"
+        model_cards.side_by_side("SETTING", titles, different, is_exact=True)
+        if different
+        else "the settings are the same"
     )

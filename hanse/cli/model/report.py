@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import signal
+import textwrap
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from hanse import reports
-from hanse.cli.common import options, output
-from hanse.results import earlier_runs, run_finder
+from hanse.cli.common import options, output, times
+from hanse.display import tables
+from hanse.results import earlier_runs, own_models, run_finder
 from hanse.session import kube_api
-from hanse.simulation import training_alone
+
+_LINE_CHARACTERS = 100
 
 
 def report(
@@ -34,15 +37,21 @@ def report(
         ),
     ] = None,
     no_alone: Annotated[bool, typer.Option("--no-alone", help="Do not train each cluster alone.")] = False,
+    compare: Annotated[
+        bool,
+        typer.Option(
+            "--compare",
+            help="Train each cluster alone also on a hub, where the owners' rules decide about it, "
+            f"and in a simulation of more than {own_models.MAXIMUM_CLUSTERS} clusters.",
+        ),
+    ] = False,
+    timeout: Annotated[
+        float | None,
+        times.option("With --compare on a hub, report what is there after this time (default: never)."),
+    ] = None,
     copies: Annotated[
         int | None,
-        typer.Option(
-            help="How many nodes get the data of the cluster that trains alone; at least as many as the app "
-            f"waits for (default: as in the run; above {training_alone.MAXIMUM_COPIES}, no "
-            "cluster trains alone).",
-            min=1,
-            max=1000,
-        ),
+        typer.Option(help="An older way to say --compare in a simulation, with any number.", min=1, max=1000),
     ] = None,
     federation: Annotated[
         Path | None,
@@ -55,10 +64,11 @@ def report(
 ) -> None:
     """Write one HTML file about a model: its data, its metrics by cluster and class, and how to repeat it.
 
-    For a simulation, the first report trains once more for each cluster, with its data alone. The app says
-    what the model is for: `intended-use` and `not-for` in `[tool.hanse]` of its pyproject.toml.
+    The report says whether federating is worth it. For that, the first report of a simulation trains each
+    cluster's own model, and all clusters evaluate it. The app says what the model is for: `intended-use` and
+    `not-for` in `[tool.hanse]` of its pyproject.toml.
 
-    Examples: `hanse report`, `hanse report cardiology/hospitals --to heart.html`
+    Examples: `hanse report`, `hanse report cardiology/hospitals --compare --to heart.html`
     """
     session = options.session()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -67,13 +77,17 @@ def report(
         if run is None
         else run_finder.find(session, run, in_namespace)
     )
-    path = reports.write(
+    written = reports.write(
         session,
         source,
         to,
         alone=not no_alone,
         copies=copies,
         federation=federation,
+        compare=compare,
+        timeout=timeout,
         hub_namespace=hub_namespace,
     )
-    output.result(form, f"the report is in {earlier_runs.shown(path)}", {"path": str(path)})
+    lines = [*textwrap.wrap(tables.plain(written.summary), _LINE_CHARACTERS, break_on_hyphens=False)]
+    lines.append(f"the report is in {earlier_runs.shown(written.path)}")
+    output.result(form, "\n".join(lines), {"path": str(written.path), "summary": written.summary})

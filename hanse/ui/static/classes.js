@@ -14,7 +14,7 @@ export function classesCard({ round, measures = [], matrices = [], note } = {}) 
 }
 
 function heatMap({ title, corner, rows, columns, cells }) {
-  const cell = (label) => ({ text, shade }, place) => el("td", { title: `${label}, ${columns[place]}: ${text}`, style: { background: `rgb(50 140 220 / ${0.6 * shade})` } }, text);
+  const cell = (label) => ({ text, shade, warning }, place) => el("td", { title: `${label}, ${columns[place]}: ${text}`, style: { background: `rgb(50 140 220 / ${0.6 * shade})` } }, text, warning && el("small", {}, warning));
   const head = el("tr", {}, [corner, ...columns].map((name) => el("th", { scope: "col" }, name)));
   const body = rows.map((label, row) => el("tr", {}, el("th", { scope: "row" }, label), cells[row].map(cell(label))));
   return el("figure", {}, el("figcaption", {}, title), el("div", { class: "scroll" }, el("table", { class: "heat" }, el("thead", {}, head), el("tbody", {}, body))));

@@ -29,9 +29,12 @@ export function value(number, series = "") {
   if (number === null || number === undefined) return "–";
   if (series === BYTES) return bytes(number);
   if (series === SECONDS) return duration(number);
-  const size = Math.abs(number);
-  if (size >= 1e6 || (size < 1e-3 && size > 0)) return number.toExponential(2);
-  return number.toFixed(size >= 1000 ? 0 : size >= 10 ? 1 : 3);
+  const size = Math.abs(number); // from here as `number` in federation/api/sentences.py
+  if (size >= 1e6 || (size < 1e-3 && size > 0)) return number.toExponential(2).replace(/e([+-])(\d)$/, (whole, sign, digit) => `e${sign}0${digit}`);
+  const decimals = size > 0 && size < 0.01 ? 5 : size < 10 ? 3 : size < 100 ? 2 : size < 1000 ? 1 : 0;
+  // Python rounds a tie such as 0.8125 to the even digit, and toFixed rounds it up.
+  const tie = number.toFixed(decimals + 40).match(/^(.*[02468])\.?50{39}$/);
+  return tie ? tie[1] : number.toFixed(decimals);
 }
 
 export function change(from, to, series) {

@@ -1,37 +1,129 @@
-"""The report calls a value better or worse only if the direction of its metric is known."""
+"""The report claims a gain only if its interval supports it, and says what it does not know."""
 
+import html
 import json
+import re
+from collections.abc import Mapping
 from pathlib import Path
 
+import pytest
+
 from federation.models import round_history
+from federation.models.round_history import Reply
 from federation.models.runs import Record
 from federation.models.training_view import Training
-from hanse.display import report_page
-from tests.fakes import histories
+from hanse.display import report_page, report_sentence
+from hanse.display.model_matrix import Matrix, Model, Rivals
+from hanse.session.session import Session
+from hanse.simulation import training_alone
+from tests.fakes import histories, resources
+
+TRAINED = 400
+USE = {
+    "task": "classification: predicts kind, one of 2 classes",
+    "columns": [{"names": ["beak", "wing"], "used": True}, {"names": ["id"], "used": False}],
+}
 
 
-def test_verdicts_follow_the_direction_of_each_metric(tmp_path: Path) -> None:
-    names = ("neg_log_loss", "mean_gamma_deviance", "dose", "vaccinated")
-    together, alone = dict.fromkeys(names, 2.0), report_page.Alone({"bern": dict.fromkeys(names, 1.0)}, 1)
-    reply = round_history.Reply("Reported", examples=7, metrics=together)
-    evaluation = round_history.Phase(metrics=together, clusters={"bern": reply})
-    histories.append(tmp_path, [round_history.Round(1, phases={"Evaluate": evaluation})])
-    (tmp_path / "card.json").write_text(json.dumps({"round": 1, "sha256": histories.SHA256}))
-    training = {
-        "apiVersion": "hanse.dev/v1alpha1",
-        "kind": "FederatedTraining",
-        "metadata": {"namespace": "lab", "name": "study"},
-        "spec": {
-            "app": {"source": {"path": "app"}},
-            "dataset": "heart",
-            "model": {"keep": {"metric": "dose", "mode": "Min"}},
-        },
-        "status": {"phase": "Completed"},
+def replies(rows: int, metric: str = "accuracy", **values: float) -> dict[str, Reply]:
+    return {name: Reply("Reported", examples=rows, metrics={metric: value}) for name, value in values.items()}
+
+
+def run_of(directory: Path, evaluations: Mapping[str, Reply]) -> Record:
+    phase = round_history.measurements_document(round_history.Phase(clusters=evaluations))
+    examples = dict.fromkeys(evaluations, TRAINED)
+    card = {"round": 1, "sha256": histories.SHA256, "examples": examples, "data_use": USE}
+    (directory / "card.json").write_text(json.dumps(card | {"kept_metrics": {"Evaluate": phase}}))
+    training = resources.training("study", "lab", app={"source": {"path": "app"}}, dataset="birds")
+    return Record(Training(training | {"status": {"phase": "Completed"}}), "run", directory)
+
+
+def words(matrix: Matrix) -> str:
+    return " ".join(html.unescape(re.sub("<[^>]*>", " ", report_page.html(matrix))).split())
+
+
+def compared(directory: Path, rows: int, metric: str = "accuracy") -> Matrix:
+    own = {
+        "bern": Model(replies(rows, metric, bern=0.7, chur=0.5)),
+        "chur": Model(replies(rows, metric, bern=0.8, chur=1)),
     }
+    return Matrix(run_of(directory, replies(rows, metric, bern=0.9, chur=0.9)), Rivals(own))
 
-    page = report_page.html(Record(Training(training), "run", tmp_path), alone)
 
-    assert "neg_log_loss: better at 1, worse at 0 (higher is better)" in page
-    assert "mean_gamma_deviance: better at 0, worse at 1 (lower is better)" in page
-    assert "dose: better at 0, worse at 1 (lower is better)" in page
-    assert "vaccinated: better" not in page
+def test_the_first_sentence_says_what_is_predicted_and_who_gains(tmp_path: Path) -> None:
+    assert report_sentence.of(compared(tmp_path, 100)) == (
+        "The model predicts kind (one of 2 classes) from beak and wing, with accuracy 0.900 (95 % interval "
+        "0.851 to 0.934) on 200 evaluation rows of all clusters; on these rows it is better than the own "
+        "model of bern, and bern gains on its own rows, while chur loses on its own rows."
+    )
+
+
+@pytest.mark.promise("A report claims no gain that its intervals do not support")
+def test_the_same_figures_from_few_rows_prove_nothing(tmp_path: Path) -> None:
+    assert report_sentence.of(compared(tmp_path, 5)).endswith(
+        "it is not clearly better than any cluster's own model, and no cluster clearly gains or loses on its "
+        "own rows."
+    )
+
+
+def test_a_lower_error_is_better(tmp_path: Path) -> None:
+    sentence = report_sentence.of(compared(tmp_path, 2000, "rmse"))
+    assert sentence.endswith("chur gains on its own rows, while bern loses on its own rows.")
+
+
+def test_a_metric_without_an_interval_gets_a_matrix_and_no_verdict(tmp_path: Path) -> None:
+    page = words(compared(tmp_path, 100, "dose"))
+    assert "the report cannot say who gains" in page
+    assert "bern alone 0.600 0.700 0.500" in page
+    assert "is better" not in page
+
+
+def test_the_size_that_a_gate_declares_makes_no_interval(tmp_path: Path) -> None:
+    page = words(compared(tmp_path, TRAINED))
+    assert "the report cannot say who gains" in page
+    assert "There are no intervals for bern, chur" in page
+
+
+def test_missing_cells_have_their_reasons_and_stay_out_of_sums(tmp_path: Path) -> None:
+    own = {
+        "bern": Model(replies(100, bern=0.5, chur=0.5), {"sion": "Its owner refuses."}),
+        "sion": Model(problem="Its owner refuses."),
+    }
+    page = words(Matrix(run_of(tmp_path, replies(100, bern=0.9, chur=0.9, sion=0.1)), Rivals(own)))
+    assert "on the rows of bern and chur it is better than the own model of bern" in page
+    assert "(there is no verdict for chur and sion)" in page
+    assert "sion has no figure for the model “bern alone”. Its owner refuses." in page
+    assert "No model “sion alone”. Its owner refuses." in page
+
+
+def test_a_recall_from_two_rows_has_a_warning(tmp_path: Path) -> None:
+    def confusion(*counts: int) -> Reply:
+        names = [
+            f"confusion/{actual}/{predicted}" for actual in ("ill", "well") for predicted in ("ill", "well")
+        ]
+        metrics = dict(zip(names, counts, strict=True)) | {"accuracy": (counts[0] + counts[3]) / sum(counts)}
+        return Reply("Reported", examples=sum(counts), metrics=metrics)
+
+    evaluations = {
+        "bern": confusion(18, 5, 2, 0),
+        "chur": confusion(20, 0, 0, 0),
+        "sion": confusion(20, 1, 1, 20),
+    }
+    page = words(Matrix(run_of(tmp_path, evaluations), Rivals()))
+    assert "bern has too few evaluation rows to judge the class well (2)." in page
+    assert "chur has no evaluation row of the class well" in page
+    assert "0.000 only 2 rows" in page
+    assert "sion has" not in page
+
+
+def test_the_figures_of_release_020_are_shown_if_the_data_are_gone(tmp_path: Path) -> None:
+    run = run_of(tmp_path, replies(100, bern=0.9, chur=0.9))
+    clusters = {"bern": {"metrics": {"accuracy": 0.6}}, "chur": {"metrics": {"accuracy": 0.9}}}
+    (tmp_path / "alone.json").write_text(
+        json.dumps({"sha256": histories.SHA256, "copies": 2, "clusters": clusters})
+    )
+
+    page = words(Matrix(run, training_alone.compare(Session(), run, None, is_asked=False)))
+
+    assert "bern gains on its own rows" in page
+    assert "An earlier release of Hanse has measured this model only on the rows of its own cluster." in page

@@ -33,7 +33,7 @@ def test_summary(capsys: pytest.CaptureFixture[str]) -> None:
     summary.show(Console(width=120), outcome(), Path("here"))
     text = capsys.readouterr().out
 
-    expected = ("lab/tiny: Completed", "accuracy 0.5000", "4.0 s to the first round", "2.0 kB to the edges")
+    expected = ("lab/tiny: Completed", "accuracy 0.500", "4.0 s to the first round", "2.0 kB to the edges")
     for want in (*expected, "ab" * 32, "/runs/x/model.safetensors", "hanse ui /runs/x ", "--drill a@2"):
         assert want in text
     summary.show(Console(width=120), outcome(), Path("here"), drilled=True)

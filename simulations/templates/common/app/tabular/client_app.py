@@ -2,7 +2,9 @@
 
 import json
 from functools import cache
+from pathlib import Path
 
+import numpy as np
 from flwr.app import ConfigRecord, Context, Message, MetricRecord, RecordDict
 from flwr.clientapp import ClientApp
 
@@ -24,7 +26,7 @@ def describe(message: Message, context: Context) -> Message:
 @app.train()
 def train(message: Message, context: Context) -> Message:
     weights, columns = records.unpack(message.content["arrays"])
-    (features, targets), _ = _examples(*_source(context), json.dumps(columns))
+    features, targets = _training_examples(context, columns)
     seed = message.content["config"]["server-round"]
     update = model.train(weights, features, targets, context.run_config, seed)
     reply = {"arrays": records.pack(update, columns), "metrics": MetricRecord({"num-examples": len(targets)})}
@@ -36,6 +38,18 @@ def evaluate(message: Message, context: Context) -> Message:
     weights, columns = records.unpack(message.content["arrays"])
     _, validation = _examples(*_source(context), json.dumps(columns))
     return Message(RecordDict({"metrics": metrics.measure(weights, *validation, columns)}), reply_to=message)
+
+
+def _training_examples(context, columns):
+    """Return this edge's training rows; for the pooled model of `hanse report`, those of all edges."""
+    path, *settings = _source(context)
+    if "pooled-nodes" not in context.node_config:
+        return _examples(path, *settings, json.dumps(columns))[0]
+    nodes = json.loads(Path(context.node_config["pooled-nodes"]).read_bytes())
+    parts = [_examples(node["data"], *settings, json.dumps(columns))[0] for node in nodes]
+    features, targets = (np.concatenate(arrays) for arrays in zip(*parts, strict=True))
+    order = np.random.default_rng(0).permutation(len(targets))
+    return features[order], targets[order]
 
 
 def _source(context):

@@ -312,7 +312,8 @@ def test_a_training_that_goes_on_shows_what_was_reached_until_it_has_more() -> N
     newer = (RoundMetrics(7, "Evaluate", {"accuracy": 0.9}),)
     reads = dataclasses.replace(UP, progress=Progress(round=8, metrics=newer))
     assert (
-        scene.rendered(dataclasses.replace(started, aggregator=reads))["summary"]["metric"] == "accuracy=0.9"
+        scene.rendered(dataclasses.replace(started, aggregator=reads))["summary"]["metric"]
+        == "accuracy=0.900"
     )
 
 
@@ -587,7 +588,7 @@ def test_a_completed_training_is_listed_with_the_metric_of_its_model() -> None:
     metrics = (RoundMetrics(3, "Evaluate", {"auc": 0.9, "loss": 0.2}), *BUSY.metrics)
     progress = dataclasses.replace(BUSY, metrics=metrics, finished=finished)
     snap = dataclasses.replace(RUNNING, aggregator=dataclasses.replace(UP, progress=progress))
-    assert scene.rendered(snap)["summary"]["metric"] == "auc=0.9"
+    assert scene.rendered(snap)["summary"]["metric"] == "auc=0.900"
 
 
 def test_a_total_that_the_app_has_exceeded_is_dropped() -> None:

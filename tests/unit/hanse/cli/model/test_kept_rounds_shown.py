@@ -45,7 +45,7 @@ def test_models_are_compared_on_the_same_clusters(tmp_path: Path, is_older: bool
     text = " ".join(testing.CliRunner().invoke(root.app, command).stdout.split())
     assert "kept round 2 of 4 4 of 4" in text
     assert "Evaluate.recall 0.125, 0.875" in text
-    assert "Evaluate.accuracy 0.76 0.75" in text.partition("On the same clusters (budapest, cleveland):")[2]
+    assert "Evaluate.accuracy 0.760 0.750" in text.partition("On the same clusters (budapest, cleveland):")[2]
 
 
 def test_the_summary_draws_the_clusters_that_stayed(tmp_path: Path) -> None:

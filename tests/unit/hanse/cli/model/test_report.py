@@ -46,7 +46,7 @@ def test_a_report_is_one_file_with_the_apps_words_as_text(tmp_path: Path) -> Non
     page = (run / "report.html").read_text()
     for text in (
         "Children.\n&lt;script",
-        "zurich</th><td>0.260",
+        "<td>0.260",
         "zurich</th><td>93",
         "learning-rate: 0.3",
         "errors.csv",

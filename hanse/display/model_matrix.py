@@ -1,0 +1,196 @@
+"""Compares the federated model with each cluster's own model and with the pooled one. Pure.
+
+Each model is a row of the matrix, and each cluster's evaluation rows are a column. A cluster *gains* only if
+the interval of the difference to its own model excludes 0.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+import functools
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from federation.api import sentences
+from federation.models import app_metrics, round_history
+from federation.models.runs import Record
+from hanse.display import class_metrics, intervals
+
+NO_EVALUATION: Final = "No evaluation has arrived from it. Its owner's release may withhold all metrics."
+
+
+@dataclasses.dataclass(frozen=True)
+class Model:
+    """A model's evaluations by cluster. missing: why a cluster has none. problem: why there is no model."""
+
+    evaluations: Mapping[str, round_history.Reply] = dataclasses.field(default_factory=dict)
+    missing: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    problem: str = ""
+
+
+@dataclasses.dataclass(frozen=True)
+class Rivals:
+    """The models beside the federated one. own: by cluster. note: why all or some are missing."""
+
+    own: Mapping[str, Model] = dataclasses.field(default_factory=dict)
+    pooled: Model | None = None
+    note: str = ""
+
+
+class Verdict(enum.Enum):
+    """How the federated model compares with another. UNKNOWN: there is no interval or no direction."""
+
+    BETTER = enum.auto()
+    WORSE = enum.auto()
+    UNCLEAR = enum.auto()
+    UNKNOWN = enum.auto()
+
+
+@dataclasses.dataclass(frozen=True)
+class Gain:
+    """difference: the federated model's value less the other's."""
+
+    difference: intervals.Estimate
+    verdict: Verdict
+
+
+def clusters_of(run: Record) -> list[str]:
+    """Return the clusters that have trained or evaluated a run's model."""
+    return sorted(run.evaluations.keys() | run.examples.keys())
+
+
+@dataclasses.dataclass(frozen=True)
+class Matrix:
+    run: Record
+    rivals: Rivals
+
+    @functools.cached_property
+    def clusters(self) -> list[str]:
+        return clusters_of(self.run)
+
+    @functools.cached_property
+    def federated(self) -> Model:
+        return Model(self.run.evaluations)
+
+    @property
+    def models(self) -> list[Model]:
+        """Those that a cluster has evaluated."""
+        candidates = (self.federated, self.rivals.pooled, *self.rivals.own.values())
+        return [model for model in candidates if model and model.evaluations]
+
+    @functools.cached_property
+    def metrics(self) -> dict[str, float]:
+        """All that a cluster has reported about the federated model, each with one of its values."""
+        replies = self.run.evaluations.values()
+        return {name: value for reply in replies for name, value in reply.metrics.items()}
+
+    @functools.cached_property
+    def metric(self) -> str:
+        """The one that decides who gains; empty without an evaluation."""
+        deciding = self.run.training.deciding_metric
+        names = {*class_metrics.general(self.metrics), *({deciding} & self.metrics.keys())}
+        return intervals.telling_metric(names, app_metrics.main(names, deciding))
+
+    def estimate(self, model: Model, clusters: Sequence[str], metric: str) -> intervals.Estimate | None:
+        """Return a model's metric on the rows of these clusters; None if one has no value."""
+        if not model.evaluations.keys() >= set(clusters):
+            return None
+        return intervals.estimate(metric, [self._sample(name, model.evaluations[name]) for name in clusters])
+
+    def measured_at(self, model: Model, metric: str) -> list[str]:
+        return [name for name in self.clusters if self.estimate(model, [name], metric)]
+
+    def shared(self, metric: str) -> list[str]:
+        """Return the clusters that have measured all models. Only sums over these can be compared."""
+        columns = [set(names) for model in self.models if (names := self.measured_at(model, metric))]
+        return sorted(set.intersection(*columns)) if columns else []
+
+    def rows(self, clusters: Sequence[str]) -> int | None:
+        """Return on how many rows these clusters have evaluated; None if that is unknown."""
+        if not self.run.evaluations.keys() >= set(clusters):
+            return None
+        samples = [self._sample(name, self.run.evaluations[name]) for name in clusters]
+        return sum(sample.rows for sample in samples) if all(s.is_counted for s in samples) else None
+
+    def gain(self, other: Model, clusters: Sequence[str]) -> Gain | None:
+        """Compare the federated model with another on the rows of these clusters."""
+        ours, theirs = (self.estimate(model, clusters, self.metric) for model in (self.federated, other))
+        if ours is None or theirs is None:
+            return None
+        difference, direction = intervals.difference(ours, theirs), self.run.training.direction(self.metric)
+        if difference.limits is None or not direction.is_known:
+            return Gain(difference, Verdict.UNKNOWN)
+        low, high = difference.limits
+        if low <= 0 <= high:
+            return Gain(difference, Verdict.UNCLEAR)
+        return Gain(difference, Verdict.BETTER if (low > 0) == direction.is_maximised else Verdict.WORSE)
+
+    def gains(self, clusters: Sequence[str] | None) -> dict[str, Gain]:
+        """Return the gain over each own model. clusters: on their rows; None: on those of its owner."""
+        by_owner = {
+            name: self.gain(model, [name] if clusters is None else clusters)
+            for name, model in self.rivals.own.items()
+        }
+        return {name: gain for name, gain in by_owner.items() if gain}
+
+    def why_missing(self, model: Model, cluster: str, metric: str) -> str:
+        reply = model.evaluations.get(cluster)
+        if reply is None:
+            return model.problem or model.missing.get(cluster, NO_EVALUATION)
+        if metric in reply.metrics:
+            return f"Its {metric} is not a finite number."
+        return f"Its reply has no {metric}. Its owner's release withholds it, or the app reports none."
+
+    def class_warnings(self) -> Iterator[str]:
+        """Yield sentences about classes that a cluster lacks, as far as confusion matrices show them."""
+        counts = {name: class_metrics.counts_of(reply) for name, reply in self.run.evaluations.items()}
+        present = sorted({actual for cells in counts.values() for (actual, _), rows in cells.items() if rows})
+        for name, cells in sorted(counts.items()):
+            rows = class_metrics.rows_by_class(cells)
+            if cells and (absent := [label for label in present if not rows.get(label)]):
+                yield (
+                    f"{name} has no evaluation row of {_classes(absent)}, so its figures say nothing about "
+                    f"{'it' if len(absent) == 1 else 'them'}."
+                )
+            if rare := [label for label in present if 0 < rows.get(label, 0) < class_metrics.FEW_ROWS]:
+                listed = sentences.listed([f"{label} ({rows[label]:.0f})" for label in rare], 5)
+                yield f"{name} has too few evaluation rows to judge {_classes([listed], len(rare))}."
+            own = self.rivals.own.get(name, Model())
+            if unknown := _never_predicted(own):
+                yield f"The own model of {name} never predicts {_classes(unknown)}, at any cluster."
+
+    def _sample(self, cluster: str, reply: round_history.Reply) -> intervals.Sample:
+        """A gate that filters reports the declared size of the data set in each reply, also in those of the
+        training. That number would make the intervals too narrow.
+        """
+        examples = reply.examples or 1
+        if reply.examples and self.run.examples.get(cluster, examples) != examples:
+            return intervals.Sample(reply.metrics, examples)
+        cells = class_metrics.counts_of(reply)
+        rows, hits = (
+            sum(cells.values()),
+            sum(count for (row, column), count in cells.items() if row == column),
+        )
+        if 0 < rows < examples and abs(hits / rows - reply.metrics.get("accuracy", -1)) < 1e-3:
+            return intervals.Sample(reply.metrics, int(rows))
+        for model in () if self.run.report.get("privacy") else self.rivals.own.values():
+            unmasked = model.evaluations.get(cluster, reply).examples  # the same rows, without masks
+            if unmasked and unmasked != examples:
+                return intervals.Sample(reply.metrics, unmasked)
+        return intervals.Sample(reply.metrics, examples, is_counted=False)
+
+
+def _never_predicted(model: Model) -> list[str]:
+    """Return the classes that occur in the evaluation rows, and in none of the predictions."""
+    actual: dict[str, float] = {}
+    predicted = set()
+    for reply in model.evaluations.values():
+        for (row, column), count in class_metrics.counts_of(reply).items():
+            actual[row] = actual.get(row, 0) + count
+            predicted |= {column} if count else set()
+    return sorted(label for label, rows in actual.items() if rows and label not in predicted)
+
+
+def _classes(labels: Sequence[str], count: int = 0) -> str:
+    return f"the class{'es' if (count or len(labels)) > 1 else ''} {sentences.listed(labels, 5)}"

@@ -1,0 +1,168 @@
+"""The report's sections about the clusters: whether federating is worth it, and the metrics at each."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+from xml.etree import ElementTree as ET
+
+from federation.api import sentences
+from hanse.display import intervals, report_sentence
+from hanse.display.html_elements import Content, element, table_of
+from hanse.display.model_matrix import Gain, Matrix, Model, Verdict
+
+MAXIMUM_WARNINGS: Final = 24
+
+_VERDICTS: Final = {
+    Verdict.BETTER: ("better", "better"),
+    Verdict.WORSE: ("worse", "worse"),
+    Verdict.UNCLEAR: ("no clear difference", ""),
+    Verdict.UNKNOWN: ("no verdict", ""),
+}
+_FEDERATED: Final = "federated"
+_POOLED: Final = "pooled data"
+
+_Section = Iterator[ET.Element]
+
+
+def worth(matrix: Matrix, metrics: Sequence[str]) -> _Section:
+    """metrics: those that get a matrix."""
+    rivals = matrix.rivals
+    if len(matrix.models) > 1 and matrix.metric:
+        yield _matrix(matrix, matrix.metric)
+        yield _gains(matrix)
+        yield from _method(matrix)
+        if others := [_matrix(matrix, name) for name in metrics if name != matrix.metric]:
+            yield element("details", element("summary", "The matrices of the other metrics"), *others)
+    if (rivals.own or rivals.pooled) and (gaps := list(_gaps(matrix))):
+        yield element("h3", "What is missing, and why")
+        yield element("ul", *(element("li", text) for text in gaps))
+    if rivals.note:
+        yield element("p", rivals.note, look="note")
+
+
+def class_warnings(matrix: Matrix) -> _Section:
+    if warnings := list(matrix.class_warnings()):
+        if len(warnings) > MAXIMUM_WARNINGS:
+            warnings[MAXIMUM_WARNINGS:] = [
+                f"There are {len(warnings) - MAXIMUM_WARNINGS} more such warnings."
+            ]
+        yield element("ul", *(element("li", text) for text in warnings), look="caution")
+
+
+def by_cluster(matrix: Matrix, metrics: Sequence[str]) -> _Section:
+    if not metrics:
+        return
+    rows: list[list[Content]] = [
+        [
+            name,
+            _count(matrix.rows([name])),
+            *(_cell(matrix.estimate(matrix.federated, [name], metric)) for metric in metrics),
+        ]
+        for name in matrix.clusters
+    ]
+    yield element("p", "The federated model on each cluster's evaluation rows:")
+    yield table_of(["cluster", "rows", *metrics], rows)
+    estimates = (matrix.estimate(matrix.federated, [name], m) for name in matrix.clusters for m in metrics)
+    methods = {estimate.method for estimate in estimates if estimate and estimate.method}
+    about = f"Small figures are 95 % intervals: {'; '.join(sorted(methods))}."
+    none = "Hanse knows intervals for accuracy, for rmse or mse, and for mae beside one of these."
+    uncounted = [name for name in matrix.run.evaluations if matrix.rows([name]) is None]
+    yield element("p", about if methods else none, look="note")
+    if uncounted:
+        text = (
+            f"There are no intervals for {sentences.listed(sorted(uncounted))}, because the number of "
+            "evaluation rows is not known to differ from that of the training rows. Either the owner's gate "
+            "reports only the declared size of the data set, or the app evaluates on the rows that it trains "
+            "on. The latter would favour each cluster's own model."
+        )
+        yield element("p", text, look="note")
+
+
+def _named_models(matrix: Matrix) -> dict[str, Model]:
+    pooled = {_POOLED: matrix.rivals.pooled} if matrix.rivals.pooled else {}
+    own = {f"{name} alone": model for name, model in sorted(matrix.rivals.own.items())}
+    return {_FEDERATED: matrix.federated, **pooled, **own}
+
+
+def _matrix(matrix: Matrix, metric: str) -> ET.Element:
+    shared, direction = matrix.shared(metric), matrix.run.training.direction(metric)
+    columns = {name: [name] for name in matrix.clusters}
+    if len(shared) > 1:
+        columns = {report_sentence.rows_of(matrix, shared): shared, **columns}
+    rows: list[list[Content]] = [["rows", *(_count(matrix.rows(names)) for names in columns.values())]]
+    for label, model in _named_models(matrix).items():
+        cells = [_cell(matrix.estimate(model, names, metric)) for names in columns.values()]
+        for cell, names in zip(cells, columns.values(), strict=True):
+            if label == _FEDERATED or (len(names) == 1 and model is matrix.rivals.own.get(names[0])):
+                cell.set("class", "federated" if label == _FEDERATED else "home")
+        rows.append([label, *cells])
+    order = f", {'higher' if direction.is_maximised else 'lower'} is better" if direction.is_known else ""
+    caption = element("figcaption", f"{metric} of each model on each cluster's evaluation rows{order}")
+    return element("figure", caption, table_of(["model", *columns], rows), look="matrix")
+
+
+def _gains(matrix: Matrix) -> ET.Element:
+    shared = matrix.shared(matrix.metric)
+    everywhere = [f"on the rows of {report_sentence.rows_of(matrix, shared)}"] * (len(shared) > 1)
+    rows: list[list[Content]] = []
+    for label, model in _named_models(matrix).items():
+        if label != _FEDERATED and model.evaluations:
+            owner = [name for name, own in matrix.rivals.own.items() if own is model]
+            gains = [*(matrix.gain(model, shared) for _ in everywhere), matrix.gain(model, owner)]
+            rows.append([label, *map(_gain_cell, gains)])
+    caption = element("figcaption", f"The federated model's {matrix.metric} less that of each other model")
+    table = table_of(["compared with", *everywhere, "on that cluster's own rows"], rows)
+    return element("figure", caption, table, look="matrix")
+
+
+def _method(matrix: Matrix) -> _Section:
+    texts = [
+        "A model “alone” has the same app, settings and owners' rules as the federated one, but only that "
+        "cluster has trained it. The framed cells show it on that cluster's own rows. Each model was trained "
+        "once.",
+        "Small figures are 95 % intervals. They cover the chance in the choice of the evaluation rows. The "
+        "federated model is called better or worse only if the interval of the difference (Newcombe's "
+        "method) excludes 0. “No clear difference” does not mean that the models are equally good: there may "
+        "be too few rows.",
+    ]
+    if matrix.rivals.pooled and matrix.rivals.pooled.evaluations:
+        texts[0] += " The model of the pooled data has seen the training rows of all clusters in one place."
+    yield from (element("p", text, look="note") for text in texts)
+
+
+def _gaps(matrix: Matrix) -> Iterator[str]:
+    """Yield one sentence for each cause of empty cells."""
+    models_by_cause: dict[tuple[str, str], list[str]] = {}
+    for label, model in _named_models(matrix).items():
+        if model.problem:
+            models_by_cause.setdefault(("", model.problem), []).append(label)
+            continue
+        for cluster in matrix.clusters:
+            if matrix.estimate(model, [cluster], matrix.metric) is None:
+                cause = matrix.why_missing(model, cluster, matrix.metric)
+                models_by_cause.setdefault((cluster, cause), []).append(label)
+    for (cluster, cause), labels in models_by_cause.items():
+        models = f"model{'s' if len(labels) > 1 else ''} {sentences.listed([f'“{text}”' for text in labels])}"
+        yield f"{cluster} has no figure for the {models}. {cause}" if cluster else f"No {models}. {cause}"
+
+
+def _count(rows: int | None) -> ET.Element:
+    return element("td", f"{rows:,}" if rows else "unknown", look="note")
+
+
+def _cell(estimate: intervals.Estimate | None) -> ET.Element:
+    if estimate is None:
+        return element("td", "–")
+    return element(
+        "td", sentences.number(estimate.value), element("small", report_sentence.interval(estimate))
+    )
+
+
+def _gain_cell(gain: Gain | None) -> ET.Element:
+    if gain is None:
+        return element("td", "–")
+    word, look = _VERDICTS[gain.verdict]
+    limits = report_sentence.interval(gain.difference, is_signed=True)
+    text = report_sentence.signed(gain.difference.value) + (f" ({limits})" if limits else "")
+    return element("td", element("span", word, look=look), element("small", text))

@@ -1,0 +1,119 @@
+"""The sentence with which a report begins: what is predicted, from what, how well, and who gains. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from federation.api import sentences
+from federation.models import app_metrics, data_use, round_history
+from federation.models.runs import Record
+from hanse.display import intervals
+from hanse.display.model_matrix import Gain, Matrix, Verdict
+
+_NAMED: Final = 4
+_PREDICTS: Final = re.compile(r"predicts (.+?)(?:, ((?:one of|a number).*?))?\.?$")
+
+
+def of(matrix: Matrix) -> str:
+    """Return the sentence; an empty text for a run without a model."""
+    if not matrix.run.card:
+        return ""
+    return f"{_task(matrix.run)} {_quality(matrix)}; {_gains(matrix)}."
+
+
+def interval(estimate: intervals.Estimate, *, is_signed: bool = False) -> str:
+    """Return `0.748 to 0.861`; an empty text without an interval."""
+    return " to ".join(map(signed if is_signed else sentences.number, estimate.limits or ()))
+
+
+def signed(value: float) -> str:
+    return f"{'+' if value > 0 else ''}{sentences.number(value)}"
+
+
+def rows_of(matrix: Matrix, clusters: Sequence[str]) -> str:
+    """Return `all clusters`, or the names of some."""
+    return "all clusters" if list(clusters) == matrix.clusters else _and(clusters)
+
+
+def _task(run: Record) -> str:
+    use = data_use.of_card(run.card)
+    columns = [name for group in use.columns if group.used for name in group.names]
+    inputs = (
+        f"from {_and(columns, 'other columns')}" if columns else "from columns that the app does not name"
+    )
+    if (match := _PREDICTS.search(use.task)) is None:
+        return f"The model predicts a label that the app does not name{f', {inputs},' if columns else ','}"
+    return f"The model predicts {match[1]}{f' ({match[2]})' if match[2] else ''} {inputs},"
+
+
+def _quality(matrix: Matrix) -> str:
+    clusters = matrix.measured_at(matrix.federated, matrix.metric)
+    if estimate := matrix.estimate(matrix.federated, clusters, matrix.metric):
+        limits = f" (95 % interval {interval(estimate)})" if estimate.limits else " (without an interval)"
+        count = matrix.rows(clusters)
+        rows = f"{count:,} evaluation rows" if count else "the rows"
+        value = sentences.number(estimate.value)
+        return f"with {matrix.metric} {value}{limits} on {rows} of {rows_of(matrix, clusters)}"
+    for phase, place in (("Evaluate", "at the clusters"), ("ServerEvaluate", "on the hub")):
+        if metrics := matrix.run.kept_phases.get(phase, round_history.Phase()).metrics:
+            name = app_metrics.main(metrics, matrix.run.training.deciding_metric)
+            return f"with {name} {sentences.number(metrics[name])} (without an interval) {place}"
+    return "and no evaluation says how well"
+
+
+def _gains(matrix: Matrix) -> str:
+    shared = matrix.shared(matrix.metric)
+    at_home, everywhere = matrix.gains(None), matrix.gains(shared) if len(shared) > 1 else {}
+    if not at_home and not everywhere:
+        return "it has not been compared with the clusters' own models"
+    judged = {
+        name
+        for gains in (at_home, everywhere)
+        for name in gains
+        if gains[name].verdict is not Verdict.UNKNOWN
+    }
+    if not judged:
+        return "without intervals, the report cannot say who gains"
+    clauses = []
+    if _is_judged(everywhere):
+        same_rows = shared == matrix.measured_at(matrix.federated, matrix.metric)
+        place = "these rows" if same_rows else f"the rows of {rows_of(matrix, shared)}"
+        clauses.append(f"on {place} it is {_against_own_models(everywhere)}")
+    if _is_judged(at_home):
+        clauses.append(_at_home(at_home))
+    unjudged = [name for name in matrix.clusters if name not in judged]
+    return ", and ".join(clauses) + (f" (there is no verdict for {_and(unjudged)})" if unjudged else "")
+
+
+def _against_own_models(gains: Mapping[str, Gain]) -> str:
+    parts = [
+        f"{word} than the own model{'s' if len(names) > 1 else ''} of {_and(names)}"
+        for word, verdict in (("better", Verdict.BETTER), ("worse", Verdict.WORSE))
+        if (names := _with(gains, verdict))
+    ]
+    return ", but ".join(parts) or "not clearly better than any cluster's own model"
+
+
+def _at_home(gains: Mapping[str, Gain]) -> str:
+    parts = [
+        f"{_and(names)} {verb} on their own rows" if len(names) > 1 else f"{names[0]} {verb}s on its own rows"
+        for verb, verdict in (("gain", Verdict.BETTER), ("lose", Verdict.WORSE))
+        if (names := _with(gains, verdict))
+    ]
+    return ", while ".join(parts) or "no cluster clearly gains or loses on its own rows"
+
+
+def _is_judged(gains: Mapping[str, Gain]) -> bool:
+    return any(gain.verdict is not Verdict.UNKNOWN for gain in gains.values())
+
+
+def _with(gains: Mapping[str, Gain], verdict: Verdict) -> list[str]:
+    return [name for name, gain in gains.items() if gain.verdict is verdict]
+
+
+def _and(names: Sequence[str], others: str = "others") -> str:
+    if len(names) > _NAMED + 1:
+        return f"{', '.join(names[:_NAMED])} and {len(names) - _NAMED} {others}"
+    return " and ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))

@@ -1,0 +1,235 @@
+"""Trains each cluster's own model on a hub, and reads what all clusters have measured.
+
+Each model comes from an ordinary FederatedTraining with the run's app, so the owners' rules decide about it
+as about any other. Its purpose tells them that a cluster's own model travels to the others. The trainings
+stay on the hub until the run is deleted, and a later report reads them again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import hashlib
+import json
+from typing import Any, Final
+
+from federation.api import meta, queues, reasons, sentences
+from federation.api import training as training_api
+from federation.kube import errors
+from federation.models import stored_models, training_status
+from federation.models.runs import Record
+from federation.models.training_view import KIND, Training
+from federation.system import scratch
+from hanse.display import model_matrix
+from hanse.display.model_matrix import Model, Rivals
+from hanse.hub import downloads, submission, trainings
+from hanse.results import own_models
+from hanse.session import kube_api
+from hanse.session.errors import Error, Refused
+from hanse.session.session import Session
+
+MODEL_ANNOTATION: Final = f"{meta.GROUP}/compared-with"
+"""The SHA-256 of the federated model."""
+ABSENT_ANNOTATION: Final = f"{meta.GROUP}/absent-clusters"
+"""As JSON: the reason of each cluster without which the training went on."""
+
+_LONGEST_NAME: Final = 52
+_State = reasons.ClusterState
+_ABSENT_STATES: Final = frozenset({_State.EXCLUDED, _State.REFUSED, _State.FAILED, _State.LEFT})
+_NO_POOL: Final = "Only a simulation has a model of the pooled data."
+
+
+async def compare(
+    session: Session, run: Record, hub_namespace: str, *, starts: bool, timeout: float | None
+) -> Rivals:
+    """Return the own models of a training's clusters, or why they are missing.
+
+    starts: run the trainings that are missing or have failed, one after the other.
+    timeout: stop waiting after this many seconds. The current training continues.
+
+    Raises: Refused, KubernetesError.
+    """
+    if obstacle := own_models.obstacle(run):
+        return Rivals(note=obstacle)
+    if promises := own_models.promises(run.training.spec):
+        return Rivals(
+            note=f"All own models are missing, because this training promises {' and '.join(promises)}. A "
+            "cluster's own model would show the hub and the other clusters what that promise hides."
+        )
+    clusters = model_matrix.clusters_of(run)
+    if len(clusters) > meta.MAXIMUM_SELECTOR_VALUES:
+        return Rivals(
+            note=f"A hub compares the own models of at most {meta.MAXIMUM_SELECTOR_VALUES} clusters."
+        )
+    if starts:
+        try:
+            async with asyncio.timeout(timeout):
+                for number, trainer in enumerate(clusters, start=1):
+                    await _train(session, run, trainer, f"{number} of {len(clusters)}")
+        except TimeoutError:
+            session.note(f"stopped waiting after {timeout:g} s; the same command continues the comparison")
+    existing = {trainer: own for trainer in clusters if (own := await _existing(session, run, trainer))}
+    if not existing:
+        command = session.command("report", run.training.full_name, "--compare")
+        return Rivals(
+            note=f"There is no comparison with training alone. `{command}` asks the owners for one."
+        )
+    models = {
+        trainer: await _model(session, run, existing[trainer], trainer, hub_namespace)
+        if trainer in existing
+        else Model(problem="Its training has not been started.")
+        for trainer in clusters
+    }
+    return Rivals(models, note=_NO_POOL)
+
+
+def name_of(training: str, trainer: str) -> str:
+    name = f"{training}-alone-{trainer}"
+    if len(name) <= _LONGEST_NAME:
+        return name
+    return f"{name[: _LONGEST_NAME - 9].rstrip('-.')}-{hashlib.sha256(name.encode()).hexdigest()[:8]}"
+
+
+def manifest_of(run: Record, trainer: str) -> dict[str, Any]:
+    """Return the training of one cluster's own model. Only the clusters of the run are asked."""
+    federated, spec = run.training, own_models.spec_of(run, trainer)
+    names = {"key": meta.CLUSTER_LABEL, "operator": "In", "values": model_matrix.clusters_of(run)}
+    spec["clusters"]["selector"] = {"matchExpressions": [names]}
+    if run.app is not None:  # the ConfigMap may have got another app since
+        spec["app"] = {**spec["app"], "digest": run.card["app_digest"]}
+    addition = f"Comparison: only {trainer} trains, and the other clusters get its model to evaluate it."
+    room = training_api.MAXIMUM_PURPOSE_CHARACTERS - len(addition) - 1
+    spec["purpose"] = f"{spec.get('purpose', '')[:room]} {addition}".strip()
+    owner = {"apiVersion": meta.API_VERSION, "kind": KIND, "name": federated.name, "uid": federated.uid}
+    metadata = {
+        "name": name_of(federated.name, trainer),
+        "namespace": federated.namespace,
+        "labels": queues.labels_in(federated.resource["metadata"].get("labels")),
+        "annotations": {MODEL_ANNOTATION: run.card["sha256"]},
+        "ownerReferences": [owner],
+    }
+    return {"apiVersion": meta.API_VERSION, "kind": KIND, "metadata": metadata, "spec": spec}
+
+
+def _annotation(training: Training, key: str) -> str:
+    return str((training.resource["metadata"].get("annotations") or {}).get(key, ""))
+
+
+async def _named(session: Session, run: Record, trainer: str) -> Training | None:
+    name, namespace = name_of(run.training.name, trainer), run.training.namespace
+    resource = await kube_api.absent_is_none(session.api.get(KIND, name, namespace))
+    return None if resource is None else Training(resource)
+
+
+async def _existing(session: Session, run: Record, trainer: str) -> Training | None:
+    with contextlib.suppress(errors.Forbidden):
+        own = await _named(session, run, trainer)
+        if own and _annotation(own, MODEL_ANNOTATION) == run.card["sha256"]:
+            return own
+    return None
+
+
+async def _train(session: Session, run: Record, trainer: str, place: str) -> None:
+    own = await _named(session, run, trainer)
+    if own and not _annotation(own, MODEL_ANNOTATION):
+        raise Refused(f"there is another training {own.full_name}; delete it to compare")
+    is_current = own is not None and _annotation(own, MODEL_ANNOTATION) == run.card["sha256"]
+    if own and is_current and own.phase == "Completed":
+        return
+    if own and (own.has_ended or not is_current):
+        await _delete(session, own)
+        own = None
+    name = f"{run.training.namespace}/{name_of(run.training.name, trainer)}"
+    if own is None:
+        try:
+            await submission.apply_as_user(session, manifest_of(run, trainer))
+        except errors.KubernetesError as error:
+            if "trainOnly" not in str(error):
+                raise
+            raise Refused("this hub is too old for --compare; ask its operator to upgrade Hanse") from error
+    session.note(f"training {trainer} alone as {name} ({place})")
+    await _steer(session, name, trainer, model_matrix.clusters_of(run))
+
+
+async def _delete(session: Session, own: Training) -> None:
+    """Return when the training is gone, so that its name is free."""
+    await kube_api.existed(session.api.delete(KIND, own.name, own.namespace, uid=own.uid))
+    with contextlib.suppress(Refused):
+        async with contextlib.aclosing(trainings.changes(session, own.full_name)) as stream:
+            async for _ in stream:
+                pass
+
+
+async def _steer(session: Session, name: str, trainer: str, clusters: list[str]) -> None:
+    """Follow a training to its end. It goes on without clusters that refuse, and ends without its trainer."""
+    told: set[str] = set()
+    async with contextlib.aclosing(trainings.changes(session, name)) as stream:
+        async for own in stream:
+            if own.has_ended:
+                if own.phase == "Failed":
+                    session.note(f"{name} has failed: {training_status.message_with_errors(own.status)}")
+                return
+            before = _absent_before(own)
+            absent = before | _absent_now(own, clusters)
+            for cluster in own.clusters:
+                is_waiting = cluster["state"] == _State.WAITING or cluster["name"] in absent
+                line = f"{name}: {cluster['name']}: {cluster.get('message')}"
+                if is_waiting and cluster.get("message") and line not in told:
+                    told.add(line)
+                    session.note(line)
+            if absent != before:
+                spec = {"clusters": {"minimum": max(len(clusters) - len(absent), 1)}}
+                change = {
+                    "metadata": {"annotations": {ABSENT_ANNOTATION: json.dumps(absent, sort_keys=True)}},
+                    "spec": {"stop": True} if trainer in absent else spec,
+                }
+                await session.api.patch(KIND, own.name, own.namespace, change)
+
+
+def _absent_now(own: Training, clusters: list[str]) -> dict[str, str]:
+    """Return the reasons of clusters that will not take part. One that waits for approval or a slot may."""
+    if not own.clusters:
+        return {}
+    listed = {cluster["name"]: cluster for cluster in own.clusters}
+    gone = {"state": _State.LEFT, "reason": reasons.ClusterReason.CLUSTER_LEFT}
+    return {
+        name: str(cluster.get("reason") or cluster["state"])
+        for name in clusters
+        if (cluster := listed.get(name, gone))["state"] in _ABSENT_STATES
+        and cluster.get("reason") != reasons.ClusterReason.TOO_MANY_TRAININGS
+    }
+
+
+def _absent_before(own: Training) -> dict[str, str]:
+    with contextlib.suppress(AttributeError, ValueError):
+        return {name: str(reason) for name, reason in json.loads(_annotation(own, ABSENT_ANNOTATION)).items()}
+    return {}
+
+
+async def _model(session: Session, run: Record, own: Training, trainer: str, hub_namespace: str) -> Model:
+    absent = _absent_before(own)
+    if trainer in absent:
+        return Model(problem=f"Its cluster takes no part. {own_models.explained(absent[trainer])}")
+    if not own.has_ended:
+        waiting = [
+            f"{cluster['name']} ({cluster.get('reason')})"
+            for cluster in own.clusters
+            if cluster["state"] == _State.WAITING
+        ]
+        cause = f" It waits for {sentences.listed(waiting)}." if waiting else ""
+        return Model(problem=f"Its training {own.full_name} has not ended.{cause}")
+    if own.phase != "Completed" or not own.model:
+        reason = own_models.explained(training_status.explanation(own.status)["reason"])
+        return Model(problem=f"Its training {own.full_name} has no result. {reason}")
+    try:
+        card = await downloads.card_of(session.api, own, hub_namespace)
+    except Error as error:
+        session.note(f"{own.full_name}: {error}")
+        return Model(problem=f"The card of {own.full_name} cannot be read.")
+    return own_models.measured(run, _record(own, card), trainer, absent, examples=run.examples.get(trainer))
+
+
+def _record(own: Training, card: dict[str, Any]) -> Record:
+    with scratch.directory("alone") as place:
+        (place / stored_models.CARD).write_text(json.dumps(card), encoding="utf-8")
+        return Record(own, directory=place).with_model()

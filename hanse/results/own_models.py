@@ -1,0 +1,92 @@
+"""The trainings that make each cluster's own model, and what they have measured. Pure.
+
+Such a training repeats a run with spec.clusters.trainOnly. Simulation and hub use the same spec.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from federation.api import reasons
+from federation.models.runs import Record
+from federation.models.training_view import Training
+from hanse.display import model_matrix
+
+MAXIMUM_CLUSTERS: Final = 8
+"""The work grows with the square of the number of clusters. Beyond this, the user has to ask for it."""
+
+_NOT_REPEATED: Final = ("tracking", "suspend", "stop", "retrainPolicy")
+_CHANGED_DATA: Final = "It has another number of examples than in the run. Restore its data, or train again."
+
+
+def obstacle(run: Record) -> str:
+    """Return why a run cannot be compared; empty if it can."""
+    if run.state != "Completed":
+        return "There is no comparison with training alone, because the training has not completed."
+    if len(model_matrix.clusters_of(run)) < 2 or not run.evaluations:
+        return "A comparison with training alone needs two clusters, and an evaluation by one of them."
+    if trainer := (run.training.spec.get("clusters") or {}).get("trainOnly"):
+        return f"This is not a federated model: only {trainer} has trained it."
+    return ""
+
+
+def promises(spec: Mapping[str, Any]) -> list[str]:
+    """Return the fields that promise to hide a single cluster's model."""
+    privacy = [f"spec.privacy.{name}" for name, value in (spec.get("privacy") or {}).items() if value]
+    return privacy + ["spec.confidential"] * bool(spec.get("confidential"))
+
+
+def spec_of(run: Record, trainer: str) -> dict[str, Any]:
+    """Return the run's spec for one cluster's own model. It waits for all clusters, because all evaluate."""
+    spec = {name: value for name, value in run.training.spec.items() if name not in _NOT_REPEATED}
+    deadlines = {name: value for name, value in (spec.get("round") or {}).items() if "deadline" in name}
+    clusters = {"minimum": len(model_matrix.clusters_of(run)), "trainOnly": trainer}
+    return spec | {"clusters": clusters, "round": deadlines}
+
+
+def reasons_of(training: Training) -> dict[str, str]:
+    """Return the reason of each cluster that has one."""
+    return {cluster["name"]: cluster["reason"] for cluster in training.clusters if cluster.get("reason")}
+
+
+def explained(reason: str) -> str:
+    """Return the fixed text of a reason. A report quotes no messages, because they may quote data."""
+    for words in (reasons.ClusterReason, reasons.TrainingReason):
+        if reason in set(words):
+            return f"{reason}: {words(reason).doc}"
+    return f"The reason is {reason}." if reason.isalpha() else model_matrix.NO_EVALUATION
+
+
+def measured(
+    run: Record, own: Record, trainer: str, absent: Mapping[str, str], *, examples: int | None
+) -> model_matrix.Model:
+    """Return the evaluations of a completed training that can be compared with the run's.
+
+    absent: the reasons of clusters that took no part. examples: on how many it must have trained, if known.
+    """
+    if own.examples.keys() - {trainer}:
+        problem = "Its aggregator is too old for spec.clusters.trainOnly. Name a newer spec.server.image."
+        return model_matrix.Model(problem=problem)
+    if not own.examples and run.examples:
+        return model_matrix.Model(problem="No update of this cluster has arrived.")
+    if examples is not None and _has_own_counts(run) and own.examples.get(trainer) != examples:
+        return model_matrix.Model(problem=_CHANGED_DATA)
+    evaluations, missing = {}, {}
+    for cluster in model_matrix.clusters_of(run):
+        reply, before = own.evaluations.get(cluster), run.evaluations.get(cluster)
+        if reply is None:
+            reason = absent.get(cluster) or reasons_of(own.training).get(cluster, "")
+            missing[cluster] = explained("" if reason == reasons.ClusterReason.METRIC_MISSING else reason)
+        elif before is not None and _has_own_counts(run) and reply.examples != before.examples:
+            missing[cluster] = _CHANGED_DATA
+        else:
+            evaluations[cluster] = reply
+    return model_matrix.Model(evaluations, missing)
+
+
+def _has_own_counts(run: Record) -> bool:
+    """Whether the run has the apps' own counts. A simulation's comparison has neither masks nor the noise
+    of --private, under which a gate reports the declared size instead.
+    """
+    return not (promises(run.training.spec) or run.report.get("privacy"))
