@@ -46,7 +46,7 @@ from federation.apps import bundle, environment, tracebacks
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.flower import averages, host, kept_rounds, node_ids, noise_sources, watch
-from federation.models import round_history
+from federation.models import divergence, round_history
 from federation.runtime import port
 from federation.system import allocator, durable, failpoints
 from federation.telemetry import logs, trace_ids
@@ -363,6 +363,7 @@ class Aggregator:
         model_note = f" {choice.sentence(self._watcher.round or last)}".rstrip() or self._older_model()
         if self._watcher.first_model is not None and not self._watcher.first_model.is_used:
             model_note += " spec.model.from had no effect, because the app sent no model."
+        model_note += f" {divergence.sentence(self._progress.metrics())}".rstrip()
         if not self._watcher.ended_early:
             return final_report.of(reasons.TrainingReason.ALL_ROUNDS_DONE, _all_done(last) + model_note)
         several = choice.without_gain > 1

@@ -15,6 +15,7 @@ from typing import Any, Final
 import yaml
 
 from coordinator.tracker import model_loader
+from federation.api import sentences
 from federation.apps import lock as locks
 from federation.models import round_history
 
@@ -283,7 +284,10 @@ def read_me(card: Mapping[str, Any]) -> bytes:
         f"- SHA-256: {card.get('sha256', '')}",
     ]
     for entry in of_model or entries[-1:]:
-        values = ", ".join(f"{name} {value}" for name, value in entry["values"].items())
+        values = ", ".join(
+            f"{name} {sentences.number(None if value is None else float(value))}"
+            for name, value in entry["values"].items()
+        )
         lines.append(f"- metrics of round {entry.get('round')}: {values} ({entry.get('phase')})")
     return ("\n".join([*lines, "", "`card.json` has everything that is known about the model.", ""])).encode()
 

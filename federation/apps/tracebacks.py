@@ -7,11 +7,13 @@ absolute paths, by which `federation.api.failures` tells them apart.
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import functools
 import linecache
 import os
 import sys
+import tokenize
 import traceback
 from pathlib import Path
 
@@ -22,6 +24,8 @@ MAXIMUM_LINES = 16
 _APP_FRAMES = 4
 _EXCEPTION_LINES = 4
 _CODE_CHARACTERS = 160
+_STATEMENT_CHARACTERS = 400
+"""Of the app's innermost frame. With more, a cluster's message would not fit into its status."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -58,14 +62,20 @@ class AppCode:
         The lines leave an edge. They have no values of variables, and no text of an exception that the app
         has replaced with another one.
         """
-        frames = [
-            self._frame(frame.f_code.co_filename, line, frame.f_code.co_name)
+        places = [
+            (frame.f_code.co_filename, line, frame.f_code.co_name)
             for frame, line in traceback.walk_tb(error.__traceback__)
         ]
         if isinstance(error, SyntaxError) and str(error.filename).endswith(".py") and error.lineno:
-            frames.append(self._frame(str(error.filename), error.lineno, "<module>"))
+            places.append((str(error.filename), error.lineno, "<module>"))
+        frames = [self._frame(*place) for place in places]
         positions = [position for position, frame in enumerate(frames) if frame.is_of_app]
         del positions[1 : 1 - _APP_FRAMES]  # the entry point and the innermost frames remain
+        for position in () if isinstance(error, SyntaxError) else positions:
+            characters = _STATEMENT_CHARACTERS if position == positions[-1] else _CODE_CHARACTERS
+            if statement := _statement(*places[position][:2]):
+                code = sentences.bounded(statement, characters)
+                frames[position] = dataclasses.replace(frames[position], code=code)
         if frames and not frames[-1].is_of_app:
             positions.append(len(frames) - 1)
         lines = [line for position in positions for line in frames[position].lines()]
@@ -87,6 +97,34 @@ class AppCode:
             if root and path.is_relative_to(root):
                 return str(path.relative_to(Path(root).parent))
         return filename
+
+
+def _statement(filename: str, line: int) -> str:
+    """Return the whole statement around a line as one line, without comments; empty if it cannot be read."""
+    source, tokens = iter(linecache.getlines(filename)), list[tokenize.TokenInfo]()
+    with contextlib.suppress(SyntaxError, tokenize.TokenError):
+        for token in tokenize.generate_tokens(lambda: next(source, "")):
+            if token.type == tokenize.NEWLINE and token.start[0] >= line:
+                return _joined(tokens)
+            if token.type == tokenize.NEWLINE:
+                tokens.clear()
+            elif token.string.strip() and token.type != tokenize.COMMENT:
+                tokens.append(token)
+    return ""
+
+
+def _joined(tokens: list[tokenize.TokenInfo]) -> str:
+    """Join the lines of a statement. Each keeps its own text, from its first token to its last."""
+    if not tokens:
+        return ""
+    spans: dict[int, tuple[tokenize.TokenInfo, tokenize.TokenInfo]] = {}
+    for token in tokens:
+        spans[token.start[0]] = spans.get(token.start[0], (token, token))[0], token
+    text = ""
+    for first, last in spans.values():
+        part = " ".join(f"{last.line[first.start[1] : last.start[1]]}{last.string}".splitlines())
+        text += part if not text or text[-1] in "([{" or part[0] in ")]}." else f" {part}"
+    return text
 
 
 def _exception_lines(error: BaseException) -> list[str]:

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from federation.apps import bundle
-from federation.models import app_metrics, round_history, stored_models, training_status
+from federation.models import app_metrics, divergence, round_history, stored_models, training_status
 from federation.models.training_view import Fields, Training
 
 INTERRUPTED: Final = "Interrupted"
@@ -59,6 +59,21 @@ class Record:
         if self.report:
             return str(self.report["state"])
         return INTERRUPTED if self.has_exited and self.training.name else self.training.phase
+
+    @functools.cached_property
+    def diverged(self) -> str:
+        """A sentence about a loss that has grown without bounds; empty if none has."""
+        return divergence.in_message(self.message) or divergence.sentence(self._entries)
+
+    @property
+    def shown_state(self) -> str:
+        """The state for people: a completed run may have diverged."""
+        return divergence.WORD if self.state == "Completed" and self.diverged else self.state
+
+    @property
+    def can_be_best(self) -> bool:
+        """A diverged run can still have a good model, if it has kept that of its best round."""
+        return self.state == "Completed" and (not self.diverged or bool(self.training.deciding_metric))
 
     @property
     def message(self) -> str:
@@ -126,6 +141,7 @@ class Record:
             "training": self.training.full_name,
             "state": self.state,
             "message": self.message,
+            "divergence": self.diverged,
             "rounds": self.rounds,
             "createdAt": self.training.created_at or "",
             "metrics": dict(self.metrics),

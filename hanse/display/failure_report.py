@@ -14,6 +14,7 @@ from hanse.display import log_lines
 Entries = Sequence[Mapping[str, Any]]
 
 _EARLIER_ERRORS = 5
+_HEADLINE_CHARACTERS = 240
 
 _SUBJECTS: Mapping[str, str] = {
     reasons.ClusterReason.CLIENT_APP_FAILED: "The ClientApp failed",
@@ -50,6 +51,27 @@ def causes_in(status: Mapping[str, Any]) -> list[failures.Cause]:
     """Return the `causes` in the status of a FederatedTraining."""
     failed = conditions.get(status, reasons.TrainingCondition.FAILED)
     return causes(failed["reason"], failed["message"], status.get("clusters") or ())
+
+
+def headline(reason: str, message: str, clusters: Entries) -> str:
+    """Return the first cause of a training whose ServerApp has failed after its clients; otherwise nothing.
+
+    A ServerApp that gets no usable reply often raises, and its own sentence would name only that consequence.
+    """
+    if reason not in (reasons.TrainingReason.SERVER_APP_FAILED, reasons.TrainingReason.SERVER_APP_EXITED):
+        return ""
+    first = next((cause for cause in causes(reason, message, clusters) if cause.clusters), None)
+    if first is None:
+        return ""
+    error = ": ".join(filter(None, (first.location, next(iter(first.errors)))))
+    text = sentences.sentence(f"{title(first)}: {sentences.bounded(error, _HEADLINE_CHARACTERS)}")
+    return untrusted_text.text(f"{text} After that, the ServerApp failed too.")
+
+
+def headline_of(status: Mapping[str, Any]) -> str:
+    """Return the `headline` for the status of a FederatedTraining."""
+    failed = conditions.get(status, reasons.TrainingCondition.FAILED)
+    return headline(failed["reason"], failed["message"], status.get("clusters") or ())
 
 
 def earlier_errors(history: Iterable[str], current_causes: Sequence[failures.Cause]) -> list[str]:

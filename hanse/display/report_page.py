@@ -66,6 +66,8 @@ def _metric_names(run: Record, metrics: Mapping[str, float]) -> list[str]:
 
 def _unfinished(run: Record) -> _Section:
     status = run.training.status
+    if run.diverged:
+        yield element("p", run.diverged, look="warning")
     if (phase := training_status.phase(status)) != "Completed":
         reason = training_status.explanation(status)["reason"]
         ending = f"{phase}{f' ({reason})' if reason and phase == 'Failed' else ''}"

@@ -7,6 +7,7 @@ import logging
 import textwrap
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 from federation.api import sentences
 
@@ -21,6 +22,7 @@ class Line:
     label: str
     points: Sequence[tuple[int, float]]
     result: float
+    has_diverged: bool = False
 
 
 def draw(path: Path, title: str, metric: str, lines: Sequence[Line]) -> None:
@@ -38,6 +40,10 @@ def draw(path: Path, title: str, metric: str, lines: Sequence[Line]) -> None:
         curves.plot(
             *zip(*line.points, strict=True), marker=".", color=f"C{rank}", linewidth=width, zorder=-rank
         )
+        if _leaves_axis(line, lines):
+            place = ranking.get_yaxis_transform()
+            ranking.text(0.97, rank, sentences.number(line.result), transform=place, ha="right", va="center")
+            continue
         ranking.plot(line.result, rank, "o", color=f"C{rank}", markersize=9)
         ranking.annotate(
             sentences.number(line.result),
@@ -46,10 +52,7 @@ def draw(path: Path, title: str, metric: str, lines: Sequence[Line]) -> None:
             textcoords="offset points",
             va="center",
         )
-    values = [value for line in lines for _, value in line.points]
-    if values and 0 < 1000 * min(values) < max(values):  # one diverging run would flatten all others
-        curves.set_yscale("log")
-        ranking.set_xscale("log")
+    _scale(curves, ranking, lines)
     curves.set_xlabel("round")
     curves.xaxis.get_major_locator().set_params(integer=True)
     curves.set_title(metric, parse_math=False)
@@ -63,3 +66,24 @@ def draw(path: Path, title: str, metric: str, lines: Sequence[Line]) -> None:
     )
     figure.suptitle(title, parse_math=False)
     figure.savefig(path, dpi=110)
+
+
+def _leaves_axis(line: Line, lines: Sequence[Line]) -> bool:
+    """Whether a diverged run would flatten the curves of the others."""
+    sound = [abs(value) for other in lines if not other.has_diverged for _, value in other.points]
+    return line.has_diverged and bool(sound) and any(abs(value) > 3 * max(sound) for _, value in line.points)
+
+
+def _scale(curves: Any, ranking: Any, lines: Sequence[Line]) -> None:
+    fitting = [line for line in lines if not _leaves_axis(line, lines)]
+    values = [value for line in fitting for _, value in line.points]
+    if not values:
+        return
+    low, high = min(values), max(values)
+    if 0 < 1000 * low < high:
+        curves.set_yscale("log")
+        ranking.set_xscale("log")
+        curves.set_ylim(low / 2, high * 2)
+    elif len(fitting) < len(lines):
+        space = (high - low or abs(high) or 1) * 0.06
+        curves.set_ylim(low - space, high + space)

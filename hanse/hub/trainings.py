@@ -9,6 +9,7 @@ import difflib
 from collections.abc import AsyncGenerator, Iterator, Sequence
 
 from federation.kube import errors, object_watch
+from federation.models.runs import Record
 from federation.models.training_view import KIND, Training
 from hanse.apps import on_clusters
 from hanse.display import failure_report
@@ -91,7 +92,8 @@ async def changes(session: Session, training: str) -> AsyncGenerator[Training, N
 def ending(session: Session, training: Training) -> list[str]:
     """Return lines that say how a training ended, and what to do next."""
     name = training.full_name
-    lines = ["", f"{name}: {training.phase}" + (f": {training.message}" if training.message else "")]
+    message = failure_report.headline_of(training.status) or training.message
+    lines = ["", f"{name}: {Record(training).shown_state}" + (f": {message}" if message else "")]
     if causes := failure_report.causes_in(training.status):
         lines += [*failure_report.lines(causes), ""]
     if training.model:

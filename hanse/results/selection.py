@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from federation.api import metric_directions, sentences
+from federation.models import divergence
 from federation.models.runs import Record
 from federation.models.training_view import Training
 from hanse.display import tables
@@ -64,12 +65,12 @@ def main_metric(records: Sequence[Record]) -> str:
 
 
 def best(records: Sequence[Record], metric: str = "", *, reverse: bool = False) -> Record | None:
-    """Return the completed run with the best value. Raises: Refused if no run knows the metric."""
+    """Return the best completed run that has not diverged. Raises: Refused if no run knows the metric."""
     metric = metric or main_metric(records)
     if not metric:
         return None
     name = _column(metric, records, "metric")
-    ranked = select(records, where=["state=Completed"], sort=name, reverse=reverse)
+    ranked = [record for record in select(records, sort=name, reverse=reverse) if record.can_be_best]
     return ranked[0] if ranked and value_of(ranked[0], name) is not None else None
 
 
@@ -145,7 +146,7 @@ def value_of(record: Record, column: str) -> Any:
 
 def cell(record: Record, column: str) -> str:
     """Return a value for people. Metrics are rounded and settings are not."""
-    value = value_of(record, column)
+    value = record.shown_state if column == "state" else value_of(record, column)
     return model_cards.shown(value, is_exact=column not in record.metrics)
 
 
@@ -182,6 +183,8 @@ def _condition(text: str, records: Sequence[Record]) -> Callable[[Record], bool]
         value = value_of(record, column)
         if value is None:
             return sign == "!="
+        if column == "state" and operand.casefold() == divergence.WORD.casefold():
+            value = record.shown_state
         if sign == "~" or not _is_number(value):
             return _COMPARISONS[sign](
                 model_cards.shown(value, is_exact=True).casefold(), model_cards.shown(operand).casefold()

@@ -13,7 +13,7 @@ from typing import Any
 from rich.console import Console
 
 from federation.api import sentences
-from federation.models import app_metrics, data_use, round_history, stored_models, training_status
+from federation.models import app_metrics, data_use, divergence, round_history, stored_models, training_status
 from hanse.display import curve, failure_report
 from hanse.results import live_status, outcomes
 from hanse.simulation.local import gate_findings, scenario
@@ -70,10 +70,15 @@ def show(
     continuation: the command that continues an unfinished run.
     """
     console.print()
-    style = "bold green" if outcome.succeeded else "bold red"
-    console.print(f"{outcome.training}: {outcome.state}", style=style, highlight=False, markup=False)
-    if outcome.message:
-        console.print(outcome.message.partition("\n")[0], highlight=False, markup=False)
+    has_diverged = outcome.succeeded and bool(divergence.sentence(outcome.metrics))
+    style = "bold yellow" if has_diverged else "bold green" if outcome.succeeded else "bold red"
+    state = divergence.WORD if has_diverged else outcome.state
+    console.print(f"{outcome.training}: {state}", style=style, highlight=False, markup=False)
+    if (
+        message := failure_report.headline(outcome.reason, outcome.message, outcome.clusters)
+        or outcome.message
+    ):
+        console.print(message.partition("\n")[0], highlight=False, markup=False, emoji=False)
     for line in problems(outcome):
         console.print(line, highlight=False, markup=False, emoji=False, soft_wrap=True)
     series = curves(outcome)

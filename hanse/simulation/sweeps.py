@@ -18,11 +18,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from federation.models import app_metrics, training_status
+from federation.models import app_metrics, divergence, training_status
 from federation.models.runs import Notes, Record
 from federation.models.training_view import Training
 from federation.system import operating_system, scratch
-from hanse.display import sweep_picture, view
+from hanse.display import failure_report, sweep_picture, view
 from hanse.results import earlier_runs, records, run_notes, selection, setting_paths
 from hanse.session import suggestions
 from hanse.session.errors import Error, Interrupted, Refused
@@ -81,7 +81,7 @@ class Sweep:
         """The runs that have ended: the completed ones first, and of them the best."""
         ended = [trial.record for trial in self.trials if trial.record]
         ranked = selection.select(ended, sort=selection.main_metric(ended))
-        return sorted(ranked, key=lambda record: record.state != "Completed")
+        return sorted(ranked, key=lambda record: (record.state != "Completed", not record.can_be_best))
 
     def run(self, parallel: int | None, display: view.View) -> None:
         """Run until all trials have ended or the user interrupts. Raises: Refused, SimulationError."""
@@ -141,7 +141,8 @@ class Sweep:
         ended = sum(peer.record is not None for peer in self.trials)
         metrics = app_metrics.line({name: record.metrics[name] for name in record.main_metrics})
         result = metrics if metrics and record.state == "Completed" else record.state
-        display.note(f"{ended} of {len(self.trials)}: {trial.label}: {result}")
+        warning = " (diverged)" if record.shown_state != record.state else ""
+        display.note(f"{ended} of {len(self.trials)}: {trial.label}: {result}{warning}")
 
     def _track(self, url: str) -> None:
         directories = [record.directory for record in self.ranking if record.directory and record.rounds]
@@ -159,9 +160,11 @@ class Sweep:
         trials = {trial.record.run: trial for trial in self.trials if trial.record}
         lines = [
             sweep_picture.Line(
-                trials[record.run].label + ("" if record.state == "Completed" else f" ({record.state})"),
+                trials[record.run].label
+                + ("" if record.shown_state == "Completed" else f" ({record.shown_state})"),
                 trials[record.run].curves.get(metric, ()),
                 record.metrics[metric],
+                has_diverged=bool(record.diverged),
             )
             for record in ranking
             if metric in record.metrics
@@ -239,8 +242,14 @@ def problems(ranking: Sequence[Record]) -> Iterator[tuple[str, str]]:
         record.message: record for record in ranking if record.state not in ("Completed", "Interrupted")
     }
     for message, record in causes.items():
-        yield "failed", f"{record.notes.name}: {message}"
+        yield (
+            "failed",
+            f"{record.notes.name}: {failure_report.headline_of(record.training.status) or message}",
+        )
         yield "logs", suggestions.command("logs", shlex.quote(record.run), "--tail", "20")
+    for record in ranking:
+        if record.shown_state != record.state:
+            yield "diverged", f"{record.notes.name}: {divergence.details(record.diverged)}"
     for record in ranking:
         if record.directory and checkpoints.of_run(record.directory):
             yield "continue", suggestions.command("simulate", "--resume", shlex.quote(record.run))

@@ -92,6 +92,8 @@ def summary(entry: Entry) -> dict[str, Any]:
         "place": entry.place,
         "notes": dataclasses.asdict(entry.record.notes) if entry.place else None,
         "phase": phase or training.phase,
+        "divergence": entry.record.diverged,
+        "headline": failure_report.headline_of(training.status),
         "message": failures.for_simulation(message).partition("\n")[0] or training.message,
         "cause": next((cause.line() for cause in _causes(entry)), ""),
         "round": training.current_round,
@@ -118,6 +120,7 @@ def row(entry: Entry) -> dict[str, Any]:
     general_names = app_metrics.shown(class_metrics.general(main["values"]), deciding)
     leading = dict.fromkeys(filter(None, [app_metrics.main(main["values"], deciding), *general_names]))
     return summary(entry) | {
+        "canBeBest": entry.record.can_be_best,
         "metrics": metrics,
         "directions": directions(entry, metrics),
         "leadingMetrics": [f"{main['phase']}/{name}" for name in leading],

@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from federation.models import round_history
-from hanse.results import live_status, outcomes
+from federation.models.runs import Notes
+from hanse.results import live_status, outcomes, run_notes
 
 HOSPITALS = ("budapest", "cleveland", "long-beach", "zurich")
 EXAMPLES = dict(zip(HOSPITALS, (221, 228, 151, 93), strict=True))
@@ -132,3 +133,26 @@ def end(run: Path, count: int, kept_round: int | None = None) -> None:
     (run / outcomes.CARD_FILE).write_text(json.dumps({"examples": EXAMPLES, "app_digest": "sha256:0"}))
     report = {"state": "Completed", "message": f"All {count} rounds are done.", "rounds": count}
     (run / outcomes.REPORT_FILE).write_text(json.dumps(report))
+
+
+def swept(run: Path, losses: Sequence[float], **run_config: Any) -> None:
+    """Write a completed run of a sweep, with these losses in its rounds."""
+    end(run, len(losses))
+    entries = [
+        {"round": number, "phase": "Evaluate", "values": {"loss": loss}}
+        for number, loss in enumerate(losses, 1)
+    ]
+    append(
+        run,
+        [
+            round_history.Round(number, phases={"Evaluate": round_history.Phase(metrics={"loss": loss})})
+            for number, loss in enumerate(losses, 1)
+        ],
+    )
+    state = json.loads((run / live_status.FILE).read_text())
+    state["training"]["status"]["metrics"] = entries
+    state["training"]["spec"]["app"]["runConfig"] = run_config
+    (run / live_status.FILE).write_text(json.dumps(state))
+    report = json.loads((run / outcomes.REPORT_FILE).read_text())
+    (run / outcomes.REPORT_FILE).write_text(json.dumps(report | {"metrics": entries}))
+    run_notes.change(run, lambda _: Notes(run.name, tags=("sweep-0a1b2c",)))

@@ -14,7 +14,7 @@ import pytest
 from playwright import async_api
 from playwright.async_api import expect
 
-from federation.api import service
+from federation.api import sentences, service
 from federation.kube import client
 from federation.models import round_history
 from federation.models.runs import Notes
@@ -376,6 +376,36 @@ async def test_runs_are_sorted_filtered_named_and_compared(tmp_path: Path, tab: 
 
 
 @pytest.mark.full
+async def test_a_sweep_with_a_diverged_run(tmp_path: Path, tab: async_api.Page) -> None:
+    """Six settings with long values would make the list wider than the window."""
+    sweep = {"slow": (0.9, 0.85, 0.8), "wild": (2.0, 3e17, 4e35), "good": (0.9, 0.5, 0.3)}
+    for name, losses in sweep.items():
+        settings = {
+            f"the_{word}_of_the_local_optimiser": name * 3
+            for word in ("rate", "decay", "kind", "size", "seed", "step")
+        }
+        histories.swept(tmp_path / name, losses, **settings)
+    await tab.set_viewport_size({"width": 1440, "height": 900})
+    async with serving(tmp_path, tab) as page:
+        await tab.goto(page.address())
+        await expect(tab.locator("tr.sweep")).to_contain_text("3 runs · best loss 0.300 · 1 diverged")
+        await expect(tab.locator("tr.swept th a")).to_have_text(["good", "slow", "wild"])
+        await expect(tab.locator("tr.swept").first.locator(".best")).to_be_visible()
+        await expect(tab.locator(".state")).to_have_text(["completed", "completed", "diverged"])
+        assert await tab.locator(".scroll").evaluate("frame => frame.scrollWidth <= frame.clientWidth")
+
+        await tab.locator("tr.sweep a").click()
+        await expect(tab.locator(".curves")).to_have_attribute("data-axis", re.compile("^0.300 .* 0.900$"))
+        await expect(tab.locator(".axis")).to_contain_text("Beyond it: wild.")
+        await tab.get_by_text("Logarithmic axis").click()
+        await expect(tab.locator(".curves")).to_have_attribute("data-axis", re.compile(r"^1.000 .*e\+3\d$"))
+
+        numbers = [0, 0.8125, 0.1875, 0.00142, 1e-5, -12.345, 123.25, 1234.5, 999999.0, 4e35, -0.0]
+        script = "async (numbers) => { const words = await import('/static/words.js'); "
+        shown = await tab.evaluate(script + "return numbers.map((number) => words.value(number)); }", numbers)
+        assert shown == list(map(sentences.number, numbers))
+
+
 async def test_classes_files_and_values_under_the_cursor(tmp_path: Path, tab: async_api.Page) -> None:
     run = tmp_path / "run"
     histories.end(run, 4, kept_round=3)

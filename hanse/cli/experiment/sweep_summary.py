@@ -62,7 +62,7 @@ def _next_steps(sweep: sweeps.Sweep, picture: Path | None) -> Iterator[tuple[str
     if picture:
         yield "picture", str(picture)
     yield "next", suggestions.command("runs", "list", "--tag", sweep.tag)
-    completed = [record.run for record in ranking if record.state == "Completed"]
+    completed = [record.run for record in ranking if record.can_be_best]
     if len(completed) > 1:
         yield "or", suggestions.command("runs", "compare", *map(shlex.quote, completed[:2]))
 

@@ -47,7 +47,7 @@ export function parseFilter(text, columns) {
   const [named, unknown] = [[], []];
   const tests = [...text.matchAll(TERM)].map((match) => {
     const [name, operator, wanted] = match.slice(1).map((part) => part?.replace(/^"(.*)"$/, "$1").toLowerCase());
-    if (!operator) return (training) => [training.name, training.place, training.phase, ...Object.values(training.notes ?? {})].join(" ").toLowerCase().includes(name);
+    if (!operator) return (training) => [training.name, training.place, training.phase, words.phaseOf(training), ...Object.values(training.notes ?? {})].join(" ").toLowerCase().includes(name);
     if (!match[3]) return () => true; // it is still being typed
     if (name === "tag") return (training) => (training.notes?.tags ?? []).some((tag) => tag.toLowerCase() === wanted) !== (operator === "!=");
     const column = columns.find(({ id, label }) => [id, label].some((candidate) => candidate.toLowerCase() === name));

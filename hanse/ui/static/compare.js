@@ -23,6 +23,7 @@ export class ComparePage {
       label: () => `${words.seriesName(this.name)} of ${this.keys.length} trainings; the table has the results`,
       marks: () => this.shown.flatMap(({ changes }, index) => (changes?.marks ?? []).map((mark) => ({ ...mark, colour: colour(`line-${index % COLOURS}`) }))),
       height: 340,
+      fitsOthers: true,
     });
     this.rounds = [];
     this.shown = [];
@@ -74,6 +75,7 @@ export class ComparePage {
       colour: colour(`line-${index % COLOURS}`),
       width: 2,
       label: true,
+      hasDiverged: Boolean(this.listing.trainings[index].divergence),
     }));
   }
 
@@ -133,7 +135,8 @@ export class ComparePage {
           el(
             "tbody",
             {},
-            row("phase", trainings.map((training) => state(training.phase))),
+            row("phase", trainings.map((training) => state(words.phaseOf(training)))),
+            trainings.some(({ divergence }) => divergence) && row("divergence", trainings.map(({ divergence }) => divergence.replace(/^.*?: |; try.*$/g, "") || "–")),
             trainings.some((training) => training.notes?.tags.length) && row("tags", trainings.map(tagsOf)),
             row("rounds", trainings.map((training) => training.round)),
             this.resultRows(),

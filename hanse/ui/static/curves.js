@@ -1,6 +1,7 @@
 // Learning curves: one line for each entry, over rounds. Keys, buttons and the mouse choose rounds.
 
 import { el } from "./dom.js";
+import { Scale, outliers } from "./scales.js";
 import { value } from "./words.js";
 
 /** A colour of the style sheet, which differs in dark and light. */
@@ -12,15 +13,23 @@ const dark = matchMedia("(prefers-color-scheme: dark)");
 /**
  * A picture with lines. `lines` is a function that returns [{name, values, colour, width, label}], the last on top,
  * all as long as `rounds()`. `chosen(round)` and `picked(name)` are called when a person chooses a round or a line.
- * `marks()` returns [{round, text, colour}], which become vertical lines.
+ * `marks()` returns [{round, text, colour}], which become vertical lines. With `fitsOthers`, lines that would flatten the
+ * others leave the linear axis.
  */
 export class Curves {
-  constructor(zoom, { rounds, lines, series, chosen, picked, label, marks, height = 280 }) {
-    Object.assign(this, { zoom, rounds, lines, series, chosen, picked, label, marks, height });
+  constructor(zoom, { rounds, lines, series, chosen, picked, label, marks, height = 280, fitsOthers = false }) {
+    Object.assign(this, { zoom, rounds, lines, series, chosen, picked, label, marks, height, fitsOthers, isLogarithmic: false });
     this.frame = el("div", { class: "curves", tabindex: 0, role: "group", "aria-describedby": "keys" });
     this.readout = el("p", { class: "readout", "aria-live": "polite" });
     this.tip = el("div", { class: "tip", role: "tooltip", hidden: true });
-    this.place = el("div", { class: "plot" }, this.frame, this.readout, this.tip);
+    this.switch = el("button", { "aria-pressed": false }, "Logarithmic axis");
+    this.about = el("p", { class: "note" });
+    this.place = el("div", { class: "plot" }, this.frame, this.readout, el("div", { class: "choices axis" }, this.switch, this.about), this.tip);
+    this.switch.addEventListener("click", () => {
+      this.isLogarithmic = !this.isLogarithmic;
+      this.switch.setAttribute("aria-pressed", this.isLogarithmic);
+      this.draw(true);
+    });
     this.shape = "";
     this.frame.addEventListener("keydown", (event) => this.key(event));
     this.frame.addEventListener("click", () => this.near && this.picked?.(this.near));
@@ -37,7 +46,7 @@ export class Curves {
   /** Draw the present numbers. The zoom stays. */
   draw(anew = false) {
     const lines = this.lines();
-    const data = [this.rounds(), ...lines.map((line) => line.values)];
+    const data = [this.rounds(), ...this.positions(lines)];
     const shape = JSON.stringify(lines.map(({ name, colour, width }) => [name, colour, width]));
     if (!this.frame.clientWidth) return;
     this.frame.setAttribute("aria-label", this.label());
@@ -50,6 +59,21 @@ export class Curves {
     }
     this.look();
     this.say(this.plot.cursor.idx);
+  }
+
+  /** Choose the scale, and return where each value is. Values far outside stop near the picture, or the canvas would drop their lines. */
+  positions(lines) {
+    const outside = this.fitsOthers && !this.isLogarithmic ? outliers(lines) : [];
+    const inside = lines.filter((line) => !outside.includes(line));
+    this.scale = new Scale(inside, this.isLogarithmic);
+    this.fitted = inside.map((line) => line.values.map((number) => this.scale.position(number)));
+    const [low, high] = this.span(-Infinity, Infinity);
+    const lacksValues = this.isLogarithmic && lines.some((line) => line.values.some((number) => number !== null && number <= 0));
+    this.about.textContent = outside.length
+      ? `The axis fits the other runs. Beyond it: ${outside.map(({ name }) => name).join("; ")}.`
+      : lacksValues ? "Values of 0 or less are not drawn." : "";
+    const near = (position) => (position === null ? null : Math.min(Math.max(position, low - 50 * (high - low)), high + 50 * (high - low)));
+    return lines.map((line) => line.values.map((number) => near(this.scale.position(number))));
   }
 
   look() {
@@ -70,10 +94,15 @@ export class Curves {
       height: this.height,
       legend: { show: false },
       padding: [12, 12, 0, 0],
-      scales: { x: { time: false, auto: false }, y: { range: (u, low, high) => this.span(low, high) } },
+      scales: { x: { time: false, auto: false }, y: { range: () => this.span(...this.zoom.range) } },
       axes: [
         { ...axis, values: whole, incrs: [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10000, 100000], size: 30 },
-        { ...axis, values: (u, splits) => splits.map((split) => value(split, this.series())), size: 62 },
+        {
+          ...axis,
+          splits: (u, index, low, high) => this.scale.ticks(low, high),
+          values: (u, splits) => (this.labels = splits.map((split) => value(this.scale.value(split), this.series()))),
+          size: 72,
+        },
       ],
       series: [
         {},
@@ -95,7 +124,7 @@ export class Curves {
       },
       focus: { alpha: 1 },
       hooks: {
-        draw: [(u) => this.drawMarks(u)],
+        draw: [(u) => this.drawMarks(u), () => this.frame.setAttribute("data-axis", this.labels?.join(" ") ?? "")],
         setCursor: [(u) => this.say(u.cursor.idx)],
         setSeries: [
           (u, index) => {
@@ -147,10 +176,18 @@ export class Curves {
     return last - first <= 30 || u.data[index].filter((value) => value !== null).length < 2;
   }
 
-  span(low, high) {
-    if (low === null || high === null) return [0, 1];
-    const space = (high - low || Math.abs(high) || 1) * 0.06;
-    return [low >= 0 ? Math.max(low - space, 0) : low - space, high + space];
+  /** The range of the axis for these rounds. */
+  span(first, last) {
+    const rounds = this.rounds();
+    let [low, high] = [Infinity, -Infinity];
+    for (const positions of this.fitted) {
+      positions.forEach((position, row) => {
+        if (position === null || rounds[row] < first || rounds[row] > last) return;
+        low = Math.min(low, position);
+        high = Math.max(high, position);
+      });
+    }
+    return this.scale.range(low, high);
   }
 
   /** Say the values of a round in words, for people who see the picture and for those who do not. */

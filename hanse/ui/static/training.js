@@ -189,7 +189,7 @@ export class TrainingPage {
 
   draw() {
     const { training } = this;
-    document.title = `${titleOf(training)}: ${training.phase}`;
+    document.title = `${titleOf(training)}: ${words.phaseOf(training)}`;
     const hasRounds = this.training.series.length > 0;
     show(
       this.place,
@@ -236,8 +236,9 @@ export class TrainingPage {
     return el(
       "div",
       { class: "heading" },
-      el("h1", {}, titleOf(training), " ", state(training.phase)),
-      el("p", { class: "sentence", id: "sentence" }, training.message),
+      el("h1", {}, titleOf(training), " ", state(words.phaseOf(training))),
+      el("p", { class: "sentence", id: "sentence" }, training.headline || training.message),
+      Boolean(training.divergence) && !training.message.includes(training.divergence) && el("p", { class: "box" }, training.divergence),
       training.diverged && el("p", { class: "sentence" }, training.diverged),
       training.share < 1 && el("p", { class: "note" }, `Reading the history: ${Math.round(training.share * 100)} %`),
       el("p", { class: "facts" }, facts.filter(Boolean).join(" · ")),

@@ -4,13 +4,14 @@ import { columnsOf, isMissing, order, parseFilter } from "./columns.js";
 import { ask } from "./data.js";
 import { el, list, show } from "./dom.js";
 import { editNotes, tagsOf, titleOf } from "./notes.js";
+import { grouped, sweepOf, sweepsOf } from "./sweeps.js";
 import { state } from "./training.js";
 import * as words from "./words.js";
 
 const COMPARED_AT_ONCE = 16;
 const FACTS = [
   { id: "Training", of: titleOf, cell: nameCell },
-  { id: "Phase", of: (training) => training.phase, cell: phaseCell },
+  { id: "Phase", of: words.phaseOf, cell: phaseCell },
   { id: "Round", of: (training) => training.round, cell: ({ round, rounds }) => el("td", { class: "figure" }, rounds ? `${round} of ${rounds}` : round || "–") },
   { id: "Clusters", of: ({ clusters }) => parseInt(clusters) || 0, cell: ({ clusters }) => el("td", {}, clusters || "–") },
   { id: "Age", of: ({ createdAt }) => createdAt && -new Date(createdAt), cell: ({ createdAt }) => el("td", { class: "figure", title: words.exactly(createdAt) }, words.ago(createdAt)) },
@@ -29,6 +30,9 @@ export class TrainingsPage {
       view.filter = event.target.value;
       this.draw();
     });
+    new ResizeObserver(() => {
+      if (this.listing && this.place.querySelector(".sortable") && this.width !== this.place.clientWidth) requestAnimationFrame(() => this.draw());
+    }).observe(place);
   }
 
   async refresh() {
@@ -59,19 +63,42 @@ export class TrainingsPage {
   draw() {
     document.title = "Trainings";
     const filter = parseFilter(view.filter, [...columnsOf(this.listing), ...FACTS]);
-    const shown = this.listing.filter(filter.matches);
+    this.sweeps = sweepsOf(this.listing);
+    let shown = this.listing.filter(filter.matches);
     this.columns = [...FACTS.slice(0, 3), ...columnsOf(shown), ...FACTS.slice(3)];
     const inUse = [view.sortedBy, ...filter.named.map(({ id }) => id)];
     this.visible = this.columns.filter(({ id, isUsual }) => view.isShown.get(id) ?? (isUsual || inUse.includes(id)));
     const value = this.columns.find(({ id }) => id === view.sortedBy)?.of;
     if (value) shown.sort((left, right) => isMissing(value(left)) - isMissing(value(right)) || view.direction * order(value(left), value(right)));
+    else shown = grouped(shown, this.sweeps);
+    this.isGrouped = !value;
+    this.width = this.place.clientWidth;
     const nothing = filter.unknown.length ? `No training has a metric or setting ${filter.unknown.join(", ")}.` : "No training matches the filter.";
-    show(
-      this.place,
-      el("div", { class: "heading" }, el("h1", {}, "Trainings"), this.notes.map((note) => el("p", { class: "note box" }, note))),
-      this.bar(shown),
-      shown.length ? this.table(shown) : this.listing.length ? el("p", { class: "box", role: "status" }, nothing) : empty(),
-    );
+    // Columns that nobody has asked for give way until the table fits, the last setting first.
+    const spare = this.visible.filter((column) => !FACTS.includes(column) && !view.isShown.has(column.id) && !inUse.includes(column.id)).slice(1);
+    do {
+      show(
+        this.place,
+        el("div", { class: "heading" }, el("h1", {}, "Trainings"), this.notes.map((note) => el("p", { class: "note box" }, note))),
+        this.bar(shown),
+        shown.length ? this.table(shown) : this.listing.length ? el("p", { class: "box", role: "status" }, nothing) : empty(),
+      );
+    } while (this.isTooWide() && spare.length && this.visible.splice(this.visible.indexOf(spare.pop()), 1));
+  }
+
+  isTooWide() {
+    const frame = this.place.querySelector(".sortable")?.parentElement;
+    return Boolean(frame) && frame.scrollWidth > frame.clientWidth;
+  }
+
+  /** The row above the runs of a sweep. */
+  sweepRow(tag, runs) {
+    const { best, metric } = this.sweeps.get(tag);
+    const diverged = runs.filter((run) => words.phaseOf(run) === "Diverged").length;
+    const facts = [words.count(runs.length, "run"), best && `best ${words.seriesName(metric)} ${words.value(best.metrics[metric])}`, diverged && `${diverged} diverged`];
+    const keys = runs.slice(0, COMPARED_AT_ONCE).map(({ key }) => key);
+    const compare = runs.length > 1 && el("a", { href: link("compare", keys) }, keys.length < runs.length ? `Compare the first ${keys.length}` : "Compare");
+    return el("tr", { class: "sweep", role: "row" }, el("th", { scope: "rowgroup", colspan: this.visible.length + 1 }, tag, el("span", { class: "note" }, facts.filter(Boolean).join(" · ")), compare));
   }
 
   bar(shown) {
@@ -90,9 +117,15 @@ export class TrainingsPage {
     const tick = ({ key, name, place }) => el("td", {}, el("input", { type: "checkbox", "data-do": "choose", "data-name": key, checked: view.chosen.has(key), "aria-label": `Compare ${name} ${place}` }));
     const table = list(
       ["Compare", ...this.visible.map(({ label }) => label)],
-      shown.map((training) => [tick(training), ...this.visible.map((column) => column.cell?.(training) ?? valueCell(column, training))]),
+      shown.map((training) => [tick(training), ...this.visible.map((column) => column.cell?.(training, this) ?? valueCell(column, training))]),
     );
     table.classList.add("sortable");
+    [...table.tBodies[0].rows].forEach((row, place) => {
+      const tag = this.isGrouped && sweepOf(shown[place]);
+      if (!tag) return;
+      row.classList.add("swept");
+      if (!place || sweepOf(shown[place - 1]) !== tag) row.before(this.sweepRow(tag, shown.filter((run) => sweepOf(run) === tag)));
+    });
     this.visible.forEach(({ id, label }, place) => {
       const head = table.tHead.rows[0].cells[place + 1];
       head.replaceChildren(el("button", { class: "plain", "data-do": "sort", "data-name": id, title: `Sort by ${label}` }, label));
@@ -111,20 +144,24 @@ export class TrainingsPage {
 
 const valueCell = ({ of, isMetric }, training) => (isMetric ? el("td", { class: "figure" }, words.value(of(training))) : el("td", { class: "setting" }, setting(of(training)?.replace(/^sha256:(.{7}).*/, "$1"))));
 
-function nameCell(training) {
+function nameCell(training, { sweeps, isGrouped }) {
   const { key, place, notes } = training;
+  const sweep = sweepOf(training);
   return el(
     "th",
     { scope: "row" },
     el("a", { href: link("training", [key]) }, titleOf(training)),
-    tagsOf(training),
+    sweeps.get(sweep)?.best === training && el("span", { class: "flag best" }, "best"),
+    tagsOf(isGrouped && sweep ? { notes: { tags: notes.tags.filter((tag) => tag !== sweep) } } : training),
     el("p", { class: "why", title: place }, `${place.split("/").at(-1)} `, notes && el("button", { class: "link", "data-do": "notes", "data-name": key }, "Edit")),
     notes?.note && el("p", { class: "why brief", title: notes.note }, notes.note),
   );
 }
 
-function phaseCell({ phase, cause, message }) {
-  const explanation = cause || (words.tone(phase) === "good" ? "" : message);
+function phaseCell(training) {
+  const { cause, divergence, message } = training;
+  const phase = words.phaseOf(training);
+  const explanation = cause || divergence.replace(/^.*?: /, "") || (words.tone(phase) === "good" ? "" : message);
   return el("td", { class: explanation && "prose" }, state(phase), explanation && el("p", { class: "why brief", title: explanation }, explanation));
 }
 

@@ -65,3 +65,15 @@ def test_an_error_that_later_rounds_did_not_have_is_reported_once(tmp_path: Path
 
 def test_an_app_of_hanse_fails_without_a_traceback() -> None:
     assert failure_report.in_one_line("Too few replied.", FAILED) == f"Too few replied. bonn, kiel: {ERROR}"
+
+
+def test_the_headline_names_the_clients_error_and_not_its_consequence() -> None:
+    error = failures.message("KeyError: 'age'", ['  File "app/data.py", line 7, in load', "    row['age']"])
+    clusters = [{"name": "bern", "state": "Ready", "reason": "ClientAppFailed", "message": error}]
+    ending = "The ServerApp raised ZeroDivisionError"
+
+    assert failure_report.headline("ServerAppFailed", ending, clusters) == (
+        "The ClientApp failed at bern: app/data.py:7: KeyError: 'age'. After that, the ServerApp failed too."
+    )
+    assert not failure_report.headline("ServerAppFailed", ending, [])
+    assert not failure_report.headline("AllRoundsDone", "All 3 rounds are done.", clusters)

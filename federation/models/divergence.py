@@ -1,0 +1,71 @@
+"""Recognises a training whose loss or error has grown without bounds. Pure.
+
+Such a training still completes, and its phase stays Completed. The aggregator adds the sentence of this
+module to its message, and terminal and page say *diverged* in place of the phase.
+"""
+
+from __future__ import annotations
+
+import functools
+import math
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from federation.api import metric_directions, sentences
+from federation.models import app_metrics, training_status
+
+WORD: Final = "Diverged"
+
+GROWTH: Final = 10
+"""How many times its first value a metric must reach."""
+LATE_GROWTH: Final = 1000
+"""The same if the first rounds are unknown, as in a status. A loss near 0 can rise tenfold by chance."""
+HUGE: Final = 1e30
+"""No loss is this large, even if it began so."""
+
+_TERMS: Final = frozenset({"loss", "logloss", "mlogloss", "mse", "rmse", "mae", "error", "perplexity"})
+_BEGINNING: Final = "The training has diverged: "
+_ADVICE: Final = "; try a lower learning rate."
+_SENTENCE: Final = re.compile(f"{_BEGINNING}.*?{re.escape(_ADVICE)}")
+
+
+def sentence(entries: Sequence[training_status.Entry]) -> str:
+    """Return how a training has diverged; an empty text if it has not. entries: its metrics by round."""
+    series: dict[tuple[int, str], list[tuple[int, float]]] = {}
+    for entry in sorted(entries, key=lambda entry: entry["round"]):
+        for name in filter(_is_loss, entry["values"]):
+            value = entry["values"][name]
+            points = series.setdefault((app_metrics.phase_rank(entry["phase"]), name), [])
+            points.append((entry["round"], math.nan if value is None else float(value)))
+    for rank, name in sorted(series):
+        if rank == min(series)[0] and (course := _course(series[rank, name])):
+            return f"{_BEGINNING}{name} {course}{_ADVICE}"
+    return ""
+
+
+def in_message(message: str) -> str:
+    """Return the `sentence` in the message of a training that has ended; an empty text if it has none."""
+    return match[0] if (match := _SENTENCE.search(message)) else ""
+
+
+def details(text: str) -> str:
+    """Return a `sentence` without its beginning, for a line whose label says diverged."""
+    return text.removeprefix(_BEGINNING)
+
+
+@functools.lru_cache(app_metrics.MAXIMUM_METRICS)
+def _is_loss(name: str) -> bool:
+    direction = metric_directions.of(name)
+    is_minimised = direction.is_known and not direction.is_maximised
+    is_of_class = "/" in name or any(character.isdigit() for character in name)
+    return is_minimised and not is_of_class and not _TERMS.isdisjoint(metric_directions.terms_in(name))
+
+
+def _course(points: Sequence[tuple[int, float]]) -> str:
+    (first_round, first), (last_round, last) = points[0], points[-1]
+    end = f"{sentences.number(last)} in round {last_round}"
+    has_grown = 0 < first * (GROWTH if first_round <= 1 else LATE_GROWTH) < last
+    if has_grown or (math.isfinite(first) and not math.isfinite(last)):
+        return f"went from {sentences.number(first)} in round {first_round} to {end}"
+    return f"is {end}" if last >= HUGE else ""
