@@ -71,9 +71,10 @@ docs:  ## build the manual as a site in build/site, and check its links
 	@$(ENVIRONMENT) .venv-docs docs
 	.venv-docs/bin/mkdocs build $(ARGS)
 
-pictures: simulate  ## take the manual's pictures of hanse ui again
+pictures: simulate  ## take the manual's pictures again
 	@$(ENVIRONMENT) .venv base dev
 	$(BIN)/python -m tests.pictures
+	$(BIN)/python -m tests.report_picture
 
 promises:  ## list what Hanse promises its users, and the tests that show it
 	@$(PYTHON) tools/promises.py

@@ -39,6 +39,7 @@ nav:
       - guide/packages.md
       - guide/trainings.md
       - guide/ui.md
+      - guide/report.md
       - guide/serving.md
       - guide/experiments.md
       - guide/python.md

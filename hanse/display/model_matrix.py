@@ -154,7 +154,7 @@ class Matrix:
                     f"{'it' if len(absent) == 1 else 'them'}."
                 )
             if rare := [label for label in present if 0 < rows.get(label, 0) < class_metrics.FEW_ROWS]:
-                listed = sentences.listed([f"{label} ({rows[label]:.0f})" for label in rare], 5)
+                listed = sentences.listed([f"{label} (only {rows[label]:.0f})" for label in rare], 5)
                 yield f"{name} has too few evaluation rows to judge {_classes([listed], len(rare))}."
             own = self.rivals.own.get(name, Model())
             if unknown := _never_predicted(own):

@@ -111,7 +111,9 @@ def _gains(matrix: Matrix) -> ET.Element:
             owner = [name for name, own in matrix.rivals.own.items() if own is model]
             gains = [*(matrix.gain(model, shared) for _ in everywhere), matrix.gain(model, owner)]
             rows.append([label, *map(_gain_cell, gains)])
-    caption = element("figcaption", f"The federated model's {matrix.metric} less that of each other model")
+    caption = element(
+        "figcaption", f"How the federated model compares, with the difference in {matrix.metric}"
+    )
     table = table_of(["compared with", *everywhere, "on that cluster's own rows"], rows)
     return element("figure", caption, table, look="matrix")
 

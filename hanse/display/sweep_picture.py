@@ -42,7 +42,9 @@ def draw(path: Path, title: str, metric: str, lines: Sequence[Line]) -> None:
         )
         if _leaves_axis(line, lines):
             place = ranking.get_yaxis_transform()
-            ranking.text(0.97, rank, sentences.number(line.result), transform=place, ha="right", va="center")
+            ranking.text(
+                0.97, rank, f"{sentences.number(line.result)} →", transform=place, ha="right", va="center"
+            )
             continue
         ranking.plot(line.result, rank, "o", color=f"C{rank}", markersize=9)
         ranking.annotate(

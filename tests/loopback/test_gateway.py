@@ -130,7 +130,7 @@ async def test_a_training_from_join_to_model(hub: LocalHub) -> None:
             )
             status = await hub.until(lambda status: status["phase"] == "Running")
             assert status["summary"] == {
-                "round": "2/3", "clusters": "1/1", "metric": "accuracy=0.5", "reason": "RoundInProgress",
+                "round": "2/3", "clusters": "1/1", "metric": "accuracy=0.500", "reason": "RoundInProgress",
             }  # fmt: skip
             assert status["clusters"] == [{"name": "zurich", "state": "Training", "round": 2, "examples": 7}]
             await session.write(

@@ -46,5 +46,8 @@ def test_the_tutorial_prints_what_its_page_shows(tmp_path: Path) -> None:
     documented = without_decimals("".join(FENCED.findall(page))).splitlines()
     assert documented
     assert [line for line in documented if line not in printed] == [], shell.stdout
+    answer = " ".join(re.findall(r"^> (.*)", page, re.MULTILINE)).partition(";")[0]  # verdicts may vary
+    assert answer
+    assert without_decimals(answer) in " ".join(printed)
     (report,) = tmp_path.glob("hanse-runs/*/report.html")
     assert "confusion, zurich" in report.read_text("utf-8")

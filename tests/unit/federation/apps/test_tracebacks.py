@@ -59,7 +59,7 @@ def test_an_installed_app_is_its_package() -> None:
 
 
 def test_a_statement_of_several_lines_is_shown_whole(tmp_path: Path) -> None:
-    source = "if True:\n    ages = dict(\n        # years\n        old={}['a#ge'],  # why\n        young=1\n    )\n"
+    source = "if True:\n  ages = dict(\n    # years\n    old={}['a#ge'],  # why\n    young=1\n  )\n"
 
     (frame,) = failures.app_frames("\n".join(traceback_of(source, tmp_path)))
 

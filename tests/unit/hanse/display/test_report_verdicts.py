@@ -110,7 +110,7 @@ def test_a_recall_from_two_rows_has_a_warning(tmp_path: Path) -> None:
         "sion": confusion(20, 1, 1, 20),
     }
     page = words(Matrix(run_of(tmp_path, evaluations), Rivals()))
-    assert "bern has too few evaluation rows to judge the class well (2)." in page
+    assert "bern has too few evaluation rows to judge the class well (only 2)." in page
     assert "chur has no evaluation row of the class well" in page
     assert "0.000 only 2 rows" in page
     assert "sion has" not in page

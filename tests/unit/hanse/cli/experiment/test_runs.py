@@ -77,7 +77,7 @@ def test_commands_find_a_run_by_its_name_and_its_tags(study: None) -> None:
     assert json.loads(edited.stdout) == {"name": "Zürich only", "note": "Keep it.", "tags": ["paper"]}
     assert (listed("--tag paper"), listed("--tag draft")) == ("a", "")
     compared = [line.split() for line in command("runs compare 'Zürich only' b").stdout.splitlines()]
-    assert ["Evaluate.auc", "0.7", "0.9"] in compared
+    assert ["Evaluate.auc", "0.700", "0.900"] in compared
 
 
 def test_damaged_notes_are_not_overwritten(study: None) -> None:

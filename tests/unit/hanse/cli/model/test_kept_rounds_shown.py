@@ -55,12 +55,12 @@ def test_the_summary_draws_the_clusters_that_stayed(tmp_path: Path) -> None:
     outcome.results = str(tmp_path)
     screen = io.StringIO()
     summary.show(Console(file=screen, width=100), outcome, tmp_path)
-    for text in ("on the same 2 clusters", "0.750 │", "From round 3 without zurich.", "0.7700  (round 3)"):
+    for text in ("on the same 2 clusters", "0.750 │", "From round 3 without zurich.", "0.770  (round 3)"):
         assert text in screen.getvalue()
 
 
 def test_the_card_in_mlflow_has_the_metrics_of_the_kept_round() -> None:
-    assert b"metrics of round 2: accuracy 0.51" in mlflow_records.read_me({"round": 2, "metrics": METRICS})
+    assert b"metrics of round 2: accuracy 0.510" in mlflow_records.read_me({"round": 2, "metrics": METRICS})
 
 
 def test_a_list_is_one_cell_of_a_spreadsheet() -> None:

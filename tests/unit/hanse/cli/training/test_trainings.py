@@ -401,7 +401,7 @@ def test_a_report_is_made_of_the_stored_card(hub: ContextTerminal, tmp_path: Pat
     written = hub.hanse("report", "cardiology/hospitals")
     assert written.exit_code == 0, written.output
     page = (tmp_path / "hospitals-report.html").read_text()
-    assert all(text in page for text in ("ulm</th><td>0.750", "No comparison", "hanse apply ."))
+    assert all(text in page for text in ("<td>0.750", "comparison with training alone", "hanse apply ."))
 
 
 @pytest.mark.parametrize("command", ["watch", "trainings describe", "trainings rounds", "models describe"])
