@@ -63,7 +63,8 @@ class Record:
     @functools.cached_property
     def diverged(self) -> str:
         """A sentence about a loss that has grown without bounds; empty if none has."""
-        return divergence.in_message(self.message) or divergence.sentence(self._entries)
+        known = str(self.report.get("divergence", ""))  # of a reader that has dropped the metrics
+        return known or divergence.in_message(self.message) or divergence.sentence(self._entries)
 
     @property
     def shown_state(self) -> str:

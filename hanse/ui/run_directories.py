@@ -184,7 +184,7 @@ class _Run:
         self._polls += 1
         self._fingerprint = fingerprint
         record = records.read(self.directory)
-        report = dict(record.report)
+        report = {**record.report, "divergence": record.diverged} if record.report else {}
         metrics = report.pop("metrics", None) or []  # the list holds all runs, and needs only the last round
         if not (self.directory / round_history.FILE).exists():  # as in runs of older releases
             self._metrics = metrics
