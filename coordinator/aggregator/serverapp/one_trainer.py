@@ -22,11 +22,19 @@ class OneTrainerGrid(grid.HanseGrid):
     """The node that gets every Train message."""
 
     def push_messages(self, messages: Iterable[Message]) -> list[str]:
-        """The app expects an id for each message, so the trainer gets all of them."""
+        """The app expects an id for each message, so the trainer gets all of them.
+
+        The app's messages keep their nodes. Otherwise FedBuff would take these for idle, and send ever more.
+        """
         batch = list(messages)
-        for message in filter(_trains, batch):
+        addressed = [(message, message.metadata.dst_node_id) for message in filter(_trains, batch)]
+        for message, _ in addressed:
             message.metadata.dst_node_id = self.trainer
-        return super().push_messages(batch)
+        try:
+            return super().push_messages(batch)
+        finally:
+            for message, node in reversed(addressed):
+                message.metadata.dst_node_id = node
 
     def _exchange(self, phase: grid.Phase, timeout: float | None) -> list[Message]:
         """Send one Train message: the trainer's own, or the first if the app has not sampled it."""
