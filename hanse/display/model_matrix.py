@@ -165,7 +165,8 @@ class Matrix:
         training. That number would make the intervals too narrow.
         """
         examples = reply.examples or 1
-        if reply.examples and self.run.examples.get(cluster, examples) != examples:
+        # With Flower's older API, a card has counts of the training only if a gate has set them.
+        if reply.examples and (not self.run.examples or self.run.examples.get(cluster, examples) != examples):
             return intervals.Sample(reply.metrics, examples)
         cells = class_metrics.counts_of(reply)
         rows, hits = (

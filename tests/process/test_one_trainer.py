@@ -87,7 +87,7 @@ def test_only_one_cluster_trains(
 
     assert run.report["state"] == "Completed", run.report["message"]
     card = json.loads(Path(run.report["results"], "card.json").read_text())
-    assert list(card["examples"]) == ["b"]
+    assert list(card["examples"]) == ([] if client_app is OLDER_CLIENT else ["b"])
     evaluations = card["kept_metrics"]["Evaluate"]["clusters"]
     errors = {name: reply["metrics"]["error"] for name, reply in evaluations.items()}
     assert errors.items() <= {"a": 5, "b": 0, "c": 3}.items()
