@@ -93,6 +93,8 @@ nav:
       - reference/details/signatures.md
       - reference/details/simulations.md
       - reference/details/storage.md
+      - reference/details/tables.md
+      - reference/details/tracking.md
       - reference/details/trainings.md
   - Developers:
       - contributing.md
