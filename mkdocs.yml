@@ -81,6 +81,7 @@ nav:
       - reference/details/faults.md
       - reference/details/flower-apps.md
       - reference/details/gate.md
+      - reference/details/gitops.md
       - reference/details/installation.md
       - reference/details/joining.md
       - reference/details/masks.md
