@@ -75,6 +75,8 @@ pictures: simulate  ## take the manual's pictures again
 	@$(ENVIRONMENT) .venv base dev
 	$(BIN)/python -m tests.pictures
 	$(BIN)/python -m tests.report_picture
+	@$(ENVIRONMENT) .venv-torch torch lora xgboost
+	.venv-torch/bin/python -m tests.curve_picture
 
 promises:  ## list what Hanse promises its users, and the tests that show it
 	@$(PYTHON) tools/promises.py

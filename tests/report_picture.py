@@ -6,15 +6,11 @@ python -m tests.report_picture [REPORT]    # default: run the tutorial's command
 from __future__ import annotations
 
 import asyncio
-import os
-import re
-import subprocess
 import sys
 import tempfile
-import textwrap
 from pathlib import Path
 
-from tests.fakes import browser
+from tests.fakes import browser, tutorials
 
 ROOT = Path(__file__).resolve().parents[1]
 PICTURE = ROOT / "docs/images/report.png"
@@ -22,12 +18,8 @@ WIDTH = 1000
 
 
 def follow_tutorial(directory: Path) -> Path:
-    page = (ROOT / "docs/guide/csv-to-report.md").read_text("utf-8")
-    without_output = re.sub(r"^```.*?^```$", "", page, flags=re.MULTILINE | re.DOTALL)
-    commands = textwrap.dedent("".join(re.findall(r"^ {4}.*\n", without_output, re.MULTILINE)))
     (directory / "simulations").symlink_to(ROOT / "simulations")
-    path = f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}"
-    subprocess.run(["bash", "-e", "-c", commands], cwd=directory, env=os.environ | {"PATH": path}, check=True)
+    tutorials.follow("guide/csv-to-report.md", directory)
     (report,) = directory.glob("hanse-runs/*/report.html")
     return report
 
