@@ -43,7 +43,7 @@ def _mean_change(weights: np.ndarray, rows: np.ndarray, owners: np.ndarray, coun
     errors = np.eye(10)[classes] - errors / errors.sum(axis=1, keepdims=True)
     products = (features @ features.T) * (errors @ errors.T) * (owners[:, None] == owners)
     lengths = np.sqrt(np.bincount(owners, products.sum(axis=1)))
-    return features.T @ (errors / np.maximum(lengths, 1)[owners, None]) / count
+    return np.asarray(features.T @ (errors / np.maximum(lengths, 1)[owners, None]) / count)
 
 
 def accuracy(

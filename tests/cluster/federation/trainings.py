@@ -189,11 +189,14 @@ class Clusters:
             ]
             return outputs == ["told\n"]
 
-        for edge in edges or self.edges:
+        def wait_for(edge: str) -> None:
             eventually(
-                lambda edge=edge: is_released(edge),
-                lambda edge=edge: f"client on {edge} that can be let go, of {self.status(name)}",
+                lambda: is_released(edge),
+                lambda: f"client on {edge} that can be let go, of {self.status(name)}",
             )
+
+        for edge in edges or self.edges:
+            wait_for(edge)
 
 
 def eventually(predicate: Callable[[], Any], description: str | Callable[[], str]) -> Any:
