@@ -7,8 +7,10 @@ import contextlib
 import dataclasses
 import hashlib
 import http.server
+import json
 import os
 import threading
+import urllib.parse
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -20,6 +22,7 @@ from tests.fakes import wheels
 class Index:
     """cuts: how many of the next downloads end in the middle. login: `user:password`, if it asks for one.
 
+    speaks_json: its pages have the form of PEP 691.
     moved_to: the address of another index, to which it redirects downloads.
     logins: the header Authorization of each request.
     """
@@ -29,6 +32,7 @@ class Index:
     downloads: list[str] = dataclasses.field(default_factory=list)
     cuts: int = 0
     login: str = ""
+    speaks_json: bool = False
     moved_to: str = ""
     logins: list[str | None] = dataclasses.field(default_factory=list)
 
@@ -74,14 +78,19 @@ def running() -> Iterator[Index]:
             self._headers()
 
         def _headers(self) -> bytes:
-            _, kind, name, *_ = self.path.split("/")
+            _, kind, name, *_ = urllib.parse.urlsplit(self.path).path.split("/")  # as a proxy, it gets URLs
             links = [
                 f'<a href="/files/{file}#sha256={hashlib.sha256(content).hexdigest()}">{file}</a>'
                 for file, content in index.files.items()
                 if file.partition("-")[0] == name.replace("-", "_")
             ]
             content = index.files.get(name, b"") if kind == "files" else "\n".join(links).encode()
-            status = 200 if content else 404
+            status, form = 200 if content else 404, "text/html"
+            if index.speaks_json and kind != "files":
+                files = [
+                    {"filename": file, "url": f"../../files/{file}", "hashes": {}} for file in index.files
+                ]
+                content, form = json.dumps({"files": files}).encode(), "application/vnd.pypi.simple.v1+json"
             password = f"Basic {base64.b64encode(index.login.encode()).decode()}"
             if index.login and self.headers["Authorization"] != password:
                 status, content = 401, b""
@@ -91,7 +100,7 @@ def running() -> Iterator[Index]:
             self.send_response(status)
             if status == 302:
                 self.send_header("Location", f"http://{index.moved_to}{self.path}")
-            self.send_header("Content-Type", "text/html")
+            self.send_header("Content-Type", form)
             self.send_header("Content-Length", str(len(content)))
             self.send_header("Cache-Control", "no-store")
             self.end_headers()

@@ -106,6 +106,16 @@ def test_another_hash_a_missing_wheel_and_too_many_bytes_each_give_a_sentence(hu
     assert hub.index.downloads == []
 
 
+def test_an_index_may_answer_in_json_through_a_proxy_and_the_bytes_decide(hub: Hub) -> None:
+    hub.index.speaks_json, originals = True, hub.index.files
+    behind_a_proxy = {"url": "http://index.invalid/simple", "proxy": f"http://{hub.index.address}"}
+    hub.index.files = {name: bytes(len(content) + 1) for name, content in originals.items()}
+    with pytest.raises(index_fetch.Incomplete, match="arrived with another hash"):
+        hub.fetch(behind_a_proxy)
+    hub.index.files = originals
+    assert hub.fetch(behind_a_proxy) == {name_for(platform.machine())}
+
+
 def test_a_declared_file_is_left_to_an_upload(hub: Hub) -> None:
     table = wheels.blob(hub.place / "laptop", "table.csv", b"1,2")
     hub.lock = dataclasses.replace(hub.lock, files=(table,))

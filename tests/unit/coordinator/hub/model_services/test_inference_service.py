@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import subprocess
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from coordinator.hub.model_services import inference_service, service_objects
+from coordinator.hub.storage import package_mounts
 from federation.api import service
 from federation.runtime import pods
+from federation.serving import server_objects
 
 ROOT = Path(__file__).resolve().parents[5]
 PYTHON = ROOT / ".venv-model-clients" / "bin" / "python"
@@ -37,6 +41,29 @@ def test_kserve_runs_the_pods_of_a_model_service() -> None:
 def test_the_mode_has_the_name_that_kserve_knew_before_0_16() -> None:
     manifest = inference_service.of(plan("s3://models/hospitals/20"), SETTINGS)
     assert manifest["metadata"]["annotations"]["serving.kserve.io/deploymentMode"] == "RawDeployment"
+
+
+@pytest.mark.parametrize("uri", ["pvc://hanse-models/cardiology/hospitals/20", "s3://models/hospitals/20"])
+def test_only_the_hubs_image_writes_the_packages_and_it_sees_the_model(uri: str) -> None:
+    model = plan(uri).model.model_copy(update={"package_claim": "hanse-models"})
+    planned = dataclasses.replace(plan(uri), model=model, image="theirs")
+    pod = inference_service.of(planned, SETTINGS)["spec"]["predictor"]
+
+    def access(container: dict[str, Any], path: object) -> list[bool]:
+        return [not m["readOnly"] for m in container["volumeMounts"] if m["mountPath"] == str(path)]
+
+    *fetching, probe, building, server = *pod["initContainers"], *pod["containers"]
+    assert [container["name"] for container in fetching] == ["fetch"] * uri.startswith("s3")
+    assert [(c["image"], access(c, package_mounts.STORE)) for c in (probe, building, server)] == [
+        ("theirs", []),
+        ("hanse/coordinator", [True]),
+        ("theirs", [False]),
+    ]
+    assert access(building, server_objects.MODEL) == [False] and "kserve-hospitals" in building["command"]
+    claims = [
+        volume["persistentVolumeClaim"] for volume in pod["volumes"] if "persistentVolumeClaim" in volume
+    ]
+    assert claims == [{"claimName": "hanse-models"}]
 
 
 @pytest.mark.full
