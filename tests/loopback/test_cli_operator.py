@@ -14,6 +14,7 @@ import pty
 import subprocess
 import sys
 from collections.abc import Iterator
+from operator import methodcaller
 from typing import Any
 
 import pytest
@@ -269,6 +270,8 @@ def test_apply_asks_before_it_creates_a_namespace_but_not_in_scripts(hub: Termin
         os.close(terminal)
     run(hub, "admin", *apply, "scripted")
     assert hub.get(TRAINING, "hospitals", "scripted")
+    for name in ("harbor", "scripted"):  # the export of a later test would list them
+        hub.do(methodcaller("delete", TRAINING, "hospitals", name))
 
 
 @pytest.mark.full
