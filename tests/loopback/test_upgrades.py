@@ -14,7 +14,7 @@ from edge_agent.agent import gate_claim
 from federation.kube import client
 from federation.system import version
 from tests.cluster import labs
-from tests.fakes import apps, controlplane, earlier_releases, helm, kubectl, package_index, terminal
+from tests.fakes import apps, controlplane, earlier_releases, helm, kubectl, package_index, terminal, waiting
 from tests.fakes.earlier_releases import FIRST, ROOT, WITH_CHARTS
 from tools import releasing
 
@@ -61,6 +61,19 @@ def resource(api_version: str, kind: str, name: str, spec: dict[str, Any]) -> di
     }
 
 
+async def complete_trial(api: client.Client) -> None:
+    """Report the success of the claim's trial, because this cluster has no controller for Jobs."""
+
+    async def jobs() -> tuple[client.Object, ...]:
+        return (await api.list("Job", "hanse")).items
+
+    (trial,) = await waiting.until_answer(jobs)
+    now = trial["metadata"]["creationTimestamp"]
+    ended = [{"type": type_, "status": "True"} for type_ in ("SuccessCriteriaMet", "Complete")]
+    status = {"conditions": ended, "startTime": now, "completionTime": now, "succeeded": 1}
+    await api.patch("Job", trial["metadata"]["name"], "hanse", {"status": status}, subresource="status")
+
+
 async def attach_claim(cluster: labs.Cluster) -> None:
     """Let the agent change its Deployment, as at its first start."""
     before = pod(cluster, "edge")
@@ -74,6 +87,7 @@ async def attach_claim(cluster: labs.Cluster) -> None:
     )
     async with await client.Client.connect(cluster.kubeconfig) as api:
         attaching = asyncio.create_task(gate_claim.attach(api, "hanse", "agent", None))
+        await complete_trial(api)
         await asyncio.to_thread(
             labs.wait_for, lambda: attaching.done() or pod(cluster, "edge") != before, "the claim"
         )
