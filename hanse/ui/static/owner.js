@@ -58,7 +58,7 @@ export class OwnerPage {
       show(this.place, el("section", { class: "card failure" }, el("h1", {}, "This edge cannot be shown"), el("p", { id: "problems" }, prose(this.problem))));
       return;
     }
-    const outage = el("p", { class: "box", id: "problems", hidden: !this.problem }, prose(this.problem), " This page shows what was known before.");
+    const outage = el("p", { class: "box", id: "problems", hidden: !this.problem }, this.problem && [prose(this.problem), " This page shows what was known before."]);
     show(this.place, outage, this.view.parts(this.loaded));
   }
 }
