@@ -180,6 +180,7 @@ class Resolver:
             ) from None
 
     def _compile(self, *options: str) -> None:
+        _refuse_forced_builds(self.app)
         from_source = sorted(self.from_source)
         done = self.run_uv(
             *("pip", "compile", config.PROJECT_FILE, *options, "--python", sys.executable),
@@ -206,6 +207,29 @@ class Resolver:
 _WITHOUT_WHEEL = re.compile(r"Wheels are required for `([^`]+)`")
 _NOT_BUILT = re.compile(r"Failed to (?:download and )?build `([\w.-]+)")
 _BUILD_IT = "build a wheel with `uv build --wheel`, and name its path in [tool.uv.sources]"
+
+
+def _refuse_forced_builds(app: Path) -> None:
+    """With `no-binary`, uv ignores `--only-binary`, and runs code that nobody was told of."""
+    directories = (app.resolve(), *app.resolve().parents)
+    for file in (directory / name for directory in directories for name in ("uv.toml", config.PROJECT_FILE)):
+        try:
+            settings = tomllib.loads(file.read_text(encoding="utf-8-sig"))
+        except OSError:
+            continue
+        except ValueError as error:  # uv reads newer TOML than Python does
+            raise Unresolvable(f"{file} cannot be read ({_one_line(str(error))}); correct it") from error
+        table = settings if file.name == "uv.toml" else _table(_table(settings, "tool"), "uv")
+        for key, value in (*table.items(), *_table(table, "pip").items()):
+            if key.startswith("no-binary") and value:
+                raise Unresolvable(
+                    f"{file} sets {key}, so uv would run the code of packages; remove that setting (Hanse "
+                    "builds a package that has no wheel by itself)"
+                )
+
+
+def _table(parent: Mapping[str, Any], name: str) -> Mapping[str, Any]:
+    return table if isinstance(table := parent.get(name), dict) else {}
 
 
 def uv_program() -> str:

@@ -196,6 +196,26 @@ def test_other_source_packages_are_refused(
         locking.write(session, write_app(tmp_path, "ancient"))
 
 
+@pytest.mark.parametrize(
+    ("file", "text"),
+    [
+        ("app/pyproject.toml", '[tool.uv]\nno-binary-package = ["ancient"]'),
+        ("uv.toml", '[pip]\nno-binary = ["ancient"]'),
+    ],
+)
+def test_an_apps_settings_cannot_make_uv_run_code_unannounced(
+    tmp_path: Path, index: package_index.Index, monkeypatch: pytest.MonkeyPatch, file: str, text: str
+) -> None:
+    index.add_source("ancient")
+    monkeypatch.setenv("BUILD_LOG", str(tmp_path / "built"))
+    app = write_app(tmp_path, "ancient")
+    with (tmp_path / file).open("a") as settings:
+        settings.write(text)
+    with pytest.raises(Refused, match="sets no-binary"):
+        resolver.Resolver(app, needs.read(app)).resolve("x86_64")
+    assert not (tmp_path / "built").exists()
+
+
 def test_an_app_that_lacks_nothing_keeps_its_digest(tmp_path: Path, session: Session, notes: Notes) -> None:
     app = write_app(tmp_path, "flwr", "numpy<1", "pywin32; sys_platform == 'win32'")
     digest = bundle.pack(app).digest
