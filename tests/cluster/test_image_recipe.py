@@ -20,7 +20,7 @@ from hanse.lab.images.targets import ENVIRONMENT
 
 pytestmark = pytest.mark.full
 
-MANUAL = Path(__file__).parents[2] / "docs" / "guide" / "packages.md"
+MANUAL = Path(__file__).parents[2] / "docs" / "reference" / "details" / "packages.md"
 CACHE = cache.directory(os.environ) / "tests"
 TOOLS = [releases.HostTools(name, (name,)) for name in ("buildah", "mmdebstrap")]
 
