@@ -100,7 +100,7 @@ def placeholders_to_mark(job: Object, pods: Sequence[Object]) -> list[str]:
     These pods only hold quota, and no kubelet ever sees them. Kueue evicts a Job whose pods do not become
     ready (`waitForPodsReady`, by default after 30 minutes since version 0.19).
     """
-    if not _is_reservation(job):
+    if not (is_submitted(job) and _is_reservation(job)):
         return []
     return [
         pod["metadata"]["name"]
