@@ -30,9 +30,10 @@ from hanse.simulation.rehearsal.__main__ import Federation
 
 def main(study, scratch):
     federation = Federation(scenario.read(study), scratch)
-    models = [federation.train(3.0).content["arrays"] for _ in range(10)]
-    lists = [{name: array.numpy().tolist() for name, array in model.items()} for model in models]
-    (scratch / "models.json").write_text(json.dumps(lists))
+    for run in range(10):
+        model = federation.train(3.0).content["arrays"]
+        lists = {name: array.numpy().tolist() for name, array in model.items()}
+        (scratch / f"model-{run}.json").write_text(json.dumps(lists))
 
 main(*map(pathlib.Path, sys.argv[1:3]))
 """
@@ -175,7 +176,8 @@ def test_four_edges_learn_digits_at_epsilon_3(tmp_path: Path) -> None:
 
     middles, spreads = np.array([columns["numbers"][name] for name in names]).T
     accuracies = []
-    for model in json.loads((tmp_path / "scratch/models.json").read_text()):
+    for run in range(10):
+        model = json.loads((tmp_path / f"scratch/model-{run}.json").read_text())
         scores = (test[:, :64] - middles) / spreads @ np.array(model["weight"])[:, ::2].T + model["bias"]
         accuracies.append(float(np.mean(scores.argmax(axis=1) == test[:, 64])))
     print(f"accuracies: {accuracies}")
