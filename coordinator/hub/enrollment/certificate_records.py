@@ -54,8 +54,12 @@ def own_keys(record: Mapping[str, Any]) -> list[str]:
 
 
 def knows(record: Mapping[str, Any], key_sha256: str) -> bool:
-    """Whether the holder of this key gets a certificate without a token."""
-    return key_sha256 == record.get("keySha256") or key_sha256 in own_keys(record)
+    """Whether the holder of this key gets a certificate without a token.
+
+    The key before the newest counts only after a leak. Otherwise a renewal would not end a stolen key's use.
+    """
+    keys = own_keys(record) if "revokedAt" in record else own_keys(record)[:1]
+    return key_sha256 == record.get("keySha256") or key_sha256 in keys
 
 
 def is_proven(record: Mapping[str, Any]) -> bool:
