@@ -74,11 +74,9 @@ def test_errors_of_clients_come_before_the_exception_that_they_cause_at_the_hub(
     traceback = ('  File "ward/server.py", line 3, in main', "    reply.content", "ValueError: no content")
     status = status_with(final_report.of("ServerAppFailed", "The ServerApp raised ValueError.", traceback))
 
-    errors = [
-        line
-        for line in trainings.ending(Session(), Training({"metadata": {"name": "ward"}, "status": status}))
-        if "Error: " in line
-    ]
+    training = Training({"metadata": {"name": "ward"}, "status": status})
+    headline, *errors = (line for line in trainings.ending(Session(), training) if "Error: " in line)
+    assert "The ClientApp failed at bonn, kiel: ward/task.py:9: KeyError: 'age'." in headline
     assert errors == ["  KeyError: 'age'", "  ValueError: no content"]
 
 
