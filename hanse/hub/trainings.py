@@ -9,7 +9,6 @@ import difflib
 from collections.abc import AsyncGenerator, Iterator, Sequence
 
 from federation.kube import errors, object_watch
-from federation.models.runs import Record
 from federation.models.training_view import KIND, Training
 from hanse.apps import on_clusters
 from hanse.display import failure_report
@@ -91,6 +90,8 @@ async def changes(session: Session, training: str) -> AsyncGenerator[Training, N
 
 def ending(session: Session, training: Training) -> list[str]:
     """Return lines that say how a training ended, and what to do next."""
+    from federation.models.runs import Record  # it imports numpy, which a list of trainings does not need
+
     name = training.full_name
     message = failure_report.headline_of(training.status) or training.message
     lines = ["", f"{name}: {Record(training).shown_state}" + (f": {message}" if message else "")]
