@@ -28,7 +28,7 @@ from federation.runtime import port
 from federation.system import tasks
 from federation.trust import certificates, tls
 from federation.wire import denials, hanse_pb2, protocol
-from tests.fakes import agent_link, controlplane, kubernetes_edge
+from tests.fakes import agent_link, controlplane, kubernetes_edge, waiting
 from tests.fakes.kubernetes_edge import CLIENTS, Agent, Cluster, container
 
 cluster = kubernetes_edge.cluster
@@ -383,13 +383,18 @@ async def test_an_evicted_agent_tells_the_hub(cluster: Cluster, agent: Agent) ->
 
 
 async def test_a_duplicate_ends_its_clients_and_keeps_their_state(cluster: Cluster, agent: Agent) -> None:
+    async def is_client_ending() -> bool:
+        """The pod may be gone before the test looks."""
+        remaining = (await cluster.api.list("Pod", cluster.namespace)).items
+        return all("deletionTimestamp" in pod["metadata"] for pod in remaining)
+
     async with agent.working():
         await client_runs(cluster, agent)
         refusal = denials.denial(denials.Reason.DUPLICATE_AGENT, cluster="zurich")
         goodbye = hanse_pb2.Goodbye(reason=refusal.reason, message=refusal.message, may_return=True)
         agent.hub.to_say.put_nowait(hanse_pb2.HubMessage(goodbye=goodbye))
         assert refusal.message in (await cluster.condition("EdgeDataset", "Connected", "False"))["message"]
-        await cluster.until("Pod", lambda pod: pod["metadata"].get("deletionTimestamp"))
+        await waiting.until_answer(is_client_ending)
         (claim,) = (await cluster.api.list("PersistentVolumeClaim", cluster.namespace)).items
         assert "deletionTimestamp" not in claim["metadata"]
 

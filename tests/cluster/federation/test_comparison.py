@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -47,7 +48,7 @@ def test_owners_rules_govern_the_comparison(clusters: Clusters, tmp_path: Path) 
     clusters.train(NAME, client_app=test_report.CLIENT_APP, run_config={"wait-for": 2})
     assert clusters.until(NAME, trainings.over)["phase"] == "Completed"
 
-    assert "--compare` asks the owners for one" in report(clusters, tmp_path / "plain.html")
+    assert re.search(r"--compare .*` asks the owners for one", report(clusters, tmp_path / "plain.html"))
     page = report(clusters, tmp_path / "compared.html", "--compare", "--timeout", "6m")
 
     print(page)

@@ -19,7 +19,8 @@ def test_the_command_prints_manifests() -> None:
     part = testing.CliRunner().invoke(root.app, [*command, "--label", "region=europe", "--only-invitation"])
     assert full_result.exit_code == part.exit_code == 0
     kinds = [manifest["kind"] for manifest in fast_yaml.load_all(full_result.stdout)]
-    assert kinds[0] == "ServiceAccount" and kinds[-1] == "Deployment"
+    assert kinds[0] == "ServiceAccount"
+    assert kinds[-3:] == ["Deployment", "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"]
     invitations = list(fast_yaml.load_all(part.stdout))
     assert [manifest["kind"] for manifest in invitations] == ["NetworkPolicy", "ConfigMap", "Secret"]
     assert json.loads(invitations[1]["data"]["config.json"])["labels"] == {"region": "europe"}
