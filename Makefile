@@ -33,7 +33,7 @@ simulate:  ## run the example, four hospitals, on this machine (ARGS='--edges 6'
 	@$(ENVIRONMENT) .venv base
 	@$(BIN)/hanse simulate simulations/hospitals $(ARGS)
 
-test:  ## run the tests that every change must pass (about ten minutes), also on real API servers and clusters
+test:  ## run the tests that every change must pass (20 to 30 minutes), also on real API servers and clusters
 	@$(ENVIRONMENT) .venv base dev
 	@$(ENVIRONMENT) .venv-s3-server s3-server
 	@$(BIN)/python tools/run_tests.py --clusters "$(CLUSTERS)" $(ARGS)
