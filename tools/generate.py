@@ -1,9 +1,9 @@
 """Write the generated files, or check that they are current.
 
-gRPC stubs from federation/wire/hanse.proto, CRDs from federation/api, docs/reference from the code that each
-page describes, charts from manifests, alerts and a dashboard from the metrics, the example's packed app from
-simulations/hospitals. The check runs the same generators on a copy in a temporary directory and compares, so
-it does not change the working tree. In CI it also requires a clean git tree.
+gRPC stubs from federation/wire/hanse.proto, CRDs and parsed rules from federation/api, docs/reference from the
+code that each page describes, charts from manifests, alerts and a dashboard from the metrics, the example's
+packed app from simulations/hospitals. The check runs the same generators on a copy in a temporary directory
+and compares, so it does not change the working tree. In CI it also requires a clean git tree.
 """
 
 from __future__ import annotations
@@ -22,12 +22,14 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 
 STUBS = "federation/wire/hanse.proto"
+RULE_TREES = "federation/api/rule_trees.json"
 GENERATORS = (
     [
         sys.executable, "-m", "grpc_tools.protoc", "-I.",
         "--python_out=.", "--pyi_out=.", "--grpc_python_out=.", STUBS,
     ],
     [sys.executable, "-m", "federation.api.crds", "--output", "crds"],
+    [sys.executable, str(ROOT / "tools/rule_trees.py"), RULE_TREES],
     [sys.executable, str(ROOT / "tools/reference.py"), "docs/reference"],
     [sys.executable, str(ROOT / "tools/charts.py"), "charts"],
     [sys.executable, str(ROOT / "tools/monitoring.py"), "manifests/monitoring"],
@@ -72,6 +74,7 @@ NEEDED = (
 MADE = (
     "federation/wire/hanse_pb2*",
     "crds/*.yaml",
+    RULE_TREES,
     "docs/reference/*.md",
     "charts/**/*",
     "manifests/monitoring/*",

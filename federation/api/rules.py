@@ -16,6 +16,8 @@ from celpy.adapter import json_to_cel
 from celpy.celparser import CELParseError
 from celpy.evaluation import CELEvalError
 
+from federation.api import rule_trees
+
 _OLD_SELF = re.compile(r"\boldSelf\b")
 
 
@@ -34,6 +36,7 @@ def program(rule: str) -> celpy.Runner:
 
     Raises: InvalidRule if it is not valid CEL.
     """
+    rule_trees.use()
     environment = celpy.Environment()
     try:
         return environment.program(environment.compile(rule))

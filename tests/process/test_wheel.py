@@ -46,6 +46,13 @@ def test_it_has_every_file_that_an_image_needs(wheel: Path) -> None:
     assert {(bundled.INSTALLED_AT / path).as_posix() for path in bundled.files()} <= names
 
 
+def test_an_image_has_every_file_that_its_programs_may_read(wheel: Path) -> None:
+    for_labs = ("hanse/lab/binaries/", f"{bundled.INSTALLED_AT.as_posix()}/{bundled.REQUIREMENTS.name}/")
+    names = {name for name in zipfile.ZipFile(wheel).namelist() if not name.startswith(for_labs)}
+    lacking = names - {path.as_posix() for path in source.files()}
+    assert {name for name in lacking if ".dist-info/" not in name} == set()
+
+
 @pytest.fixture(scope="module")
 def environment(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return wheels.install(wheel, tmp_path_factory.mktemp("environment"))

@@ -14,7 +14,9 @@ from pathlib import Path
 from federation.system.version import VERSION
 from hanse.session import bundled, name_clashes
 
-_KINDS = frozenset({".css", ".html", ".js", ".proto", ".py", ".pyi", ".rego", ".svg", ".toml", ".typed"})
+_KINDS = frozenset(
+    {".css", ".html", ".js", ".json", ".proto", ".py", ".pyi", ".rego", ".svg", ".toml", ".typed"}
+)
 _LEFT_OUT = frozenset({"__pycache__", "binaries", bundled.INSTALLED_AT.name})
 
 _LAUNCHER = """#!{python} -P
