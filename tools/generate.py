@@ -1,9 +1,9 @@
 """Write the generated files, or check that they are current.
 
-gRPC stubs from federation/wire/hanse.proto, CRDs and parsed rules from federation/api, docs/reference from the
-code that each page describes, charts from manifests, alerts and a dashboard from the metrics, the example's
-packed app from simulations/hospitals. The check runs the same generators on a copy in a temporary directory
-and compares, so it does not change the working tree. In CI it also requires a clean git tree.
+gRPC stubs from federation/wire/hanse.proto, CRDs and parsed rules from federation/api, docs/reference from
+the code that each page describes, charts from manifests, alerts and a dashboard from the metrics, the
+example's packed app from simulations/hospitals. The check runs the same generators on a copy in a temporary
+directory and compares, so it does not change the working tree. In CI it also requires a clean git tree.
 """
 
 from __future__ import annotations

@@ -33,6 +33,11 @@ def names(image: str) -> frozenset[str]:
     return frozenset({image, full, *(name for name in shorter if full_name(name) == full)})
 
 
+def tag_of(image: str) -> str:
+    """Return the image's tag; empty if it has none. A registry's port is no tag."""
+    return image.partition("@")[0].rpartition("/")[2].partition(":")[2]
+
+
 def full_name(image: str) -> str:
     """Return the image's name with its registry and full path.
 

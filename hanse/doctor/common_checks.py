@@ -14,6 +14,7 @@ from datetime import UTC, datetime
 from cryptography import x509
 
 from federation.api import conditions
+from federation.api import images as image_names
 from federation.kube import errors, kinds, stores
 from federation.runtime import jobs
 from federation.runtime import pods as workload_pods
@@ -40,7 +41,8 @@ async def versions(installation: Installation) -> Findings:
     if running == version.version():
         yield findings.ok(f"Hanse {running} on Kubernetes {kubernetes}")
     elif requirements.of_earlier_release(running, installation.side.name):
-        yield findings.ok(f"Hanse {running} on Kubernetes {kubernetes}; it can upgrade to {version.VERSION}")
+        upgrade = f"{version.VERSION} supports an upgrade from this version"
+        yield findings.ok(f"Hanse {running} on Kubernetes {kubernetes}; {upgrade}")
     else:
         yield findings.warning(
             f"the {installation.side.program} is {running}, and this command is {version.version()}",
@@ -54,7 +56,7 @@ async def needs(installation: Installation) -> requirements.Requirements:
         try:
             installed = (await probes.program(installation))["version"]
         except (findings.NotChecked, errors.Forbidden):
-            installed = installation.pod_spec["containers"][0]["image"].partition("@")[0].rpartition(":")[2]
+            installed = image_names.tag_of(installation.pod_spec["containers"][0]["image"])
         # (0, 0): the tag is no version
         if findings.minor_version(installed) in (findings.minor_version(version.VERSION), (0, 0)):
             installation.needs = installation.side.requirements_in(bundled.ROOT)

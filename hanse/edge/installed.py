@@ -11,6 +11,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+from federation.api import images
 from federation.kube import client
 from federation.trust import certificates
 from federation.wire import proxies
@@ -109,7 +110,7 @@ def _registry(agent: client.Object | None) -> str | None:
 
 def _version(agent: client.Object | None) -> str:
     image = "" if agent is None else str(agent["spec"]["template"]["spec"]["containers"][0].get("image"))
-    return image.partition("@")[0].rpartition("/")[2].partition(":")[2]
+    return images.tag_of(image)
 
 
 def _lacks_proxy_mount(agent: client.Object | None) -> bool:

@@ -8,7 +8,7 @@ import errno
 import re
 import shutil
 import stat
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from federation.apps import config as app_config
@@ -178,7 +178,7 @@ def _make_for(app: Path, directory: Path, name: str, edges: Sequence[str]) -> No
     """Copy an app, and write a training and edges for it. Raises: AppError, OSError."""
     app_config.client_app(app_config.load(app))
     _copy(app, directory / "app", frozenset({directory.resolve()}))
-    _write_manifests(directory, _TRAINING.format(name=name, run_config=_NO_OVERRIDES), edges)
+    _write_manifests(directory, _TRAINING.format(name=name, run_config=_NO_OVERRIDES), _plain_sites(edges))
 
 
 def _make_from(
@@ -190,9 +190,11 @@ def _make_from(
     settings = (partition.label, ",".join(partition.ignored), partition.task) if partition else ()
     run_config = templates.run_config(*settings)
     training = _TRAINING.format(name=name, run_config=run_config) + template.further_spec
-    _write_manifests(directory, training, list(partition.rows) if partition else templates.EDGES)
-    for edge in () if partition else templates.EDGES:
-        (directory / "edges" / edge / "data" / "data.csv").write_text(templates.example_table(edge), "utf-8")
+    _write_manifests(
+        directory, training, _plain_sites(list(partition.rows) if partition else templates.EDGES)
+    )
+    if partition is None:
+        _write_example_tables(directory)
 
 
 def _create_for_images(
@@ -208,7 +210,7 @@ def _create_for_images(
             _copy(source, directory, frozenset({directory.resolve()}))
             templates.add_confusion(directory / "app")
             training = _TRAINING.format(name=name, run_config=templates.IMAGES_RUN_CONFIG)
-            _write_manifests(directory, training, edges)
+            _write_manifests(directory, training, _plain_sites(edges))
         else:
             _make_for(app, directory, name, edges)
         places = [directory / "edges" / edge / "data" for edge in edges]
@@ -223,22 +225,29 @@ def _make_trainer(directory: Path, name: str, partition: table_parts.Partition |
     _copy(private_template.SOURCE, directory, frozenset({directory.resolve()}))
     task = partition.task if partition else ""
     training = _TRAINING.format(name=name, run_config=private_template.run_config(task)) + templates.TEST_SET
-    (directory / "training.yaml").write_text(training, "utf-8")
     rows = partition.rows if partition else dict.fromkeys(templates.EDGES, templates.EXAMPLE_ROWS)
-    for edge, count in rows.items():
-        data = directory / "edges" / edge / "data"
-        data.mkdir(parents=True)
-        (data.parent / "site.yaml").write_text(private_template.edge_manifests(count, task), "utf-8")
-        if partition is None:
-            (data / "data.csv").write_text(templates.example_table(edge), "utf-8")
+    sites = {edge: private_template.edge_manifests(count, task) for edge, count in rows.items()}
+    _write_manifests(directory, training, sites)
+    if partition is None:
+        _write_example_tables(directory)
 
 
-def _write_manifests(directory: Path, training: str, edges: Sequence[str]) -> None:
+def _plain_sites(edges: Sequence[str]) -> dict[str, str]:
+    return {edge: _EDGE.format(number=number, edges=len(edges)) for number, edge in enumerate(edges)}
+
+
+def _write_manifests(directory: Path, training: str, sites: Mapping[str, str]) -> None:
+    """sites: the manifests of each edge, by its name."""
     (directory / "training.yaml").write_text(training, "utf-8")
-    for number, edge in enumerate(edges):
+    for edge, manifests in sites.items():
         data = directory / "edges" / edge / "data"
         data.mkdir(parents=True)
-        (data.parent / "site.yaml").write_text(_EDGE.format(number=number, edges=len(edges)), "utf-8")
+        (data.parent / "site.yaml").write_text(manifests, "utf-8")
+
+
+def _write_example_tables(directory: Path) -> None:
+    for edge in templates.EDGES:
+        (directory / "edges" / edge / "data" / "data.csv").write_text(templates.example_table(edge), "utf-8")
 
 
 def _copy(source: Path, target: Path, skipped: frozenset[Path]) -> None:

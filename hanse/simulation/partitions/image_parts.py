@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import shutil
+import unicodedata
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -14,7 +15,7 @@ from hanse.simulation.partitions import schemes
 
 SUFFIXES = (".bmp", ".gif", ".jpeg", ".jpg", ".png", ".tif", ".tiff", ".webp")
 MAX_FILES = 1_000_000
-_SIDES = ("train", "val", "valid", "validation", "test")
+_HELD_OUT = frozenset({"val", "valid", "validation", "test"})
 
 
 class Partition:
@@ -40,7 +41,7 @@ class Partition:
             if len(self._images) + others > MAX_FILES:
                 raise SimulationError(f"--partition {folder}: the limit is {MAX_FILES:,} files; use a sample")
         self._images.sort()
-        classes, groups = np.unique([_class_of(image) for image in self._images], return_inverse=True)
+        classes, groups = np.unique(classes_of(self._images), return_inverse=True)
         if len(classes) < 2:
             raise SimulationError(
                 f"--partition {folder}: want a table's file, or a folder with one folder of images for each "
@@ -62,6 +63,14 @@ class Partition:
             shutil.copyfile(self._folder / image, target)
 
 
-def _class_of(image: Path) -> str:
-    first, second, *deeper = (part.strip().casefold() for part in image.parts)
-    return second if first in _SIDES and deeper else first
+def classes_of(images: Sequence[Path]) -> list[str]:
+    """Return each image's class as the template for images finds it, whose app cannot import Hanse.
+
+    The first folder is the class, unless the images are divided into `train` and other sides.
+    """
+    paths = [
+        [unicodedata.normalize("NFC", part).strip().casefold() for part in path.parts] for path in images
+    ]
+    tops = {path[0] for path in paths}
+    is_divided = "train" in tops and (len(tops) == 1 or not tops.isdisjoint(_HELD_OUT))
+    return [second if is_divided and deeper else first for first, second, *deeper in paths]

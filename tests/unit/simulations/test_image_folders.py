@@ -10,6 +10,7 @@ from typer import testing
 
 from hanse.cli import root
 from hanse.session import bundled
+from hanse.simulation.partitions import image_parts
 
 folders = runpy.run_path(str(bundled.SIMULATIONS / "templates/images/app/images/folders.py"))
 
@@ -51,6 +52,23 @@ def test_a_train_among_vehicles_is_a_class(tmp_path):
         "bus",
         "train",
     ]
+
+
+@pytest.mark.parametrize(
+    "names",
+    [
+        ["train/2024/a.png", "train/2025/b.png", "bus/c.png"],
+        ["test/north/a.png", "control/north/b.png"],
+        ["Train/cat/a.png", "Train/dog/b.png", "val/cat/c.png"],
+        ["train/cat/a.png", "train/dog/b.png"],
+        [unicodedata.normalize("NFD", "Käfer/a.png"), "käfer /b.png", "ant/c.png"],
+    ],
+)
+def test_the_division_and_the_template_find_the_same_classes(tmp_path, names):
+    listing = folders["read"](save(tmp_path, *names), 0)
+    images, expected = zip(*listing.training, *listing.validation, strict=True)
+    assert image_parts.classes_of([image.relative_to(tmp_path) for image in images]) == list(expected)
+    assert len(images) == len(names)
 
 
 def test_copies_of_an_image_stay_on_one_side(tmp_path):

@@ -44,3 +44,11 @@ def test_a_name_is_read_as_nodes_read_it(image: str) -> None:
 def test_a_pattern_matches_an_image_by_every_name(pattern: str, image: str, want: bool) -> None:
     """Of the same image, and of no other."""
     assert images.matches(pattern, image) is want
+
+
+@pytest.mark.parametrize(
+    ("image", "tag"),
+    [("hanse/agent:0.3.0", "0.3.0"), ("host:5000/agent", ""), ("host:5000/agent:1@sha256:ab", "1"), ("", "")],
+)
+def test_a_tag_is_neither_a_port_nor_a_digest(image: str, tag: str) -> None:
+    assert images.tag_of(image) == tag
