@@ -46,6 +46,14 @@ NOTICES: Mapping[str, str] = {
 }
 """What each word of a gate means for the data scientist. Words of a later version are ignored."""
 
+LIMITS_OF_UPDATES = (
+    api.Notice.ARRAYS_WITHHELD,
+    api.Notice.CLIPPED,
+    api.Notice.NOISE_ADDED,
+    api.Notice.ROUNDED,
+)
+"""With these notices, the hub's model learns less from an edge than its app has."""
+
 
 def about_notices(notices: Collection[tuple[str, str]]) -> list[str]:
     """Return one sentence for each kind of notice. notices: pairs of a word and its cluster's name."""

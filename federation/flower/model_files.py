@@ -42,6 +42,7 @@ class Card:
     metrics_left_out: a sentence about metrics that the history lacks.
     data_use: the task, columns and files, if the app names them; see federation/models/data_use.py.
     packages: the versions in the app's lock, by name; empty if it has none.
+    gate_notices: by cluster, what its gate has done in any round, as words of `api.release.Notice`.
     Units: examples are those that a cluster reported for its last round.
     """
 
@@ -64,6 +65,7 @@ class Card:
     metrics_left_out: str = ""
     data_use: Mapping[str, Any] = field(default_factory=dict)
     packages: Mapping[str, str] = field(default_factory=dict)
+    gate_notices: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     def to_json(self) -> bytes:
         """Return the card as indented JSON with sorted keys, so that equal cards give equal files."""

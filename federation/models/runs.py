@@ -219,6 +219,11 @@ class Record:
         """By cluster: on how many examples the model was trained."""
         return self.card.get("examples") or {}
 
+    @property
+    def gate_notices(self) -> Mapping[str, Sequence[str]]:
+        """By cluster: what its gate has done, as words of `api.release.Notice`. Older cards have none."""
+        return self.card.get("gate_notices") or {}
+
     @functools.cached_property
     def evaluations(self) -> dict[str, round_history.Reply]:
         """By cluster: its evaluation of the model."""

@@ -22,11 +22,15 @@ NO_EVALUATION: Final = "No evaluation has arrived from it. Its owner's release m
 
 @dataclasses.dataclass(frozen=True)
 class Model:
-    """A model's evaluations by cluster. missing: why a cluster has none. problem: why there is no model."""
+    """A model's evaluations by cluster. missing: why a cluster has none. problem: why there is no model.
+
+    limits: what the gate of its only trainer has held back, as words of `release_words.LIMITS_OF_UPDATES`.
+    """
 
     evaluations: Mapping[str, round_history.Reply] = dataclasses.field(default_factory=dict)
     missing: Mapping[str, str] = dataclasses.field(default_factory=dict)
     problem: str = ""
+    limits: tuple[str, ...] = ()
 
 
 @dataclasses.dataclass(frozen=True)

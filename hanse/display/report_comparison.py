@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 from xml.etree import ElementTree as ET
 
-from federation.api import sentences
+from federation.api import release_words, sentences
 from hanse.display import intervals, report_sentence
 from hanse.display.html_elements import Content, element, table_of
 from hanse.display.model_matrix import Gain, Matrix, Model, Verdict
@@ -37,6 +37,9 @@ def worth(matrix: Matrix, metrics: Sequence[str]) -> _Section:
     if (rivals.own or rivals.pooled) and (gaps := list(_gaps(matrix))):
         yield element("h3", "What is missing, and why")
         yield element("ul", *(element("li", text) for text in gaps))
+    if changes := list(_changes_by_gates(matrix)):
+        yield element("h3", "What the owners' rules have held back")
+        yield element("ul", *(element("li", text) for text in changes))
     if rivals.note:
         yield element("p", rivals.note, look="note")
 
@@ -147,6 +150,14 @@ def _gaps(matrix: Matrix) -> Iterator[str]:
     for (cluster, cause), labels in models_by_cause.items():
         models = f"model{'s' if len(labels) > 1 else ''} {sentences.listed([f'“{text}”' for text in labels])}"
         yield f"{cluster} has no figure for the {models}. {cause}" if cluster else f"No {models}. {cause}"
+
+
+def _changes_by_gates(matrix: Matrix) -> Iterator[str]:
+    notices = matrix.run.gate_notices
+    yield from release_words.about_notices([(word, name) for name in notices for word in notices[name]])
+    for label, model in _named_models(matrix).items():
+        if causes := [text for word, text in release_words.NOTICES.items() if word in model.limits]:
+            yield f"The model “{label}” could be better without its gate: {'; '.join(causes)}."
 
 
 def _count(rows: int | None) -> ET.Element:

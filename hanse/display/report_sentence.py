@@ -20,7 +20,7 @@ def of(matrix: Matrix) -> str:
     """Return the sentence; an empty text for a run without a model."""
     if not matrix.run.card:
         return ""
-    return f"{_task(matrix.run)} {_quality(matrix)}; {_gains(matrix)}."
+    return f"{_task(matrix.run)} {_quality(matrix)}; {_gains(matrix)}{_limits(matrix)}."
 
 
 def interval(estimate: intervals.Estimate, *, is_signed: bool = False) -> str:
@@ -85,6 +85,16 @@ def _gains(matrix: Matrix) -> str:
         clauses.append(_at_home(at_home))
     unjudged = [name for name in matrix.clusters if name not in judged]
     return ", and ".join(clauses) + (f" (there is no verdict for {_and(unjudged)})" if unjudged else "")
+
+
+def _limits(matrix: Matrix) -> str:
+    """An own model that a gate has held back makes federating look better than it is."""
+    names = sorted(name for name, model in matrix.rivals.own.items() if model.limits)
+    if not names:
+        return ""
+    return (
+        f"; the rules of {_and(names)} have held back {'their own models' if names[1:] else 'its own model'}"
+    )
 
 
 def _against_own_models(gains: Mapping[str, Gain]) -> str:

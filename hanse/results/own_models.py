@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from federation.api import reasons
+from federation.api import reasons, release_words
 from federation.models.runs import Record
 from federation.models.training_view import Training
 from hanse.display import model_matrix
@@ -82,7 +82,9 @@ def measured(
             missing[cluster] = _CHANGED_DATA
         else:
             evaluations[cluster] = reply
-    return model_matrix.Model(evaluations, missing)
+    notices = own.gate_notices.get(trainer, ())
+    limits = tuple(word for word in notices if word in release_words.LIMITS_OF_UPDATES)
+    return model_matrix.Model(evaluations, missing, limits=limits)
 
 
 def _has_own_counts(run: Record) -> bool:

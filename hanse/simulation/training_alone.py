@@ -88,13 +88,15 @@ def _stored(run: Record) -> tuple[dict[str, Model], dict[str, Model]]:
             entries = document.get("own", {}) | (
                 {_POOLED: document["pooled"]} if "pooled" in document else {}
             )
-            models = {
-                name: Model(round_history.phase_from(entry).clusters, dict(entry.get("missing", {})))
-                for name, entry in entries.items()
-            }
+            models = {name: _stored_model(entry) for name, entry in entries.items()}
             older = document.get("clusters", {})
             return models, {name: _older_model(run, name, entry) for name, entry in older.items()}
     return {}, {}
+
+
+def _stored_model(entry: Mapping[str, Any]) -> Model:
+    evaluations = round_history.phase_from(entry).clusters
+    return Model(evaluations, dict(entry.get("missing", {})), limits=tuple(entry.get("limits", ())))
 
 
 def _older_model(run: Record, name: str, entry: Mapping[str, Any]) -> Model:
@@ -109,7 +111,7 @@ def _store(run: Record, models: Mapping[str, Model]) -> None:
     """Store the models that have all evaluations of the run. The next report trains the others again."""
     entries = {
         name: round_history.measurements_document(round_history.Phase(clusters=model.evaluations))
-        | {"missing": dict(model.missing)}
+        | {"missing": dict(model.missing), "limits": list(model.limits)}
         for name, model in models.items()
         if model.evaluations.keys() >= run.evaluations.keys()
     }

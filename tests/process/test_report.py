@@ -116,3 +116,26 @@ def test_an_edge_without_a_class_gains_on_the_rows_of_all(
     assert "coast has no evaluation row of the class swan" in page
     assert "The own model of coast never predicts the class swan" in page
     assert "pooled data 1.000" in page
+
+
+def test_the_report_says_what_a_gate_has_held_back(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Kiel's own model is the untrained one. Its metrics wait for a last round that nobody has stated."""
+    monkeypatch.chdir(tmp_path)
+    edges = {name: {"mean": 2, "truth": 5, "rows": 10} for name in ("bonn", "kiel")}
+    release = {"arrays": [], "metricNames": ["error"], "replyIntervalSeconds": 0}
+    policies = {"kiel": [federations.allow_all() | {"release": release}]}
+    study = federations.SimulationFiles(edges, client_app=CLIENT_APP, policies=policies).write(
+        tmp_path / "study"
+    )
+    dataset = federations.dataset(study / "edges/kiel/data", edges["kiel"])
+    dataset["spec"]["declare"] = {"examples": 10}
+    federations.write_yaml(study / "edges/kiel/dataset.yaml", dataset)
+    run = hanse.simulate(study, settings={"wait-for": 2}, quiet=True)
+
+    page = words(run.report())
+
+    assert "the rules of kiel have held back its own model." in page
+    assert "“kiel alone” could be better without its gate: release.arrays leaves out arrays" in page
+    assert "At kiel, the release withholds all metrics, because the training states no last round" in page
+    assert "“bonn alone” could be better" not in page
+    assert words(run.report()) == page  # from the stored comparison

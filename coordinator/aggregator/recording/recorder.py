@@ -115,6 +115,14 @@ class Recorder:
         """What the edges' gates did to the recorded rounds, as sentences."""
         return [] if self.file is None else release_words.about_notices(self.file.notices)
 
+    @property
+    def gate_notices(self) -> dict[str, list[str]]:
+        """The same as the gates' own words, by cluster."""
+        by_cluster: dict[str, list[str]] = {}
+        for word, cluster in sorted(() if self.file is None else self.file.notices):
+            by_cluster.setdefault(cluster, []).append(word)
+        return by_cluster
+
     # -- what happens in a round -----------------------------------------------------------------
 
     def now(self) -> float:

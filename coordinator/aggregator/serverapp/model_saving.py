@@ -270,6 +270,7 @@ class ModelSaver:
             kept_metrics=origin.kept_metrics,
             metrics_left_out=self._progress.recorder.left_out,
             data_use=data_use.written_in(self._app_directory),
+            gate_notices=self._progress.recorder.gate_notices,
         )
 
     def _url(self) -> str:

@@ -39,7 +39,7 @@ def test_owners_rules_govern_the_comparison(clusters: Clusters, tmp_path: Path) 
     """The first owner allows all, the second releases no array, and the third allows only the training."""
     first, second, third = clusters.edges
     rule = {"name": "trials", "effect": "Allow", "datasets": [NAME]}
-    release = {"arrays": [], "metricNames": ["error"], "replyIntervalSeconds": 0}
+    release = {"arrays": [], "metrics": "EachRound", "metricNames": ["error"], "replyIntervalSeconds": 0}
     rules = {first: rule, second: rule | {"release": release}, third: rule | {"trainings": [{"name": NAME}]}}
     for edge, truth in ((first, 5), (second, 7), (third, 9)):
         clusters.offer(edge, NAME, {"mean": 3, "truth": truth, "rows": 10}, rules=[rules[edge]])
@@ -56,6 +56,7 @@ def test_owners_rules_govern_the_comparison(clusters: Clusters, tmp_path: Path) 
     assert f"5.000 7.000 – {third} alone – – – –" in page
     assert f"No model “{third} alone”. Its cluster takes no part. PolicyDenied" in page
     assert f"{third} has no figure for the models “{first} alone”, “{second} alone”. PolicyDenied" in page
+    assert f"“{second} alone” could be better without its gate: release.arrays leaves out" in page
     assert report(clusters, tmp_path / "again.html") == page
 
     clusters.kubectl(HUB, "delete", "ft", NAME, "-n", NAMESPACE)

@@ -96,6 +96,13 @@ def test_missing_cells_have_their_reasons_and_stay_out_of_sums(tmp_path: Path) -
     assert "No model “sion alone”. Its owner refuses." in page
 
 
+def test_an_own_model_that_a_gate_has_held_back_is_named_in_the_first_sentence(tmp_path: Path) -> None:
+    own = {"bern": Model(replies(100, bern=0.5, chur=0.5), limits=("Clipped",))}
+    matrix = Matrix(run_of(tmp_path, replies(100, bern=0.9, chur=0.9)), Rivals(own))
+    assert report_sentence.of(matrix).endswith("; the rules of bern have held back its own model.")
+    assert "“bern alone” could be better without its gate: updates reach release.clipNorm" in words(matrix)
+
+
 def test_a_recall_from_two_rows_has_a_warning(tmp_path: Path) -> None:
     def confusion(*counts: int) -> Reply:
         names = [
