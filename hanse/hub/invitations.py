@@ -92,6 +92,9 @@ def door_address(service: client.Object, nodes: tuple[client.Object, ...]) -> st
             return addresses.join(host, port["port"])
     if service["spec"].get("type") != "NodePort":
         return None
+    for node in nodes:
+        if host := (node.get("metadata", {}).get("annotations") or {}).get(addresses.NODE_ANNOTATION):
+            return addresses.join(host, port["nodePort"])
     for kind in ("ExternalIP", "InternalIP"):
         for node in nodes:
             for address in node["status"].get("addresses", ()):

@@ -29,6 +29,7 @@ from typing import IO, Any
 
 import yaml
 
+from federation.wire import addresses
 from hanse.lab import port
 
 NODE_IMAGES: Mapping[str, str] = {
@@ -250,6 +251,12 @@ def kubectl(lab: str, cluster: str) -> Argv:
 def get_node(lab: str, cluster: str) -> Command:
     """Return the command that reads the cluster's node from its API server."""
     return Command((*kubectl(lab, cluster), "get", "nodes", "--output", "json", "--request-timeout", "5s"))
+
+
+def annotate_hub(lab: str, address: str) -> Command:
+    """Return the command that tells invitations the hub's address. Edges cannot reach that of its node."""
+    annotation = f"{addresses.NODE_ANNOTATION}={address}"
+    return Command((*kubectl(lab, port.HUB), "annotate", "nodes", "--all", "--overwrite", annotation))
 
 
 def node_state(listed: str, since: str) -> tuple[str, str]:

@@ -134,6 +134,7 @@ class Kind(base.Lab):
             progress(cluster, "ready")
 
         together(start, plan.clusters, _STARTS_AT_ONCE)
+        run(commands.annotate_hub(self.name, self.hub_address))
 
     def _wait(self, cluster: str) -> None:
         """Wait until the cluster's node is ready. Raises: port.LabFailed when it ends or takes too long."""

@@ -28,6 +28,13 @@ def test_where_the_door_is(spec: dict[str, Any], status: dict[str, Any], want: s
     assert invitations.door_address(service, ({"status": {"addresses": addresses}},)) == want
 
 
+def test_a_node_behind_a_nat_names_its_address_in_an_annotation() -> None:
+    service = {"spec": {"type": "NodePort", "ports": [{"port": 443, "nodePort": 30443}]}}
+    node = {"status": {"addresses": [{"type": "InternalIP", "address": "172.18.0.2"}]}}
+    annotated = node | {"metadata": {"annotations": {"hanse.dev/external-address": "172.18.0.1"}}}
+    assert invitations.door_address(service, (node, annotated)) == "172.18.0.1:30443"
+
+
 @pytest.mark.parametrize(
     "image, want",
     [

@@ -257,6 +257,11 @@ def test_up_makes_every_cluster_in_its_network_and_status_shows_them(world: Worl
     assert lab.kubeconfig("edge-2").stat().st_mode & 0o077 == 0
 
 
+def test_the_node_of_the_hub_has_the_address_for_invitations(world: World, lab: Kind) -> None:
+    (call,) = (line for line in world.calls("docker exec -i hanse-try-hub-") if " annotate " in line)
+    assert call.endswith(" hanse.dev/external-address=172.19.0.1")
+
+
 def test_up_again_makes_only_what_is_missing(world: World, lab: Kind) -> None:
     """A cluster that was deleted by hand is created again. The others do not change."""
     (world.directory / "clusters" / "hanse-try-edge-1").unlink()
