@@ -344,6 +344,8 @@ class ExchangeLink:
         if isinstance(frame, frames.Chunk):
             self._act(self._incoming.chunk(frame))
             self._report_position()
+            if self._outbox.downloads():
+                self._wake.set()
             return None
         match frame.WhichOneof("body"):
             case "encoding":

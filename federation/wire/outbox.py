@@ -148,6 +148,13 @@ class Outbox:
         if self._pace is not None:
             self._pace.arrived(position)
 
+    def downloads(self) -> bool:
+        """A chunk has come from the receiver. Return whether there may be more to send now."""
+        if self._pace is None or self._frames is None:
+            return False
+        self._pace.downloads()
+        return True
+
     def _forget(self, message_id: str) -> None:
         self._waiting.pop(message_id, None)
         self._begun.pop(message_id, None)

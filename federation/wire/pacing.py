@@ -8,6 +8,9 @@ BBR, the limit is a multiple of the highest recent speed and the shortest round 
 Law: a sender that waits gets a report. Both sides count from the begin of a transfer, and the sender waits
 only while more bytes are under way than the receiver leaves unreported.
 
+Reports share the line with a download, and wait behind its chunks. That would look like a slow line. So the
+sender does not wait while it receives chunks itself, as a client does that finishes an earlier round.
+
 Bytes are those on the line, so a difference counts with its own length.
 """
 
@@ -70,17 +73,23 @@ class Pace:
         self._transfer_id = ""
         self._under_way = collections.deque[_SentChunk]()
         self._sent_bytes = self._arrived_bytes = 0
+        self._reports_are_late = False
 
     @property
     def has_room(self) -> bool:
         """Whether the next chunk may be sent."""
         limit_bytes = max(self._least_bytes, GAIN * max(self._speeds) * self._round_trip_seconds)
-        return self._sent_bytes - self._arrived_bytes < limit_bytes
+        return self._reports_are_late or self._sent_bytes - self._arrived_bytes < limit_bytes
 
     def begin(self, transfer_id: str) -> None:
         self._transfer_id = transfer_id
         self._under_way.clear()
         self._sent_bytes = self._arrived_bytes = 0
+        self._reports_are_late = False
+
+    def downloads(self) -> None:
+        """A chunk has come the other way. There is room until the next report."""
+        self._reports_are_late = True
 
     def sent(self, chunk: frames.Chunk) -> None:
         self._sent_bytes += len(chunk.data)
@@ -94,6 +103,7 @@ class Pace:
             chunk = self._under_way.popleft()
         if chunk is None:
             return
+        self._reports_are_late = False
         seconds = max(self._clock() - chunk.sent_at, 1e-6)
         self._arrived_bytes = chunk.sent_bytes
         self._round_trip_seconds = min(self._round_trip_seconds, seconds)

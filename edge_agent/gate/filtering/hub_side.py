@@ -102,6 +102,8 @@ class HubSide:
         while (data := await call.read()) is not grpc.aio.EOF:
             for frame in frames.aggregator_frames(data):
                 if isinstance(frame, frames.Chunk):
+                    if self._outbox.downloads():
+                        self._wake.set()
                     await self._receive(frame)
                     continue
                 match frame.WhichOneof("body"):

@@ -109,3 +109,18 @@ async def test_a_short_confirmation_waits_unless_a_long_one_is_due() -> None:
     async with asyncio.timeout(confirmations.LONGEST_WAIT_SECONDS / 2):
         await wake.wait()
     assert queue.next() == [short, long, last]
+
+
+def test_an_upload_does_not_wait_for_reports_that_are_behind_a_download() -> None:
+    line = Line(MB, 0.1)
+    assert not line.box.downloads(), "the message before a reply changes nothing"
+    line.box.put(filtered_edge.message("reply", {"w": np.zeros(10 * MB, np.uint8)}))
+    paced = list(iter(line.box.next_frame, None))
+    assert paced[-1].end <= (pacing.FEWEST_CHUNKS_AHEAD + 1) * CHUNK_BYTES
+
+    assert line.box.downloads()
+    assert all(line.box.next_frame() is not None for _ in range(20))
+
+    line.now = 1.0
+    line.box.arrived(pb.TransferPosition(transfer_id="reply", offset=paced[-1].end))
+    assert line.box.next_frame() is None
