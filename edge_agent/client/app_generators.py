@@ -24,7 +24,7 @@ class AppGenerators:
 
     def __init__(self, is_of_app: Callable[[str], bool]) -> None:
         """is_of_app: whether the module with this name is the app's own."""
-        self._modules = module_variables.Modules(is_of_app)
+        self._modules = module_variables.Modules(is_of_app, skipped=module_variables.libraries)
         self._imported = self._modules.names()
         self._markers, _ = self._variables()
 

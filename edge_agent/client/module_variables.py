@@ -10,11 +10,16 @@ import collections
 import functools
 import sys
 import types
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from typing import Any, Final
 
 Markers = dict[str, object]
 """A value for each variable's full name. It is equal for as long as the variable has not changed."""
+
+libraries: Final[set[str]] = set()
+"""Imported modules that are known to belong to no app. A process with many clients collects them, so that
+each client need not look at thousands of modules.
+"""
 
 _CACHE: Final[Any] = type(functools.lru_cache(len))
 _SIZED: Final = (list, dict, set, bytearray, collections.deque)
@@ -24,14 +29,16 @@ _SCALARS: Final = (bool, int, float, complex, type(None))
 class Modules:
     """Those imported modules that a function selects."""
 
-    def __init__(self, is_selected: Callable[[str], bool]) -> None:
-        self._is_selected = is_selected
+    def __init__(self, is_selected: Callable[[str], bool], skipped: Set[str] = frozenset()) -> None:
+        """skipped: names that the function would not select."""
+        self._is_selected, self._skipped = is_selected, skipped
         self._count = 0
         self._names: list[str] = []
 
     def names(self) -> list[str]:
         if len(sys.modules) != self._count:
-            self._count, self._names = len(sys.modules), sorted(filter(self._is_selected, list(sys.modules)))
+            self._count = len(sys.modules)
+            self._names = sorted(filter(self._is_selected, set(sys.modules) - self._skipped))
         return self._names
 
 

@@ -103,13 +103,20 @@ def _needs_gate(edge: scenario.Edge, training: FederatedTraining) -> bool:
 def shared_libraries(app_files: Mapping[str, bytes]) -> tuple[str, ...]:
     """Return the large libraries to import before the pools' clients are forked, so that all share them.
 
-    An app that touches the environment may configure them that way, so it imports them itself.
+    Only torch is worth a second fork server. An app that touches the environment may configure them that way,
+    so it imports them itself.
     """
     source = b"\n".join(content for name, content in app_files.items() if name.endswith(".py"))
-    imports_torch = re.search(rb"^(import|from) torch\b", source, re.MULTILINE)
-    if not imports_torch or re.search(rb"\benviron\b", source) or importlib.util.find_spec("torch") is None:
+    if not _imports(source, "torch") or re.search(rb"\benviron\b", source):
         return ()
-    return ("torch", "torch._dynamo") if b"optim" in source else ("torch",)  # an optimizer imports it
+    libraries = ["torch", "torch._dynamo"] if b"optim" in source else ["torch"]  # an optimizer imports it
+    return (*libraries, "sklearn") if _imports(source, "sklearn") else tuple(libraries)
+
+
+def _imports(source: bytes, package: str) -> bool:
+    """Whether a module imports this package at its top, and this machine has it."""
+    statement = re.search(rb"^(import|from) %b\b" % package.encode(), source, re.MULTILINE)
+    return statement is not None and importlib.util.find_spec(package) is not None
 
 
 class Incidents:

@@ -18,10 +18,8 @@ import types
 from collections.abc import Iterable
 from importlib import machinery
 
+from edge_agent.client.module_variables import libraries
 from federation.apps import config as app_config
-
-_libraries: set[str] = set()
-"""Imported modules that are known to belong to no client."""
 
 _HANSE = frozenset({*app_config.HANSE_PACKAGES, "hanse"})
 _COMPILED = tuple(machinery.EXTENSION_SUFFIXES)
@@ -29,7 +27,7 @@ _COMPILED = tuple(machinery.EXTENSION_SUFFIXES)
 
 def share_imported() -> None:
     """Take all modules that are imported now for libraries. Call it before the first app is imported."""
-    _libraries.update(sys.modules)
+    libraries.update(sys.modules)
 
 
 class AppModules:
@@ -52,9 +50,9 @@ class AppModules:
     def leave(self) -> None:
         names = list(self._modules)
         if len(sys.modules) != self._count:
-            imported = set(sys.modules) - _libraries
+            imported = set(sys.modules) - libraries
             names += filter(self.is_own, imported)
-            _libraries.update(imported.difference(names))
+            libraries.update(imported.difference(names))
         self._modules = {name: sys.modules.pop(name) for name in names if name in sys.modules}
         self._import_path = [
             (position, entry)
@@ -68,14 +66,14 @@ class AppModules:
 
     def is_own(self, name: str) -> bool:
         """Whether an imported module is this client's. Call it in the client's turn."""
-        if name in _libraries:
+        if name in libraries:
             return False
         package = name.partition(".")[0]
         if package == self._package or any(
             place.startswith(self._prefixes) for place in _places(sys.modules.get(name))
         ):
             return True
-        is_shared = package in _libraries or package in _HANSE or package.startswith("__")
+        is_shared = package in libraries or package in _HANSE or package.startswith("__")
         return not is_shared and any(map(_is_users_code, _places(sys.modules.get(package))))
 
     def _finder(self, path: str) -> machinery.FileFinder:

@@ -38,8 +38,11 @@ _KEYED_BY_ARGUMENTS: Final = frozenset(
     {"numpy", "scipy", "pandas", "pyarrow", "narwhals", "sklearn", "joblib", "xgboost", "matplotlib", "PIL"}
     | {"torch", "torchvision", "torchgen", "functorch", "triton", "sympy", "mpmath", "networkx"}
     | {"cloudpickle", "tqdm", "dateutil", "pytz"}
+    | {"cuda", "psutil", "threadpoolctl", "charset_normalizer"}  # torch and sklearn import them
 )
-"""These libraries cache only what follows from a call's arguments. Their many tables are not searched."""
+"""These libraries cache only what follows from a call's arguments, or from the machine. Their many tables
+are not searched: those of `cuda` alone would take longer than a small training's turn.
+"""
 
 _ARRAY_PROTOCOLS: Final = ("__array__", "__arrow_c_stream__", "toarray")
 _OPAQUE: Final = (type, types.ModuleType, types.FrameType, logging.Logger, np.generic, *generators.KINDS)
