@@ -21,11 +21,14 @@ PARTIAL = ".partial-"
 
 
 def directory(environment: Mapping[str, str]) -> Path:
-    """Return the lab's cache directory: `$XDG_CACHE_HOME/hanse/lab`, or `~/.cache/hanse/lab`."""
+    """Return the lab's cache directory: `$XDG_CACHE_HOME/hanse/lab`, or `~/.cache/hanse/lab`.
+
+    Links are resolved, because a node sees only the real directories of its programs.
+    """
     base = environment.get("XDG_CACHE_HOME") or str(
         Path(environment.get("HOME") or "~").expanduser() / ".cache"
     )
-    return Path(base) / "hanse" / "lab"
+    return Path(base, "hanse", "lab").resolve()
 
 
 @contextlib.contextmanager

@@ -29,6 +29,8 @@ _API_FORWARD = "api"
 # A program that was started this often will never work. The last of these starts is about half a minute after
 # the first.
 _STARTS = 10
+_FIRST_PROCESS_SECONDS = 30.0
+"""A node that has no first process after this time has lost it."""
 _SHARED_BYTES = 2**24
 
 
@@ -161,11 +163,14 @@ class Node:
         progress(self.cluster.name, "ready")
 
     def _wait_for_socket(self, deadline: float, stop: threading.Event) -> None:
+        runs_from = time.monotonic() + _FIRST_PROCESS_SECONDS
         while True:
             try:
                 self.ctr("version")
                 return
             except port.LabFailed as error:
+                if time.monotonic() > runs_from and not self.running():
+                    raise self._failed(f"its node has ended: {self._last_log_line('init')}") from error
                 self._wait(deadline, stop, str(error))
 
     def _wait(self, deadline: float, stop: threading.Event, problem: str) -> None:

@@ -18,6 +18,11 @@ def test_the_cache_is_where_xdg_says() -> None:
     assert cache.directory({"HOME": "/h"}) == Path("/h/.cache/hanse/lab")
 
 
+def test_a_cache_that_was_moved_to_another_disk_has_its_real_path(tmp_path: Path) -> None:
+    (tmp_path / ".cache").symlink_to(tmp_path / "disk")
+    assert cache.directory({"HOME": str(tmp_path)}) == tmp_path.resolve() / "disk/hanse/lab"
+
+
 def test_a_file_appears_whole_or_not_at_all(tmp_path: Path) -> None:
     """What fails in its middle leaves the old file and nothing else."""
     path = tmp_path / "group" / "program"
