@@ -182,6 +182,18 @@ def test_a_label_that_fits_no_task_is_refused(
         Study(app, tmp_path, task)
 
 
+def test_the_size_that_a_gate_reports_does_not_change_the_pooled_loss(app: Any) -> None:
+    classes = ["ill", "well"]
+    measured = [
+        app.metrics.confusion.measure(np.tile([share, 1 - share], (rows, 1)), np.zeros(rows, int), classes)
+        for share, rows in ((0.5, 10), (0.25, 30))
+    ]
+    for record in measured:
+        record["num-examples"] = 200
+    expected = -(10 * np.log(0.5) + 30 * np.log(0.25)) / 40
+    assert app.metrics.confusion.pooled(measured, classes)["loss"] == pytest.approx(expected)
+
+
 def test_a_regression_is_measured_and_served_in_the_labels_unit(app: Any, tmp_path: Path) -> None:
     days = [dt.date(2024, 1, 1) + dt.timedelta(7 * row % 60) for row in range(60)]
     for edge, rows in (("north", 60), ("south", 40)):

@@ -16,11 +16,12 @@ def measure(probabilities, targets, classes):
 def pooled(records, classes):
     """Return the metrics of all rows together. An average of the edges' recalls would be another."""
     names = _names(classes)
-    confusion = np.sum(
-        [[[record[f"confusion/{row}/{column}"] for column in names] for row in names] for record in records],
-        0,
+    by_edge = np.array(
+        [[[record[f"confusion/{row}/{column}"] for column in names] for row in names] for record in records]
     )
-    loss = sum(record["loss"] * record["num-examples"] for record in records) / max(int(confusion.sum()), 1)
+    confusion = by_edge.sum(axis=0)
+    rows = by_edge.sum(axis=(1, 2))  # not num-examples, which a gate replaces by the data set's size
+    loss = float(np.dot([record["loss"] for record in records], rows)) / max(int(confusion.sum()), 1)
     metrics = _record(confusion, loss, classes)
     hits, actual, predicted = confusion.diagonal(), confusion.sum(axis=1), confusion.sum(axis=0)
     present = np.flatnonzero(actual)
