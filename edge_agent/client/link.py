@@ -344,7 +344,7 @@ class ExchangeLink:
         if isinstance(frame, frames.Chunk):
             self._act(self._incoming.chunk(frame))
             self._report_position()
-            if self._outbox.downloads():
+            if self._incoming.arrived_bytes and self._outbox.downloads():
                 self._wake.set()
             return None
         match frame.WhichOneof("body"):

@@ -149,7 +149,7 @@ class Outbox:
             self._pace.arrived(position)
 
     def downloads(self) -> bool:
-        """A chunk has come from the receiver. Return whether there may be more to send now."""
+        """A part of a longer message has come from the receiver. Return whether there may be more to send."""
         if self._pace is None or self._frames is None:
             return False
         self._pace.downloads()

@@ -88,7 +88,7 @@ class Pace:
         self._reports_are_late = False
 
     def downloads(self) -> None:
-        """A chunk has come the other way. There is room until the next report."""
+        """A chunk has come the other way, and more will follow. There is room until the next report."""
         self._reports_are_late = True
 
     def sent(self, chunk: frames.Chunk) -> None:

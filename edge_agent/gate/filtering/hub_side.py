@@ -102,8 +102,6 @@ class HubSide:
         while (data := await call.read()) is not grpc.aio.EOF:
             for frame in frames.aggregator_frames(data):
                 if isinstance(frame, frames.Chunk):
-                    if self._outbox.downloads():
-                        self._wake.set()
                     await self._receive(frame)
                     continue
                 match frame.WhichOneof("body"):
@@ -141,9 +139,16 @@ class HubSide:
             await self._on_message()
         elif not isinstance(frame, frames.Chunk):
             self._arriving_id = frame.transfer_id
-        elif self._reports_positions and frame.offset // limits.CHUNK_BYTES < frame.end // limits.CHUNK_BYTES:
+        else:
+            self._downloads(frame)
+
+    def _downloads(self, chunk: frames.Chunk) -> None:
+        """More chunks of this message will follow."""
+        if self._outbox.downloads():
+            self._wake.set()
+        if self._reports_positions and chunk.offset // limits.CHUNK_BYTES < chunk.end // limits.CHUNK_BYTES:
             # By bytes and not by time, which an app could influence.
-            position = pb.TransferPosition(transfer_id=self._arriving_id, offset=frame.end)
+            position = pb.TransferPosition(transfer_id=self._arriving_id, offset=chunk.end)
             self._queue.send(pb.ClientFrame(arrived=position))
             self._wake.set()
 
