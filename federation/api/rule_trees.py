@@ -11,14 +11,14 @@ import hashlib
 import json
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any, cast
+from typing import Any, TypeAlias, cast
 
 import lark
 from celpy import celparser
 
 FILE = Path(__file__).with_suffix(".json")
 
-Tree = lark.Tree[lark.Token]
+Tree: TypeAlias = "lark.Tree[lark.Token]"  # quoted, because older releases of lark have no generic Tree
 
 
 class _StoredParser:
