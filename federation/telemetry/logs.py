@@ -6,6 +6,7 @@ Python's `logging` module (flwr, grpc, kopf) are converted too. Secrets are remo
 
 from __future__ import annotations
 
+import functools
 import logging
 import math
 import re
@@ -55,6 +56,25 @@ class _Handler(logging.StreamHandler[TextIO]):
         super().handleError(record)
 
 
+class _Lines:
+    """Writes the lines of Hanse's own loggers. Records of `logging` would slow a large simulation."""
+
+    def __init__(self, handler: _Handler, name: str = "") -> None:
+        self._handler, self.name = handler, name
+
+    def msg(self, line: str) -> None:
+        self._handler.acquire()
+        try:
+            self._handler.stream.write(f"{line}\n")
+            self._handler.stream.flush()
+        except (OSError, ValueError):
+            pass  # see `_Handler`
+        finally:
+            self._handler.release()
+
+    debug = info = warning = error = exception = critical = msg
+
+
 def configure(process: str, level: str = "info", stream: TextIO | None = None) -> None:
     """Send this process's log to `stream`, as JSON lines, or as readable lines if the stream is a terminal.
 
@@ -90,28 +110,19 @@ def configure(process: str, level: str = "info", stream: TextIO | None = None) -
         )
     else:
         renderer = structlog.processors.JSONRenderer(default=str, ensure_ascii=False)
+    render = functools.partial(_render, renderer)
+    handler = _Handler(stream)
     structlog.configure(
-        processors=[
-            structlog.stdlib.filter_by_level,
-            structlog.stdlib.PositionalArgumentsFormatter(),
-            *on_every_line,
-            structlog.stdlib.ProcessorFormatter.wrap_for_formatter,
-        ],
-        logger_factory=structlog.stdlib.LoggerFactory(),
-        wrapper_class=structlog.stdlib.BoundLogger,
+        processors=[*on_every_line, render],
+        logger_factory=functools.partial(_Lines, handler),
+        wrapper_class=structlog.make_filtering_bound_logger(threshold),
         cache_logger_on_first_use=False,
     )
-    handler = _Handler(stream)
     handler.setLevel(threshold)  # loggers below the root pass records on without checking the root's level
     handler.setFormatter(
         structlog.stdlib.ProcessorFormatter(
             foreign_pre_chain=on_every_line,
-            processors=[
-                structlog.stdlib.ProcessorFormatter.remove_processors_meta,
-                structlog.processors.format_exc_info,
-                redact,
-                renderer,
-            ],
+            processors=[structlog.stdlib.ProcessorFormatter.remove_processors_meta, render],
         )
     )
     root = logging.getLogger()
@@ -155,11 +166,11 @@ def reset() -> None:
     structlog.reset_defaults()
 
 
-def get_logger(name: str, **fields: Any) -> structlog.stdlib.BoundLogger:
+def get_logger(name: str, **fields: Any) -> structlog.typing.FilteringBoundLogger:
     """Return a logger for the module `name`. It is configured when it is first used, so modules can create it
     on import.
     """
-    logger: structlog.stdlib.BoundLogger = structlog.stdlib.get_logger(name, **fields)
+    logger: structlog.typing.FilteringBoundLogger = structlog.get_logger(name, **fields)
     return logger
 
 
@@ -178,6 +189,19 @@ def scope(**fields: Any) -> Iterator[None]:
         yield
 
 
+def _render(
+    renderer: structlog.typing.Processor, logger: Any, method: str, event: MutableMapping[str, Any]
+) -> Any:
+    """Return the line. A value may be an app's, and must not make the caller fail."""
+    try:
+        with_traceback = structlog.processors.format_exc_info(logger, method, event)
+        return renderer(logger, method, redact(logger, method, with_traceback))
+    except Exception as error:
+        texts = {key: value for key, value in event.items() if type(value) is str}
+        texts["error"] = f"a field cannot be written: {type(error).__name__}"
+        return renderer(logger, method, redact(logger, method, texts))
+
+
 def redact(_: Any, __: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
     """A structlog processor that removes secrets and payloads, and replaces numbers that JSON does not
     support.
@@ -187,8 +211,13 @@ def redact(_: Any, __: str, event: MutableMapping[str, Any]) -> MutableMapping[s
     return event
 
 
+@functools.lru_cache(maxsize=1024)
+def _names_a_secret(key: str) -> bool:
+    return _SECRET_KEY.search(key.lower()) is not None
+
+
 def _clean(key: str, value: Any) -> Any:
-    if _SECRET_KEY.search(key.lower()) and value is not None:
+    if _names_a_secret(key) and value is not None:
         return REDACTED
     if isinstance(value, str):
         if "hanse_" in value:

@@ -167,6 +167,19 @@ def test_any_field_makes_one_line_of_strict_json(fields: dict[str, Any]) -> None
     assert "\n" not in text
 
 
+class Unprintable:
+    def __str__(self) -> str:
+        raise RuntimeError
+
+
+@pytest.mark.parametrize("value", [Unprintable(), 10**5000], ids=["object", "number"])
+def test_a_value_without_a_text_costs_only_its_field(lines: Lines, value: object) -> None:
+    logs.get_logger("a").info("received", got=value, token="hunter2")
+    (line,) = lines()
+    assert (line["event"], line["token"]) == ("received", logs.REDACTED)
+    assert line["error"].startswith("a field cannot be written")
+
+
 def test_a_terminal_gets_readable_lines() -> None:
     """On a terminal a line is for people: no JSON, same content, still no secrets."""
     stream = Terminal()
