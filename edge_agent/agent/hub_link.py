@@ -278,6 +278,7 @@ class Link:
             call = stub.Session()
             self._follower.announce("")  # this session may be with an older hub
             try:
+                self._offers_changed = False
                 hello = hanse_pb2.AgentHello(
                     protocol=hanse_pb2.ProtocolRange(oldest=protocol.OLDEST, newest=protocol.NEWEST),
                     agent_version=self._agent_version,
@@ -290,6 +291,7 @@ class Link:
                     bundle_sha256=self._follower.held,
                     instance=self._instance,
                     is_duplicate=self._is_duplicate,
+                    datasets=hanse_pb2.OfferedDatasets(datasets=self._offers),
                 )
                 async with asyncio.timeout(WELCOME_TIMEOUT_SECONDS):
                     await calls.admitted(call)
@@ -309,7 +311,7 @@ class Link:
                 self._connected(connected=False)
 
     async def _serve(self, call: grpc.aio.StreamStreamCall, welcome: hanse_pb2.AgentWelcome) -> None:
-        self._offers_changed = True
+        self._offers_changed |= not welcome.has_datasets
         self._is_asked_to_serve = False
         for report in self._current_reports():
             self._reports.setdefault(report.uid, report)

@@ -110,7 +110,7 @@ class AgentMessage(_message.Message):
     def __init__(self, hello: _Optional[_Union[AgentHello, _Mapping]] = ..., datasets: _Optional[_Union[OfferedDatasets, _Mapping]] = ..., assignment: _Optional[_Union[AssignmentStatus, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., leaving: _Optional[_Union[Leaving, _Mapping]] = ..., serving: _Optional[_Union[ServingStatus, _Mapping]] = ..., bundle: _Optional[_Union[TrustBundle, _Mapping]] = ..., evicted: _Optional[_Union[Evicted, _Mapping]] = ...) -> None: ...
 
 class AgentHello(_message.Message):
-    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates", "returns_when_told", "verifies_aggregators", "installs_packages", "bundle_sha256", "processor", "instance", "is_duplicate")
+    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates", "returns_when_told", "verifies_aggregators", "installs_packages", "bundle_sha256", "processor", "instance", "is_duplicate", "datasets")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     AGENT_VERSION_FIELD_NUMBER: _ClassVar[int]
     SERVES_MODELS_FIELD_NUMBER: _ClassVar[int]
@@ -122,6 +122,7 @@ class AgentHello(_message.Message):
     PROCESSOR_FIELD_NUMBER: _ClassVar[int]
     INSTANCE_FIELD_NUMBER: _ClassVar[int]
     IS_DUPLICATE_FIELD_NUMBER: _ClassVar[int]
+    DATASETS_FIELD_NUMBER: _ClassVar[int]
     protocol: ProtocolRange
     agent_version: str
     serves_models: bool
@@ -133,7 +134,8 @@ class AgentHello(_message.Message):
     processor: str
     instance: str
     is_duplicate: bool
-    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ..., returns_when_told: _Optional[bool] = ..., verifies_aggregators: _Optional[bool] = ..., installs_packages: _Optional[bool] = ..., bundle_sha256: _Optional[str] = ..., processor: _Optional[str] = ..., instance: _Optional[str] = ..., is_duplicate: _Optional[bool] = ...) -> None: ...
+    datasets: OfferedDatasets
+    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ..., returns_when_told: _Optional[bool] = ..., verifies_aggregators: _Optional[bool] = ..., installs_packages: _Optional[bool] = ..., bundle_sha256: _Optional[str] = ..., processor: _Optional[str] = ..., instance: _Optional[str] = ..., is_duplicate: _Optional[bool] = ..., datasets: _Optional[_Union[OfferedDatasets, _Mapping]] = ...) -> None: ...
 
 class OfferedDatasets(_message.Message):
     __slots__ = ("datasets",)
@@ -247,18 +249,20 @@ class TrustBundle(_message.Message):
     def __init__(self, sha256: _Optional[str] = ...) -> None: ...
 
 class AgentWelcome(_message.Message):
-    __slots__ = ("protocol", "heartbeat_interval_seconds", "hub", "knows_quota", "knows_eviction")
+    __slots__ = ("protocol", "heartbeat_interval_seconds", "hub", "knows_quota", "knows_eviction", "has_datasets")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     HEARTBEAT_INTERVAL_SECONDS_FIELD_NUMBER: _ClassVar[int]
     HUB_FIELD_NUMBER: _ClassVar[int]
     KNOWS_QUOTA_FIELD_NUMBER: _ClassVar[int]
     KNOWS_EVICTION_FIELD_NUMBER: _ClassVar[int]
+    HAS_DATASETS_FIELD_NUMBER: _ClassVar[int]
     protocol: int
     heartbeat_interval_seconds: float
     hub: str
     knows_quota: bool
     knows_eviction: bool
-    def __init__(self, protocol: _Optional[int] = ..., heartbeat_interval_seconds: _Optional[float] = ..., hub: _Optional[str] = ..., knows_quota: _Optional[bool] = ..., knows_eviction: _Optional[bool] = ...) -> None: ...
+    has_datasets: bool
+    def __init__(self, protocol: _Optional[int] = ..., heartbeat_interval_seconds: _Optional[float] = ..., hub: _Optional[str] = ..., knows_quota: _Optional[bool] = ..., knows_eviction: _Optional[bool] = ..., has_datasets: _Optional[bool] = ...) -> None: ...
 
 class Assignments(_message.Message):
     __slots__ = ("assignments",)

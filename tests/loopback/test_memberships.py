@@ -192,3 +192,33 @@ async def test_the_hub_knows_that_an_agent_was_evicted(hub: running_hub.LocalHub
         await agent.call.write(hanse_pb2.AgentMessage(evicted=hanse_pb2.Evicted()))
         await agent.call.done_writing()
         assert "drain" in (await connection(hub, "AgentEvicted"))["message"]
+
+
+async def test_one_write_shows_a_session_and_its_data_sets(hub: running_hub.LocalHub) -> None:
+    shown = []
+
+    async def record(verb: str, *arguments: Any) -> None:
+        if verb == "replace_status" and arguments[0] == ZURICH.kind and "agent" in arguments[3]:
+            shown.append([dataset["name"] for dataset in arguments[3].get("datasets", ())])
+
+    hub.store.before = record
+    offers = hanse_pb2.OfferedDatasets(datasets=[hanse_pb2.OfferedDataset(name="heart")])
+    async with hub.channel(await hub.join("zurich")) as channel:
+        agent = running_hub.Agent(channel)
+        assert (await agent.hello(datasets=offers)).has_datasets
+        assert (await agent.assignment()).dataset == "heart"
+        assert shown[0] == ["heart"]
+        await agent.offer("lungs")
+        await hub.until(lambda status: status["datasets"][0]["name"] == "lungs", ZURICH)
+
+
+async def test_a_greeting_without_any_data_set_removes_those_of_the_last_session(
+    hub: running_hub.LocalHub,
+) -> None:
+    own = await hub.join("zurich")
+    async with hub.channel(own) as channel:
+        await running_hub.Agent(channel).take_part()
+    await connection(hub, "SessionClosed")
+    async with hub.channel(own) as channel:
+        assert (await running_hub.Agent(channel).hello(datasets=hanse_pb2.OfferedDatasets())).has_datasets
+        assert (await hub.app.store.get(*ZURICH))["status"]["datasets"] == []

@@ -16,7 +16,7 @@ import functools
 import pathlib
 import random
 import re
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from typing import Any, NoReturn
 
 from coordinator.hub.enrollment import authority, certificate_records, edge_clusters, service
@@ -207,12 +207,15 @@ class Control(pb_grpc.ControlServicer):
             await self._opened(name, hello, version, interceptors.peer(context))
             await end_turn()
             failpoints.reach("coordinator.session-written")
+            if hello.HasField("datasets"):
+                self._offers_written(name)
             welcome = pb.AgentWelcome(
                 protocol=version,
                 heartbeat_interval_seconds=self._heartbeat_seconds,
                 hub=self._hub,
                 knows_quota=True,
                 knows_eviction=True,
+                has_datasets=hello.HasField("datasets"),
             )
             await context.write(pb.HubMessage(welcome=welcome))
             await tasks.together(
@@ -344,9 +347,8 @@ class Control(pb_grpc.ControlServicer):
             session.holder.heard_at = self._now()
             match message.WhichOneof("body"):
                 case "datasets":
-                    await self._offered(name, message.datasets.datasets)
-                    failpoints.reach("coordinator.offers-written")
-                    self._registry.offered(name)
+                    await self._cluster_store.update(name, functools.partial(_set_offers, message.datasets))
+                    self._offers_written(name)
                 case "assignment":
                     # Agents report a state once per session. If a new leader ignored it now, it would wait
                     # for it until the training ends.
@@ -431,10 +433,16 @@ class Control(pb_grpc.ControlServicer):
                 status["agent"]["processor"] = (
                     hello.processor if hello.processor in locks.MACHINES else "other"
                 )
+            if hello.HasField("datasets"):
+                _set_offers(hello.datasets, status)
             self._set_heartbeat(status)
             self._set_connected(name, status)
 
         await self._cluster_store.update(name, change)
+
+    def _offers_written(self, name: str) -> None:
+        failpoints.reach("coordinator.offers-written")
+        self._registry.offered(name)
 
     async def _closed(self, name: str, reason: Reason, message: str) -> None:
         def change(status: edge_clusters.Status) -> None:
@@ -472,37 +480,32 @@ class Control(pb_grpc.ControlServicer):
         self._registry.end_session(name, revoked)
         raise denials.Denied(revoked)
 
-    async def _offered(self, name: str, datasets: Iterable[pb.OfferedDataset]) -> None:
-        """Store the offered data sets. Those that do not fit into the status are skipped, and the session
-        continues.
-        """
-        listed: dict[str, dict[str, Any]] = {}
-        for entry in offered.that_fit(datasets):
-            if not identities.is_label(entry.name):
-                raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="a data set's name is no DNS label")
-            listed[entry.name] = {"name": entry.name}
-            if entry.HasField("examples"):
-                listed[entry.name]["examples"] = min(entry.examples, _MAXIMUM_EXAMPLES)
-            if _DIGEST.fullmatch(entry.schema_digest):
-                listed[entry.name]["schemaDigest"] = entry.schema_digest
-            if rules := entry.rules[: cluster_api.MAXIMUM_RULES]:
-                listed[entry.name]["rules"] = [
-                    untrusted_text.one_line(rule, cluster_api.MAXIMUM_RULE_CHARACTERS) for rule in rules
-                ]
-            if requirements := offered.requirements(entry):
-                listed[entry.name]["requirements"] = requirements
-            if entry.keeps_results:
-                listed[entry.name]["keepsResults"] = True
-            if labels := _valid_labels(entry.labels):
-                listed[entry.name]["labels"] = labels
-
-        def change(status: edge_clusters.Status) -> None:
-            status["datasets"] = [listed[dataset] for dataset in sorted(listed)]
-
-        await self._cluster_store.update(name, change)
-
     def _set_heartbeat(self, status: edge_clusters.Status) -> None:
         status["lastHeartbeatAt"] = snapshot.timestamp(self._now())
+
+
+def _set_offers(offers: pb.OfferedDatasets, status: edge_clusters.Status) -> None:
+    """List the offered data sets, except those that do not fit into the status. Raises: Denied."""
+    listed: dict[str, dict[str, Any]] = {}
+    for entry in offered.that_fit(offers.datasets):
+        if not identities.is_label(entry.name):
+            raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="a data set's name is no DNS label")
+        listed[entry.name] = {"name": entry.name}
+        if entry.HasField("examples"):
+            listed[entry.name]["examples"] = min(entry.examples, _MAXIMUM_EXAMPLES)
+        if _DIGEST.fullmatch(entry.schema_digest):
+            listed[entry.name]["schemaDigest"] = entry.schema_digest
+        if rules := entry.rules[: cluster_api.MAXIMUM_RULES]:
+            listed[entry.name]["rules"] = [
+                untrusted_text.one_line(rule, cluster_api.MAXIMUM_RULE_CHARACTERS) for rule in rules
+            ]
+        if requirements := offered.requirements(entry):
+            listed[entry.name]["requirements"] = requirements
+        if entry.keeps_results:
+            listed[entry.name]["keepsResults"] = True
+        if labels := _valid_labels(entry.labels):
+            listed[entry.name]["labels"] = labels
+    status["datasets"] = [listed[dataset] for dataset in sorted(listed)]
 
 
 def _valid_labels(raw: Mapping[str, str]) -> dict[str, str]:
