@@ -10,7 +10,7 @@ import datetime as dt
 import pickle
 import uuid
 from collections.abc import AsyncGenerator, Callable, Iterable, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from federation.api import meta
 from federation.kube import errors, stores
@@ -22,7 +22,18 @@ further behind must list again, which costs one copy of everything.
 
 _SERVER_FIELDS = ("uid", "generation", "creationTimestamp", "resourceVersion")
 
-_Value = TypeVar("_Value")
+
+class _Version:
+    """One version of an object. Nobody changes `object`; callers get copies."""
+
+    def __init__(self, obj: Mapping[str, Any]) -> None:
+        self._pickled = pickle.dumps(obj)
+        self.object = self.copy()
+
+    def copy(self) -> stores.Object:
+        """Return a deep copy, in a tenth of the time of `copy.deepcopy`."""
+        duplicate: stores.Object = pickle.loads(self._pickled)  # noqa: S301  (its own bytes)
+        return duplicate
 
 
 class MemoryStore:
@@ -39,27 +50,32 @@ class MemoryStore:
     ) -> None:
         """Start with `objects`. Those that have a uid keep it.
 
-        on_change: called before each write takes effect. If it raises an error, nothing is written.
+        on_change: called before each write takes effect. It must not change the object. If it raises an
+            error, nothing is written.
         """
         self._now = now
         self._new_uid = new_uid
         self._on_change = on_change
-        self._objects: dict[stores.Key, stores.Object] = {}
+        self._objects: dict[stores.Key, _Version] = {}
         self._version = 0
-        self._history: collections.deque[stores.Change] = collections.deque(maxlen=history_changes)
+        self._history = collections.deque[tuple[stores.ChangeType, _Version]](maxlen=history_changes)
         self._written = asyncio.Event()
         for obj in objects:
             self._put(obj, None, obj["metadata"].get("uid", ""))
 
     async def get(self, kind: str, name: str, namespace: str = "") -> stores.Object:
-        return _copied(self._stored(stores.Key(kind, name, namespace)))
+        return self._stored(stores.Key(kind, name, namespace)).copy()
 
     async def list(
         self, kind: str, namespace: str | None = None, *, labels: str = "", fields: str = ""
     ) -> stores.Listing:
-        objects = (self._objects[key] for key in sorted(self._objects, key=stores.list_order))
-        items = tuple(obj for obj in objects if _is_selected(obj, kind, namespace, labels, fields))
-        return stores.Listing(_copied(items), str(self._version))
+        keys = sorted((key for key in self._objects if key.kind == kind), key=stores.list_order)
+        items = (
+            stored.copy()
+            for stored in map(self._objects.__getitem__, keys)
+            if _is_selected(stored.object, kind, namespace, labels, fields)
+        )
+        return stores.Listing(tuple(items), str(self._version))
 
     async def watch(
         self,
@@ -77,10 +93,10 @@ class MemoryStore:
             behind = self._version - position  # each write has its own version
             if not 0 < behind <= len(self._history):
                 raise errors.Gone(f"changes of {kind} since version {position} are no longer kept")
-            change = self._history[-behind]
+            type_, changed = self._history[-behind]
             position += 1
-            if _is_selected(change.object, kind, namespace, labels, fields):
-                yield _copied(change)
+            if _is_selected(changed.object, kind, namespace, labels, fields):
+                yield stores.Change(type_, changed.copy())
 
     async def create(self, obj: Mapping[str, Any]) -> stores.Object:
         key = stores.key_of(obj)
@@ -92,13 +108,14 @@ class MemoryStore:
 
     async def replace(self, obj: Mapping[str, Any]) -> stores.Object:
         stored = self._stored(stores.key_of(obj), obj["metadata"].get("resourceVersion", ""))
-        return self._put(obj, stored.get("status"))
+        return self._put(obj, stored.object.get("status"))
 
     async def apply(self, obj: Mapping[str, Any]) -> stores.Object:
-        return self._put(obj, self._objects.get(stores.key_of(obj), {}).get("status"))
+        stored = self._objects.get(stores.key_of(obj))
+        return self._put(obj, None if stored is None else stored.object.get("status"))
 
     async def patch(self, kind: str, name: str, namespace: str, patch: Mapping[str, Any]) -> stores.Object:
-        return await self.replace(merge_patch(self._stored(stores.Key(kind, name, namespace)), patch))
+        return await self.replace(merge_patch(self._stored(stores.Key(kind, name, namespace)).object, patch))
 
     async def replace_status(
         self,
@@ -109,27 +126,28 @@ class MemoryStore:
         resource_version: str | None = None,
     ) -> stores.Object:
         return self._put(
-            self._stored(stores.Key(kind, name, namespace), resource_version or ""), dict(status)
+            self._stored(stores.Key(kind, name, namespace), resource_version or "").object, dict(status)
         )
 
     async def delete(
         self, kind: str, name: str, namespace: str = "", *, uid: str = "", resource_version: str = ""
     ) -> stores.Object:
         last = self._stored(stores.Key(kind, name, namespace), resource_version, uid)
-        return self._commit("DELETED", _copied(last))
+        return self._commit("DELETED", last.copy())
 
-    def _stored(self, key: stores.Key, version: str = "", uid: str = "") -> stores.Object:
+    def _stored(self, key: stores.Key, version: str = "", uid: str = "") -> _Version:
         """Return an object that meets these preconditions. Raises: NotFound, Conflict."""
         stored = self._objects.get(key)
         if stored is None:
             raise errors.NotFound(f"{_title(key)} does not exist")
-        if version not in ("", stores.version_of(stored)) or uid not in ("", stored["metadata"]["uid"]):
+        metadata = stored.object["metadata"]
+        if version not in ("", metadata["resourceVersion"]) or uid not in ("", metadata["uid"]):
             raise errors.Conflict(f"{_title(key)} changed since it was read")
         return stored
 
     def _put(self, obj: Mapping[str, Any], status: stores.Object | None, uid: str = "") -> stores.Object:
         """Store an object with this status instead of its own. An unchanged object keeps its version."""
-        updated = _copied({**obj, "status": status})
+        updated = {**obj, "metadata": dict(obj["metadata"]), "status": status}
         if status is None:
             del updated["status"]
         metadata, stored = updated["metadata"], self._objects.get(stores.key_of(obj))
@@ -137,24 +155,25 @@ class MemoryStore:
             created_at = meta.timestamp(self._now())
             metadata.update(uid=uid or self._new_uid(), generation=1, creationTimestamp=created_at)
             return self._commit("ADDED", updated)
-        metadata.update({field: stored["metadata"][field] for field in _SERVER_FIELDS})
-        if updated.get("spec") != stored.get("spec"):
+        metadata.update({field: stored.object["metadata"][field] for field in _SERVER_FIELDS})
+        if updated.get("spec") != stored.object.get("spec"):
             metadata["generation"] += 1
-        return updated if updated == stored else self._commit("MODIFIED", updated)
+        return stored.copy() if updated == stored.object else self._commit("MODIFIED", updated)
 
     def _commit(self, type_: stores.ChangeType, obj: stores.Object) -> stores.Object:
         obj["metadata"]["resourceVersion"] = str(self._version + 1)
-        self._on_change(stores.Change(type_, _copied(obj)))
+        committed = _Version(obj)
+        self._on_change(stores.Change(type_, committed.object))
         self._version += 1
         if type_ == "DELETED":
             del self._objects[stores.key_of(obj)]
         else:
-            self._objects[stores.key_of(obj)] = obj
-        self._history.append(stores.Change(type_, obj))
+            self._objects[stores.key_of(obj)] = committed
+        self._history.append((type_, committed))
         # Current waiters have the old event. Later ones wait for the next write.
         self._written.set()
         self._written = asyncio.Event()
-        return _copied(obj)
+        return committed.copy()
 
 
 def merge_patch(target: Any, patch: Any) -> Any:
@@ -172,10 +191,11 @@ def merge_patch(target: Any, patch: Any) -> Any:
 
 def _is_selected(obj: stores.Object, kind: str, namespace: str | None, labels: str, fields: str) -> bool:
     """Of the fields, only the name can be selected."""
+    if obj["kind"] != kind:
+        return False
     key = stores.key_of(obj)
     return (
-        key.kind == kind
-        and namespace in (None, "", key.namespace)
+        namespace in (None, "", key.namespace)
         and matches(labels, obj["metadata"].get("labels") or {})
         and matches(fields, {"metadata.name": key.name})
     )
@@ -188,9 +208,3 @@ def matches(selector: str, values: Mapping[str, str]) -> bool:
 
 def _title(key: stores.Key) -> str:
     return f"{key.kind} {key.namespace}/{key.name}" if key.namespace else f"{key.kind} {key.name}"
-
-
-def _copied(value: _Value) -> _Value:
-    """Return a deep copy, in a fifth of the time of `copy.deepcopy`."""
-    duplicate: _Value = pickle.loads(pickle.dumps(value))  # noqa: S301  (its own bytes)
-    return duplicate
