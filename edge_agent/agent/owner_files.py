@@ -6,11 +6,13 @@
 from __future__ import annotations
 
 import dataclasses
+import functools
 import pathlib
 import threading
 from collections.abc import Mapping, Sequence
 
 from edge_agent.agent.datasets import offers
+from edge_agent.policy import rules as policy_rules
 from federation.api import dataset, errors, manifests, policy
 from federation.telemetry import logs
 
@@ -19,7 +21,7 @@ _log = logs.get_logger(__name__)
 Signature = tuple[tuple[str, int, int], ...]
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclasses.dataclass(frozen=True)
 class Resources:
     """The owner's data sets and policies at one moment.
 
@@ -31,6 +33,11 @@ class Resources:
     policies: tuple[policy.EdgePolicy, ...] = ()
     config_maps: Mapping[str, Mapping[str, str]] = dataclasses.field(default_factory=dict)
     datasets: tuple[dataset.EdgeDataset, ...] = ()
+
+    @functools.cached_property
+    def rules(self) -> tuple[policy_rules.Rule, ...]:
+        """Those of all policies."""
+        return tuple(rule for declared in self.policies for rule in policy_rules.read(declared))
 
 
 class Directory:

@@ -17,6 +17,7 @@ other rule starts the training, because copies of the app would then spend the b
 
 from __future__ import annotations
 
+import collections
 import dataclasses
 import datetime as dt
 import decimal
@@ -251,6 +252,15 @@ def _at_next_opening(
     return decided
 
 
+def _in_order(candidates: Sequence[rules.Rule]) -> list[rules.Rule]:
+    """Sort by names. The content decides only among equal names, because comparing it is slow."""
+    counts = collections.Counter((rule.policy, rule.name) for rule in candidates)
+    return sorted(
+        candidates,
+        key=lambda rule: (rule.policy, rule.name, repr(rule) if counts[rule.policy, rule.name] > 1 else ""),
+    )
+
+
 def decide_by_rules(
     request: Request, candidates: Sequence[rules.Rule], now: dt.datetime, policies: int = 1
 ) -> Decision:
@@ -261,7 +271,7 @@ def decide_by_rules(
             f"ask its owner to allow {request.namespace}/{request.training} in one"
         )
         return Refused(_Reason.NO_POLICY, "", message)
-    ordered = sorted(candidates, key=lambda rule: (rule.policy, rule.name, repr(rule)))
+    ordered = _in_order(candidates)
     for rule in ordered:
         if _denies(request, rule) and (rule.unusable or _applies(request, rule, now)):
             return Refused(_Reason.POLICY_DENIED, rule.name, _denial(request, rule))
