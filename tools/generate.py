@@ -23,11 +23,13 @@ ROOT = Path(__file__).resolve().parents[1]
 
 STUBS = "federation/wire/hanse.proto"
 RULE_TREES = "federation/api/rule_trees.json"
+SCHEMAS = "federation/api/stored_schemas.json"
 GENERATORS = (
     [
         sys.executable, "-m", "grpc_tools.protoc", "-I.",
         "--python_out=.", "--pyi_out=.", "--grpc_python_out=.", STUBS,
     ],
+    [sys.executable, "-m", "federation.api.stored_schemas", SCHEMAS],
     [sys.executable, "-m", "federation.api.crds", "--output", "crds"],
     [sys.executable, str(ROOT / "tools/rule_trees.py"), RULE_TREES],
     [sys.executable, str(ROOT / "tools/reference.py"), "docs/reference"],
@@ -75,6 +77,7 @@ MADE = (
     "federation/wire/hanse_pb2*",
     "crds/*.yaml",
     RULE_TREES,
+    SCHEMAS,
     "docs/reference/*.md",
     "charts/**/*",
     "manifests/monitoring/*",

@@ -10,7 +10,7 @@ from typing import Any
 
 import pydantic
 
-from federation.api import checking, meta, resources, schema, yaml_text
+from federation.api import checking, meta, resources, schema, stored_schemas, yaml_text
 from federation.api.errors import InvalidManifest, UnknownKind, Violation
 
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
@@ -55,7 +55,7 @@ def parse(document: Mapping[str, Any], source: str) -> meta.Resource:
     """
     kind, name = str(document.get("kind") or ""), name_of(document)
     resource = _resource(document, source, kind, name)
-    full = _with_metadata(schema.of(resource))
+    full = _with_metadata(stored_schemas.by_kind()[kind])
     value = checking.with_defaults(full, document)
     typed = document.typed() if isinstance(document, yaml_text.Document) else None
     pruned = checking.pruned_nulls(full, document, _last_applied(document))
