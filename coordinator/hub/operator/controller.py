@@ -12,14 +12,14 @@ import asyncio
 import dataclasses
 import functools
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from coordinator.hub.enrollment import edge_clusters
-from coordinator.hub.operator import cache, completed
+from coordinator.hub.operator import cache, completed, rests
 from coordinator.hub.planning import desired, prerequisites, runs, snapshot, status, status_events
 from coordinator.hub.sessions import links
 from coordinator.hub.storage import app_bundles, restored_trainings
-from coordinator.hub.trainings import exports, index_fetches, workloads
+from coordinator.hub.trainings import exports, workloads
 from federation.api import cluster as cluster_api
 from federation.api import reasons
 from federation.kube import errors, events, object_watch, stores
@@ -29,19 +29,12 @@ from federation.telemetry import logs
 from federation.trust import authorisation
 from federation.wire import assignments, denials
 
+if TYPE_CHECKING:  # importing aiohttp takes a fifth of a second
+    from coordinator.hub.trainings import index_fetches
+
 _log = logs.get_logger(__name__)
 
 TRAINING = "FederatedTraining"
-
-BURST_SECONDS = 0.02
-"""Changes within this time are planned together. Users do not notice the delay, and there are at most fifty
-plans per second.
-"""
-
-REST_FACTOR, REST_SECONDS_PER_CLUSTER = 8.0, 0.003
-"""The next plans wait this many times as long as the last took, up to a limit by the number of clusters.
-Otherwise a thousand clusters that start a training keep the hub planning instead of serving them.
-"""
 
 RETRY_SECONDS = 5.0
 """After how long a training that could not be planned is planned again, even without changes."""
@@ -251,7 +244,7 @@ class Controller:
     async def _loop(self) -> None:
         loop = asyncio.get_running_loop()
         recheck_at: float | None = None
-        rested_at = 0.0
+        resting = rests.Rests()
         self.notify()
         while True:
             reached = 0.0
@@ -260,7 +253,7 @@ class Controller:
                     None if recheck_at is None else max(recheck_at - self._now(), 0.0)
                 ):
                     await self._dirty.wait()
-                await asyncio.sleep(max(BURST_SECONDS, rested_at - loop.time()))
+                await resting.wait(self._dirty)
             except TimeoutError:
                 reached = recheck_at or 0.0
             self._dirty.clear()
@@ -270,8 +263,7 @@ class Controller:
                 recheck_at = await self.reconcile(reached)
                 took_seconds = loop.time() - began
                 self.reconcile_seconds += took_seconds
-                longest_rest_seconds = REST_SECONDS_PER_CLUSTER * len(self._clusters)
-                rested_at = loop.time() + min(REST_FACTOR * took_seconds, longest_rest_seconds)
+                resting.planned(took_seconds, len(self._clusters))
 
     async def reconcile(self, reached: float = 0.0) -> float | None:
         """Plan and apply each training that is due. Return when to plan again without a change, or None.
