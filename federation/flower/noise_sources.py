@@ -11,6 +11,7 @@ import dataclasses
 import pathlib
 import re
 import sys
+import unicodedata
 from collections.abc import Iterable
 from typing import Final
 
@@ -37,7 +38,8 @@ def find(files: Iterable[pathlib.Path]) -> OwnNoise | None:
     place, uses_python = "", False
     for file in sorted(files):
         try:
-            nodes = list(ast.walk(ast.parse(file.read_bytes())))
+            source = file.read_bytes()
+            nodes = list(ast.walk(ast.parse(source))) if _may_have_sign(source) else []
         except (OSError, SyntaxError, ValueError, RecursionError):
             continue
         imports_random = any(map(_imports_random, nodes))
@@ -57,6 +59,12 @@ def installed_files(reference: str) -> list[pathlib.Path]:
         return [file for directory in directories for file in pathlib.Path(directory).rglob("*.py")]
     module_file = getattr(package, "__file__", None)
     return [pathlib.Path(module_file)] if module_file else []
+
+
+def _may_have_sign(source: bytes) -> bool:
+    """Whether any word is a sign, even in a comment. Parsing all files would delay the first round."""
+    words = set(re.findall(r"\w+", unicodedata.normalize("NFKC", source.decode(errors="replace")).lower()))
+    return any(_PURPOSE.search(word) or _DISTRIBUTION.fullmatch(word) for word in words)
 
 
 def _identifier(node: ast.AST) -> str:

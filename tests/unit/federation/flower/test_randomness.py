@@ -92,6 +92,8 @@ def test_a_promise_covers_noise_that_is_not_recognised() -> None:
         ("np.random.choice(normalize(sites))  # no noise", set()),
         ("if False: DifferentialPrivacyServerSideFixedClipping(noise_multiplier=1)", set()),
         ("def (", set()),
+        ("def (noise", set()),
+        ("total += np.random.\uff4eormal(0, sigma)", {"later numpy"}),  # Python reads it as an ordinary n
     ],
 )
 def test_own_noise_is_secret_and_the_first_model_repeatable(
