@@ -5,8 +5,10 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import importlib.util
+import io
 import json
 import re
+import tokenize
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -106,11 +108,20 @@ def shared_libraries(app_files: Mapping[str, bytes]) -> tuple[str, ...]:
     Only torch is worth a second fork server. An app that touches the environment may configure them that way,
     so it imports them itself.
     """
-    source = b"\n".join(content for name, content in app_files.items() if name.endswith(".py"))
+    modules = [content for name, content in app_files.items() if name.endswith(".py")]
+    source = b"\n".join(modules)
     if not _imports(source, "torch") or re.search(rb"\benviron\b", source):
         return ()
-    libraries = ["torch", "torch._dynamo"] if b"optim" in source else ["torch"]  # an optimizer imports it
+    libraries = ["torch", "torch._dynamo"] if any(map(_names_optimizer, modules)) else ["torch"]
     return (*libraries, "sklearn") if _imports(source, "sklearn") else tuple(libraries)
+
+
+def _names_optimizer(module: bytes) -> bool:
+    """Whether its code, and not only a comment, has such a name. An optimizer imports torch's compiler."""
+    with contextlib.suppress(tokenize.TokenError, SyntaxError, ValueError):  # the app's check explains these
+        tokens = tokenize.tokenize(io.BytesIO(module).readline) if b"optim" in module else ()
+        return any(token.type == tokenize.NAME and "optim" in token.string for token in tokens)
+    return False
 
 
 def _imports(source: bytes, package: str) -> bool:

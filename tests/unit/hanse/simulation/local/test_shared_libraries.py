@@ -10,6 +10,8 @@ from hanse.simulation.local import pools
     [
         ("import torch", ("torch",)),
         ("from torch import optim\nfrom sklearn.svm import SVC", ("torch", "torch._dynamo", "sklearn")),
+        ('"""Without torch.optim."""\nimport torch  # no optimizer', ("torch",)),
+        ("import torch\nsteps = torch.optim.SGD(", ("torch", "torch._dynamo")),
         ("import os, torchlight\nimport torchlight", ()),
         ("import sklearn", ()),
         ("import os\nos.environ['CUDA_VISIBLE_DEVICES'] = ''\nimport torch", ()),
