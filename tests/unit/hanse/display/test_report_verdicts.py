@@ -103,6 +103,16 @@ def test_an_own_model_that_a_gate_has_held_back_is_named_in_the_first_sentence(t
     assert "“bern alone” could be better without its gate: updates reach release.clipNorm" in words(matrix)
 
 
+@pytest.mark.parametrize(("recorded", "is_unknown"), [({}, True), ({"gate_notices": {}}, False)])
+def test_the_report_of_an_older_model_says_that_it_knows_nothing_of_gates(
+    tmp_path: Path, recorded: dict, is_unknown: bool
+) -> None:
+    run = run_of(tmp_path, replies(100, bern=0.9, chur=0.9))
+    card = tmp_path / "card.json"
+    card.write_text(json.dumps(json.loads(card.read_text()) | recorded))
+    assert ("did not record what the owners' rules held back" in words(Matrix(run, Rivals({})))) == is_unknown
+
+
 def test_a_recall_from_two_rows_has_a_warning(tmp_path: Path) -> None:
     def confusion(*counts: int) -> Reply:
         names = [
