@@ -13,7 +13,7 @@ import random
 import time
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from federation.trust import tls  # noqa: F401  # before grpc
 
@@ -26,7 +26,7 @@ from coordinator.hub.operator import controller
 from coordinator.hub.planning import model_metrics, snapshot, status_metrics
 from coordinator.hub.sessions import agents, aggregators, links
 from coordinator.hub.storage import app_bundles, round_histories
-from coordinator.hub.trainings import index_fetches, workloads
+from coordinator.hub.trainings import workloads
 from federation.kube import events, stores
 from federation.runtime import port as runtimes
 from federation.runtime import processes
@@ -37,6 +37,9 @@ from federation.trust import identity as identities
 from federation.wire import addresses, denials
 from federation.wire import hanse_pb2_grpc as pb_grpc
 from federation.wire import limits as wire_limits
+
+if TYPE_CHECKING:  # importing aiohttp takes a fifth of a second
+    from coordinator.hub.trainings import index_fetches
 
 _log = logs.get_logger(__name__)
 

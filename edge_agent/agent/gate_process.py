@@ -9,7 +9,7 @@ import pathlib
 from collections.abc import Iterator
 
 from edge_agent.gate import config as gate_config
-from federation.runtime import processes
+from federation.runtime import processes, variables
 from federation.system import backoff, forkserver, interpreter, operating_system
 from federation.telemetry import logs
 from federation.wire import addresses
@@ -48,7 +48,7 @@ async def _run_once(config: gate_config.GateConfig, log: pathlib.Path) -> int:
         interpreter.command("edge_agent.gate", "--config", str(path)),
         log=log,
         directory=config.routes_directory,
-        environment={**processes.inherited(os.environ), "PYTHONUNBUFFERED": "1"},
+        environment={**variables.inherited(os.environ), "PYTHONUNBUFFERED": "1"},
         server=os.environ.get(forkserver.VARIABLE, ""),
     )
     _log.info("gate started", pid=gate.process.pid)

@@ -8,6 +8,9 @@ from collections.abc import Iterable
 
 from federation.api import sentences
 
+WORKLOAD_PREFIX = "wheels-"
+"""Of the hub's Jobs that fetch from package indexes."""
+
 READ_SECONDS = 2.0
 _PREFIX = "progress: "
 

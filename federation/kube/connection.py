@@ -15,7 +15,6 @@ import dataclasses
 import itertools
 import logging
 import os
-import pathlib
 import random
 import socket
 import ssl
@@ -58,8 +57,6 @@ MAXIMUM_REFUSAL_BYTES = 8 * 2**20
 
 TURNS_TO_CLOSE = 50
 """How many turns of the event loop `close` waits until a closed socket is released; it takes about five."""
-
-SERVICE_ACCOUNT = pathlib.Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 BROKEN = (aiohttp.ClientError, TimeoutError, OSError, RuntimeError)
 """Errors of a broken connection. aiohttp raises RuntimeError if the connection was closed between two reads
@@ -396,7 +393,7 @@ async def load_setup(files: kubeconfig.Files | None, context: str | None) -> Set
     try:
         if files is None:  # inside a cluster the API server is reached without a proxy
             config.load_incluster_config(client_configuration=configuration, try_refresh_token=False)
-            return Setup(configuration, logins.token_file(SERVICE_ACCOUNT / "token"))
+            return Setup(configuration, logins.token_file(kubeconfig.SERVICE_ACCOUNT / "token"))
         cluster, user = await asyncio.to_thread(kubeconfig.read, files, context)
         headers = logins.impersonation(user)
         if _is_plain_http(cluster["server"]):

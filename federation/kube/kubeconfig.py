@@ -18,6 +18,9 @@ Files: TypeAlias = pathlib.Path | Sequence[pathlib.Path]
 
 MAXIMUM_BYTES = 8 * 2**20
 
+SERVICE_ACCOUNT = pathlib.Path("/var/run/secrets/kubernetes.io/serviceaccount")
+"""What a pod has in place of a kubeconfig."""
+
 _PATHS = {"clusters": ("certificate-authority",), "users": ("client-certificate", "client-key", "tokenFile")}
 FILE = "hanse-file"
 """The key that is added to an auth-provider: the file in which renewed tokens are saved."""

@@ -2,5 +2,6 @@
 
 `port` defines the interface `Runtime` and the type `Workload`. `processes` runs workloads as local processes,
 `jobs` as Jobs. For Jobs, `pods` builds the objects, `mirror` watches them, and `pod_states` explains their
-state. `queued_jobs` leaves their start to Kueue. Start reading in `port`.
+state. `queued_jobs` leaves their start to Kueue. `variables` lists what a local process inherits. Start
+reading in `port`.
 """

@@ -14,46 +14,8 @@ import shutil
 import signal
 from collections.abc import AsyncIterator, Mapping, Sequence
 
-from federation.apps import environment as app_environment
-from federation.runtime import port
-from federation.system import durable, failpoints, forkserver, library_settings
-from federation.wire import proxies
-
-INHERITED_ENVIRONMENT = (
-    "PATH",
-    "HOME",
-    "LANG",
-    "LC_ALL",
-    "LC_CTYPE",
-    "TMPDIR",
-    "SSL_CERT_FILE",
-    "TZ",
-    "PYTHONPATH",
-    app_environment.VARIABLE,
-    "VIRTUAL_ENV",
-    "LD_LIBRARY_PATH",
-    "GRPC_VERBOSITY",
-    *proxies.VARIABLES,
-    *library_settings.THREADS,
-    *library_settings.CACHES,
-    *library_settings.OFFLINE,
-    failpoints.VARIABLE,
-    "HANSE_SNAPSHOT_RULE",  # for tests, see coordinator/aggregator/serverapp/snapshots.py
-)
-INHERITED_PREFIXES = (
-    "OMP_",
-    "OPENBLAS_",
-    "MKL_",
-    "NUMEXPR_",
-    "CUDA_",
-    "NVIDIA_",
-    "DYLD_",
-    "KMP_",
-    "PYTORCH_",
-)
-"""The variables that a program needs to start and to compute like its parent. Tokens and cloud keys are not
-passed on.
-"""
+from federation.runtime import port, variables
+from federation.system import durable, forks, forkserver
 
 LOG_TAIL_BYTES = 64 * 1024
 """The most bytes that are read from the end of a log, however long its lines are."""
@@ -62,7 +24,7 @@ LOG_TAIL_BYTES = 64 * 1024
 class Child:
     """A process with its own group, a log file and a lifeline."""
 
-    def __init__(self, process: forkserver.Process, log: pathlib.Path, lifeline: int) -> None:
+    def __init__(self, process: forks.Process, log: pathlib.Path, lifeline: int) -> None:
         self.process = process
         self.log = log
         self.stdout: asyncio.StreamReader | None = None
@@ -79,7 +41,7 @@ class Child:
         server: str,
         read_stdout: bool = False,
     ) -> Child:
-        """Start it with `forkserver.start`. Its standard output goes to the log too, unless it is read."""
+        """Start it with `forks.start`. Its standard output goes to the log too, unless it is read."""
         with contextlib.ExitStack() as streams, contextlib.ExitStack() as on_error:
             stdin, lifeline = os.pipe()
             streams.callback(os.close, stdin)
@@ -91,7 +53,7 @@ class Child:
                 read_end, stdout = os.pipe()
                 streams.callback(os.close, stdout)
                 reader = await _reader(read_end)
-            process = await forkserver.start(
+            process = await forks.start(
                 argv,
                 stdin=stdin,
                 stdout=stdout,
@@ -148,14 +110,6 @@ async def _reader(descriptor: int) -> asyncio.StreamReader:
     return reader
 
 
-def inherited(environment: Mapping[str, str]) -> dict[str, str]:
-    return {
-        name: value
-        for name, value in environment.items()
-        if name in INHERITED_ENVIRONMENT or name.startswith(INHERITED_PREFIXES)
-    }
-
-
 class Processes:
     """Runs workloads as local processes. See `port.Runtime`.
 
@@ -175,7 +129,7 @@ class Processes:
         """
         self._logs_directory = logs_directory
         self._log_file = log_file
-        self._environment = inherited(os.environ if environment is None else environment)
+        self._environment = variables.inherited(os.environ if environment is None else environment)
         self._running: dict[str, tuple[Child, asyncio.Task[None]]] = {}
         self._starting: set[str] = set()
         self._events: asyncio.Queue[port.WorkloadEvent | None] = asyncio.Queue()

@@ -1,7 +1,7 @@
 """What every process of Hanse needs from the operating system, and the `version` of Hanse.
 
 `durable` writes files atomically, `scratch` makes temporary directories, and `backoff` computes delays
-between attempts. `interpreter` builds the commands of Python processes, `forkserver` starts them quickly, and
-`lifeline` ends them with their parent.
+between attempts. `interpreter` builds the commands of Python processes, `forks` starts them quickly from a
+`forkserver`, and `lifeline` ends them with their parent.
 `operating_system` has what differs between Linux and macOS.
 """

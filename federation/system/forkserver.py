@@ -7,7 +7,7 @@ run again, and `ps` shows the server's command line. This works only on Linux. O
 server has ended, processes are started as usual.
 
     with running(directory, ["json", "numpy"]) as server:
-        process = await start(interpreter.command("json.tool"), ..., server=server)
+        process = await forks.start(interpreter.command("json.tool"), ..., server=server)
 
 The idea is that of multiprocessing's fork server, which serves only the process that has started it.
 
@@ -16,7 +16,6 @@ The idea is that of multiprocessing's fork server, which serves only the process
 
 from __future__ import annotations
 
-import asyncio
 import atexit
 import contextlib
 import dataclasses
@@ -27,14 +26,13 @@ import os
 import runpy
 import select
 import shutil
-import signal
 import socket
 import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import NoReturn, Protocol
+from typing import NoReturn
 
 from federation.system import failpoints, interpreter, operating_system
 
@@ -43,24 +41,9 @@ VARIABLE = "HANSE_FORK_SERVER"
 server.
 """
 
-_MESSAGE_BYTES = 256 * 1024
-_PID = b"pid "
+MESSAGE_BYTES = 256 * 1024
+PID_PREFIX = b"pid "
 """The first message of a fork. The server itself sends only the exit status."""
-
-ANSWER_SECONDS = 30.0
-"""After this time without an answer, processes are started without the server."""
-
-
-class Process(Protocol):
-    """The methods of `asyncio.subprocess.Process` that callers use."""
-
-    @property
-    def pid(self) -> int: ...
-
-    @property
-    def returncode(self) -> int | None: ...
-
-    async def wait(self) -> int: ...
 
 
 def is_wanted() -> bool:
@@ -85,13 +68,13 @@ class Server:
     ) -> None:
         """Start it. directory: the place for its socket (default: that of temporary files)."""
         self.address = ""
-        """The argument `server` for `start`; empty if the server could not start."""
+        """The argument `server` for `forks.start`; empty if the server could not start."""
         self._process: subprocess.Popen[bytes] | None = None
         with contextlib.suppress(OSError), contextlib.ExitStack() as on_error:
             path = Path(tempfile.mkdtemp(prefix="hanse-forks-", dir=directory), "fork-server")
             on_error.callback(shutil.rmtree, path.parent)
             with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
-                with _short(path) as place:
+                with short_path(path) as place:
                     listener.bind(place)  # fails on a file system without sockets, such as a drive in WSL
                 listener.listen(4096)  # callers wait while the server imports
                 self._process = subprocess.Popen(
@@ -139,7 +122,7 @@ class Server:
 def running(
     directory: Path, modules: Sequence[str], environment: Mapping[str, str] = os.environ
 ) -> Iterator[str]:
-    """Start a server that imports these modules in this order. Yields the argument `server` for `start`.
+    """Start a server that imports these modules in this order. Yields its address.
 
     If VARIABLE already names a server, that one is used. Yields an empty string if there can be no server.
     """
@@ -151,78 +134,8 @@ def running(
         yield server.address
 
 
-async def start(
-    argv: Sequence[str],
-    *,
-    stdin: int,
-    stdout: int,
-    stderr: int,
-    directory: Path,
-    environment: Mapping[str, str],
-    server: str = "",
-) -> Process:
-    """Start a program in a new session. It is forked if there is a server and the program is a Python module.
-
-    stdin, stdout, stderr: file descriptors, which the caller closes.
-
-    Raises: OSError, ValueError as `subprocess.Popen` does.
-    """
-    if server and argv[0] == sys.executable and "-m" in argv[1:3]:
-        request = {"argv": list(argv), "directory": str(directory), "environment": dict(environment)}
-        with contextlib.suppress(OSError):
-            return await _request_fork(Path(server), json.dumps(request).encode(), (stdin, stdout, stderr))
-    return await asyncio.create_subprocess_exec(
-        *argv,
-        stdin=stdin,
-        stdout=stdout,
-        stderr=stderr,
-        cwd=directory,
-        env=dict(environment),
-        start_new_session=True,
-    )
-
-
-async def _request_fork(path: Path, request: bytes, streams: Sequence[int]) -> _Fork:
-    """Ask the server for a fork. Raises: OSError if the server does not create it."""
-    server = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    try:
-        server.setblocking(False)
-        with _short(path) as place:
-            server.connect(place)
-        socket.send_fds(server, [request], streams)
-        async with asyncio.timeout(ANSWER_SECONDS):
-            answer = await asyncio.get_running_loop().sock_recv(server, _MESSAGE_BYTES)
-        if not answer.startswith(_PID):
-            raise ConnectionResetError("the fork server is gone, or the fork did not begin")
-    except BaseException:
-        server.close()  # a fork that finds this socket closed ends before it starts
-        raise
-    return _Fork(int(answer.removeprefix(_PID)), server)
-
-
-class _Fork:
-    """A forked process. The server reports its exit status."""
-
-    def __init__(self, pid: int, server: socket.socket) -> None:
-        self.pid = pid
-        self.returncode: int | None = None
-        self._end = asyncio.create_task(self._follow(server))
-
-    async def wait(self) -> int:
-        return await asyncio.shield(self._end)
-
-    async def _follow(self, server: socket.socket) -> int:
-        with server:
-            status = await asyncio.get_running_loop().sock_recv(server, _MESSAGE_BYTES)
-        if not status:  # the server has ended, so the exit status is unknown
-            with contextlib.suppress(ProcessLookupError):
-                os.killpg(self.pid, signal.SIGKILL)
-        self.returncode = int(status or -signal.SIGKILL)
-        return self.returncode
-
-
 @contextlib.contextmanager
-def _short(path: Path) -> Iterator[str]:
+def short_path(path: Path) -> Iterator[str]:
     """Yield a short path for a socket, because the path of a socket is limited to 107 bytes."""
     directory = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
     try:
@@ -311,7 +224,7 @@ def _serve(listener: socket.socket, path: Path) -> _Request:
                     caller.send(str(os.waitstatus_to_exitcode(status)).encode())
             elif descriptor == listener.fileno():
                 caller, _ = listener.accept()
-                message, streams, _, _ = socket.recv_fds(caller, _MESSAGE_BYTES, 3)
+                message, streams, _, _ = socket.recv_fds(caller, MESSAGE_BYTES, 3)
                 if len(streams) != 3:  # the caller has already disconnected
                     caller.close()
                     continue
@@ -323,7 +236,7 @@ def _serve(listener: socket.socket, path: Path) -> _Request:
                     listener.close()
                     os.setsid()
                     with caller:
-                        caller.send(_PID + str(os.getpid()).encode())
+                        caller.send(PID_PREFIX + str(os.getpid()).encode())
                     return _Request(**json.loads(message), streams=streams)
                 for stream in streams:
                     os.close(stream)

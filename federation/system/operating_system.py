@@ -47,11 +47,22 @@ def c_function(name: str) -> Callable[..., int] | None:
 # --- files
 
 
+_is_syncing = True
+
+
+def stop_syncing() -> None:
+    """Let each sync return at once, in a process whose files nobody reads after a power failure."""
+    global _is_syncing
+    _is_syncing = False
+
+
 def sync(descriptor: int) -> None:
     """Block until a file's content, or the names in a directory, are on the disk. Raises: OSError.
 
     On macOS, fsync leaves the bytes in the drive's cache, and only F_FULLFSYNC empties that.
     """
+    if not _is_syncing:
+        return
     if (full_sync := getattr(fcntl, "F_FULLFSYNC", None)) is not None:
         try:
             fcntl.fcntl(descriptor, full_sync)
@@ -64,7 +75,8 @@ def sync(descriptor: int) -> None:
 
 def sync_data(descriptor: int) -> None:
     """Like `sync`, but the time of the file's last change may be lost. Raises: OSError."""
-    getattr(os, "fdatasync", sync)(descriptor)
+    if _is_syncing:
+        getattr(os, "fdatasync", sync)(descriptor)
 
 
 def begin_sync(descriptor: int, offset: int, length: int) -> None:

@@ -22,7 +22,7 @@ import traceback
 from collections.abc import Mapping, Sequence
 
 from federation.apps import environment as app_environment
-from federation.system import durable, forkserver, interpreter, scratch
+from federation.system import durable, forks, interpreter, scratch
 from hanse.session import event_loop
 
 MAXIMUM_REASON_CHARACTERS = 500  # one line for a message
@@ -95,7 +95,7 @@ async def _run(
     """Return the child's exit code; None if it has not ended within the limit."""
     nothing = os.open(os.devnull, os.O_RDWR)
     try:
-        child = await forkserver.start(
+        child = await forks.start(
             command,
             stdin=nothing,
             stdout=nothing,

@@ -5,11 +5,14 @@ from __future__ import annotations
 import contextlib
 import re
 from collections.abc import Awaitable
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from federation.api import meta
 from federation.api.user_errors import Refused
-from federation.kube import client, errors
+from federation.kube import errors
+
+if TYPE_CHECKING:  # importing aiohttp takes a fifth of a second
+    from federation.kube import client
 
 _T = TypeVar("_T")
 

@@ -5,11 +5,15 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Iterator
+from typing import TYPE_CHECKING
 
 from federation.api import conditions
-from federation.kube import client, object_watch
+from federation.kube import object_watch
 from hanse.session import kube_api
 from hanse.session.errors import Failed
+
+if TYPE_CHECKING:  # importing aiohttp takes a fifth of a second
+    from federation.kube import client
 
 # Reasons of a waiting container that are temporary.
 _TRANSIENT = frozenset({"", "ContainerCreating", "PodInitializing"})

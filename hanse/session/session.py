@@ -15,14 +15,16 @@ import os
 import shlex
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from pathlib import Path
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar
 
-from federation.kube import client, connection
 from federation.kube import kubeconfig as kubeconfigs
 from federation.kube.errors import NotConfigured
 from hanse.session import event_loop, kube_api, suggestions
 from hanse.session.errors import Interrupted, Refused
 from hanse.session.reporter import Reporter
+
+if TYPE_CHECKING:  # importing aiohttp takes a fifth of a second
+    from federation.kube import client
 
 _P = ParamSpec("_P")
 _T = TypeVar("_T")
@@ -76,6 +78,8 @@ class Session:
     @contextlib.asynccontextmanager
     async def connected(self) -> AsyncIterator[Session]:
         """Yield a copy of this session that has `api`. Raises: Refused, NotConfigured."""
+        from federation.kube import client
+
         async with await client.Client.connect(
             self._kubeconfigs(), self.context, field_manager=FIELD_MANAGER, patience_seconds=RETRY_SECONDS
         ) as api:
@@ -113,7 +117,7 @@ class Session:
         files = self._kubeconfigs()
         if files is not None:
             return kubeconfigs.namespace(files, self.context)
-        of_pod = connection.SERVICE_ACCOUNT / "namespace"
+        of_pod = kubeconfigs.SERVICE_ACCOUNT / "namespace"
         return of_pod.read_text().strip() if of_pod.is_file() else "default"
 
     def training_name(self, typed: str, namespace: str = "") -> str:

@@ -12,6 +12,7 @@ from hanse.results import setting_paths
 from hanse.session.errors import Refused
 
 MAX_RUNS = 1_000
+MAX_PARALLEL = 64
 
 Grid = Mapping[str, Sequence[str]]
 """The values of each setting, as the YAML text that `--set` takes."""

@@ -29,7 +29,7 @@ from hanse.results import earlier_runs, outcomes, run_notes
 from hanse.session import suggestions
 from hanse.session.errors import Failed, Interrupted, Refused, SimulationError, SimulationFailed
 from hanse.session.session import Session
-from hanse.simulation import app_environments, resuming, tracking
+from hanse.simulation import app_environments, resuming
 from hanse.simulation.local import checkpoints, engine, first_models, owning, preflight, private, scenario
 
 _run_numbers = itertools.count(1)
@@ -112,6 +112,8 @@ class LocalRun:
         """Run the federation as local processes, and close the view."""
         options = self.options
         if options.request and options.request.track:
+            from hanse.simulation import tracking  # importing aiohttp takes a fifth of a second
+
             follow = functools.partial(tracking.follow, self.directory, options.request.track, self.plan)
             options = dataclasses.replace(options, beside=follow)
         with contextlib.closing(display):
@@ -183,6 +185,8 @@ def planned(
     elif (first := plan.training.spec.model.first) is not None and first.training is not None:
         raise Refused("spec.model.from.training is for --on process; on clusters name a url")
     if request.track:
+        from hanse.simulation import tracking
+
         tracking.check(request.track, "--track")
     options = engine.Options(
         results=(keep or _new_directory(plan)).resolve(),

@@ -30,8 +30,6 @@ from hanse.session.session import Session
 from hanse.simulation import app_environments, grid, local_run, summary, tracking
 from hanse.simulation.local import checkpoints, engine, preflight, scenario
 
-MAX_PARALLEL = 64
-
 
 @dataclasses.dataclass
 class Trial:
@@ -85,8 +83,10 @@ class Sweep:
 
     def run(self, parallel: int | None, display: view.View) -> None:
         """Run until all trials have ended or the user interrupts. Raises: Refused, SimulationError."""
-        if parallel is not None and not 1 <= parallel <= MAX_PARALLEL:
-            raise Refused(f"--parallel {parallel}: between 1 and {MAX_PARALLEL} runs can share a machine")
+        if parallel is not None and not 1 <= parallel <= grid.MAX_PARALLEL:
+            raise Refused(
+                f"--parallel {parallel}: between 1 and {grid.MAX_PARALLEL} runs can share a machine"
+            )
         edges = len(self.trials[0].simulation.plan.edges)
         parallel = min(parallel or _runs_at_once(edges, operating_system.cores()), len(self.trials))
         for simulation in (trial.simulation for trial in self.trials):
@@ -225,7 +225,7 @@ async def _run_trial(trial: Trial, display: view.View) -> None:
 
 def _runs_at_once(edges: int, cores: int) -> int:
     """Return enough runs to give each core a client. With two, one trains while the other starts or ends."""
-    return min(max(cores // edges, 2 if edges <= 4 * cores else 1), cores, MAX_PARALLEL)
+    return min(max(cores // edges, 2 if edges <= 4 * cores else 1), cores, grid.MAX_PARALLEL)
 
 
 def interruption(sweep: Sweep) -> Interrupted:

@@ -19,7 +19,7 @@ from fnmatch import fnmatch
 from pathlib import Path
 from typing import Any
 
-from federation.system import forkserver, interpreter, operating_system
+from federation.system import forks, forkserver, interpreter, operating_system
 from hanse.lab.bare import system
 from tests.fakes import waiting
 
@@ -34,10 +34,10 @@ def _loop() -> asyncio.AbstractEventLoop:
 
 
 class Command:
-    """A process of `forkserver.start`, for tests without an event loop."""
+    """A process of `forks.start`, for tests without an event loop."""
 
     def __init__(self, argv: Sequence[str], **options: Any) -> None:
-        self._process = asyncio.run_coroutine_threadsafe(forkserver.start(argv, **options), _loop()).result()
+        self._process = asyncio.run_coroutine_threadsafe(forks.start(argv, **options), _loop()).result()
         self.pid = self._process.pid
 
     @property

@@ -28,7 +28,7 @@ from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
 
-PREFIX = "wheels-"
+PREFIX = fetch_progress.WORKLOAD_PREFIX
 FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS = 30.0, 600.0
 
 MAXIMUM_NEEDED = 6000

@@ -11,19 +11,23 @@ import dataclasses
 import functools
 import pathlib
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from coordinator.aggregator import config, final_report
 from coordinator.hub import config as hub_config
 from coordinator.hub.planning import desired, prerequisites, snapshot, status
 from coordinator.hub.sessions import links
-from coordinator.hub.trainings import aggregator_state, exports, index_fetches, journal_cleanup
+from coordinator.hub.trainings import aggregator_state, exports, journal_cleanup
 from federation.api import untrusted_text
+from federation.apps import fetch_progress
 from federation.kube import errors
 from federation.runtime import port as runtimes
 from federation.system import failpoints
 from federation.telemetry import logs
 from federation.trust import identity as identities
+
+if TYPE_CHECKING:  # importing aiohttp takes a fifth of a second
+    from coordinator.hub.trainings import index_fetches
 
 _log = logs.get_logger(__name__)
 
@@ -376,7 +380,7 @@ class Workloads:
             self._on_change("")
         events: AsyncIterator[runtimes.WorkloadEvent] = self._runtime.events()
         async for event in events:
-            if event.name.startswith(index_fetches.PREFIX):
+            if event.name.startswith(fetch_progress.WORKLOAD_PREFIX):
                 if self._fetches is not None:
                     self._fetches.observe(event)
                 continue

@@ -6,7 +6,6 @@ import logging
 import sys
 import traceback
 
-from federation.kube import connection
 from hanse.cli.common import output
 from hanse.display import log_events
 
@@ -32,6 +31,8 @@ _REQUESTS = _Requests()
 
 
 def show_requests() -> None:
+    from federation.kube import connection  # importing aiohttp takes a fifth of a second
+
     logger = logging.getLogger(connection.__name__)
     logger.setLevel(logging.DEBUG)
     logger.addHandler(_REQUESTS)  # once, however often

@@ -10,31 +10,16 @@ from typing import Annotated
 import typer
 
 from federation.models.runs import Record
-from hanse.cli.common import groups, options, output, times
+from hanse.cli.common import groups, note_options, options, output, times
 from hanse.cli.model import models
 from hanse.display import tables
 from hanse.hub import histories
-from hanse.results import records, run_finder, run_notes, selection
+from hanse.results import records, run_finder, selection
 
 _NARROW_SETTINGS = 5
 _NARROW_METRICS = 4
 
 app = groups.group("runs", "List, compare, name and tag runs.", "hanse runs list --sort accuracy")
-
-Name = Annotated[
-    str | None,
-    typer.Option(
-        "--name",
-        help=f"A name of up to {run_notes.MAX_NAME_CHARACTERS} characters, by which commands find the run.",
-    ),
-]
-Note = Annotated[
-    str | None, typer.Option("--note", help=f"A note of up to {run_notes.MAX_NOTE_CHARACTERS:,} characters.")
-]
-Tags = Annotated[
-    list[str] | None,
-    typer.Option("--tag", help=f"Add this tag to the run; up to {run_notes.MAX_TAGS} times."),
-]
 
 
 @app.command("list", connects=True)
@@ -118,9 +103,9 @@ app.command(
 @app.command("edit")
 def edit(
     run: Annotated[str, typer.Argument(metavar="RUN", help=f"{options.SIMULATION}.")],
-    name: Name = None,
-    note: Note = None,
-    tags: Tags = None,
+    name: note_options.Name = None,
+    note: note_options.Note = None,
+    tags: note_options.Tags = None,
     untag: Annotated[list[str] | None, typer.Option(help="Remove this tag; can be repeated.")] = None,
     form: output.Form = output.Output.TEXT,
 ) -> None:

@@ -15,13 +15,12 @@ from typing import Annotated
 import typer
 from rich.console import Console
 
-from hanse.cli.common import options, output, times
-from hanse.cli.experiment import run_commands, sweep_summary
+from hanse.cli.common import note_options, options, output, times
 from hanse.cli.simulation import lab
 from hanse.display import view
 from hanse.results import outcomes, run_notes
 from hanse.session.errors import Refused
-from hanse.simulation import examples, grid, local_run, resuming, summary, sweeps, tracking
+from hanse.simulation import examples, grid, local_run, resuming, summary
 from hanse.simulation.local import checkpoints, engine, fork_servers, pools
 
 
@@ -73,12 +72,12 @@ def simulate(
         typer.Option(
             help="With --sweep: the runs at a time, each with its own memory (default: by the cores).",
             min=1,
-            max=sweeps.MAX_PARALLEL,
+            max=grid.MAX_PARALLEL,
         ),
     ] = None,
-    name: run_commands.Name = None,
-    note: run_commands.Note = None,
-    tags: run_commands.Tags = None,
+    name: note_options.Name = None,
+    note: note_options.Note = None,
+    tags: note_options.Tags = None,
     keep: Annotated[
         Path | None,
         typer.Option(
@@ -221,6 +220,9 @@ def simulate(
     with _interruptible(), contextlib.ExitStack() as cleanup:
         cleanup.callback(fork_servers.close)  # a command has no next run
         if sweep:
+            from hanse.cli.experiment import sweep_summary  # a single run does not wait for these imports
+            from hanse.simulation import sweeps
+
             experiment = sweeps.Sweep(session, request, grid.parse(sweep), notes, timeout)
             experiment.run(parallel, view.Silent() if is_quiet else view.Lines(console))
             sweep_summary.show(session, experiment, form)
@@ -279,6 +281,8 @@ def _sum_up(
     if continuation and (form.is_document or not sys.stdout.isatty()):
         # Ctrl-C also ends the reader of a pipe, and then the summary is lost.
         output.note(f"the training is unfinished; to continue: {continuation}")
+    if request.track:
+        from hanse.simulation import tracking  # importing aiohttp takes a fifth of a second
     if form.is_document:
         if request.track:
             outcome.tracking = tracking.finish(simulation.session, simulation.directory, request.track)

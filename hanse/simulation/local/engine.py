@@ -36,6 +36,7 @@ from hanse.results import edge_reports, live_status, outcomes
 from hanse.session.errors import SimulationError, SimulationFailed
 from hanse.simulation.local import (
     checkpoints,
+    child_variables,
     fingerprints,
     fork_servers,
     known_members,
@@ -159,7 +160,7 @@ def _edges(plan: scenario.Scenario, options: Options) -> list[scenario.Edge]:
 
 
 def _threads(plan: scenario.Scenario, options: Options) -> dict[str, str]:
-    return processes.threads_of_each(len(plan.edges) * options.parallel_runs)
+    return child_variables.threads_of_each(len(plan.edges) * options.parallel_runs)
 
 
 def _layout(plan: scenario.Scenario, options: Options) -> pools.Layout:
@@ -263,6 +264,7 @@ class Simulation:
             servers = stack.enter_context(fork_servers_of(self._plan, self._options))
             coordinator = await self._start_coordinator(state, logs, servers.main)
             stack.push_async_callback(self._stop, coordinator)
+            self._write_edges(state)  # while the coordinator starts
             endpoints = await self._endpoints(coordinator, state / "coordinator")
             for sentence in self._layout.notes():
                 self._view.note(sentence)
@@ -330,7 +332,7 @@ class Simulation:
             config["metrics_listen"] = f"127.0.0.1:{self._options.metrics_port}"
         write_private_file(directory / "config.json", json.dumps(config).encode())
         has_variables = self._plan.training.spec.server.env_from
-        further = processes.further_environment() if has_variables else trace_ids.settings(os.environ)
+        further = child_variables.further_environment() if has_variables else trace_ids.settings(os.environ)
         return await processes.start(
             "coordinator",
             "coordinator",
@@ -338,7 +340,7 @@ class Simulation:
             logs,
             read_stdout=True,
             # The coordinator passes them on to the aggregator, and to no client.
-            extra={**further, **processes.of_app(self._plan.environment)},
+            extra={**further, **child_variables.of_app(self._plan.environment)},
             server=server,
         )
 
@@ -358,20 +360,23 @@ class Simulation:
         endpoints: dict[str, str] = json.loads(path.read_text())
         return endpoints
 
-    async def _start_edges(
-        self, endpoints: Mapping[str, str], state: Path, logs: Path, servers: ForkServers
-    ) -> None:
+    def _write_edges(self, state: Path) -> None:
         gate_keys = {
             edge.name: gate_key.fingerprint(state / "edges" / edge.name / "state" / "gate")
             for edge in self._edges
             if self._plan.training.spec.privacy.secure_aggregation
         }
+        separate = {edge.name for edge in self._layout.separate}
+        for edge in self._edges:
+            scenario.write_edge(
+                known_members.with_keys(edge, gate_keys),
+                state / "edges" / edge.name / "resources",
+                is_pooled=edge.name not in separate,
+            )
 
-        def prepared(edge: scenario.Edge, *, is_pooled: bool) -> dict[str, Any]:
-            directory = state / "edges" / edge.name / "resources"
-            scenario.write_edge(known_members.with_keys(edge, gate_keys), directory, is_pooled=is_pooled)
-            return self._agent_config(edge, endpoints, state, logs)
-
+    async def _start_edges(
+        self, endpoints: Mapping[str, str], state: Path, logs: Path, servers: ForkServers
+    ) -> None:
         async def start(name: str, module: str, directory: Path, config: Mapping[str, Any]) -> None:
             write_private_file(directory / "config.json", json.dumps(config).encode())
             self._agents[name] = await processes.start(
@@ -380,12 +385,12 @@ class Simulation:
                 directory / "config.json",
                 logs,
                 server=servers.main,
-                extra={**self._threads, **processes.of_app(self._plan.environment)},
+                extra={**self._threads, **child_variables.of_app(self._plan.environment)},
             )
 
         async def start_agent(edge: scenario.Edge) -> None:
             report = edge_reports.file(self._options.results, edge.name)
-            config = prepared(edge, is_pooled=False) | {"owner_report": str(report)}
+            config = self._agent_config(edge, endpoints, state, logs) | {"owner_report": str(report)}
             await start(edge.name, "edge_agent", state / "edges" / edge.name, config)
 
         async def start_pool(name: str, edges: Sequence[scenario.Edge]) -> None:
@@ -393,7 +398,7 @@ class Simulation:
             config = {
                 "edges": [
                     {
-                        "agent": prepared(edge, is_pooled=True),
+                        "agent": self._agent_config(edge, endpoints, state, logs),
                         "log": str(logs / f"{edge.name}.log"),
                         "has_gate": edge.name not in self._layout.direct,
                     }

@@ -22,12 +22,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from federation.system import forkserver, library_settings, open_files
-from hanse.simulation.local import processes
+from hanse.simulation.local import child_variables
 
 BEFORE_NUMPY = (
     "federation.trust.tls",  # before grpc
     "coordinator.hub.app",
-    "hanse.simulation.local.warm_up",
 )
 WITH_NUMPY = (
     "edge_agent.agent.app",
@@ -81,7 +80,7 @@ def environment() -> dict[str, str]:
     """Return the variables of a server."""
     # Hashes of strings must be the same with and without the server, because the aggregator may be restarted
     # without it.
-    return {**processes.environment(), "PYTHONHASHSEED": "0"}
+    return {**child_variables.environment(), "PYTHONHASHSEED": "0"}
 
 
 def begin() -> None:

@@ -23,7 +23,7 @@ from federation.system import scratch
 from federation.trust import identity as identities
 from hanse.apps import probe, signature_files
 from hanse.session.errors import SimulationError
-from hanse.simulation.local import missing_files, processes, reviewed_apps, shared_folders
+from hanse.simulation.local import child_variables, missing_files, reviewed_apps, shared_folders
 from hanse.simulation.local.scenario import EDGES, Scenario
 
 IMPORT_LIMIT_SECONDS = 180.0
@@ -213,8 +213,12 @@ def _check_app(scenario: Scenario, on_clusters: bool, imports_app: bool, fork_se
             if described.server_app:
                 kinds[described.server_app] = "ServerApp"
         _check_server_app(scenario, "ServerApp" in kinds.values())
-        further = processes.further_environment() if spec.server.env_from else {}
-        variables = {**further, **processes.environment(), **processes.of_app(scenario.environment)}
+        further = child_variables.further_environment() if spec.server.env_from else {}
+        variables = {
+            **further,
+            **child_variables.environment(),
+            **child_variables.of_app(scenario.environment),
+        }
         failure = _import(directory, kinds, variables, fork_server) if imports_app else None
     except app_errors.AppError as error:
         raise SimulationError(f"{scenario.title}: {error}") from error

@@ -21,7 +21,7 @@ from federation.apps import errors as app_errors
 from federation.runtime import processes as runtime_processes
 from federation.system import interpreter
 from hanse.session.errors import SimulationError
-from hanse.simulation.local import checkpoints, processes, scenario
+from hanse.simulation.local import checkpoints, child_variables, scenario
 
 FILE = f"{scenario.EDGES}/privacy.yaml"
 _DEFAULT = {"unit": "Record", "replyTime": "WhenReady", "turnSeconds": 300}
@@ -209,7 +209,7 @@ def rehearse(plan: scenario.Scenario, rehearsal: Rehearsal) -> dict[str, Any]:
                 input=rehearsal.model_dump_json().encode(),
                 stdout=output,
                 stderr=output,
-                env=processes.environment() | processes.of_app(plan.environment),
+                env=child_variables.environment() | child_variables.of_app(plan.environment),
                 check=False,
             )
         if not outcome.exists():

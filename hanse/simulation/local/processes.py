@@ -8,44 +8,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from federation.apps import environment as app_environment
-from federation.runtime import processes
 from federation.runtime.processes import Child
-from federation.system import forkserver, interpreter, library_settings, operating_system
-
-
-def environment() -> dict[str, str]:
-    """Return the environment of a child process: a few of the user's variables."""
-    variables = {"FLWR_TELEMETRY_ENABLED": "0", "PYTHONUNBUFFERED": "1"}
-    return processes.inherited(os.environ) | interpreter.import_path() | variables
-
-
-def of_app(directory: Path | None) -> dict[str, str]:
-    """Return the variable that names the app's environment to the processes that run the app."""
-    return {app_environment.VARIABLE: str(directory or "")}
-
-
-def further_environment() -> dict[str, str]:
-    """Return the user's variables that `environment` leaves out, for a ServerApp that needs them."""
-    passed_on = environment()
-    return {
-        name: value
-        for name, value in os.environ.items()
-        if name not in passed_on and not name.startswith("HANSE_")
-    }
-
-
-def threads_of_each(clients: int) -> dict[str, str]:
-    """Return the variables that divide this machine's cores among clients that train at the same time.
-
-    The user's own setting takes precedence.
-    """
-    return library_settings.thread_limits(max(operating_system.cores() // clients, 1), os.environ)
+from federation.system import forkserver, interpreter
+from hanse.simulation.local import child_variables
 
 
 async def start(
@@ -69,7 +38,7 @@ async def start(
         interpreter.command(module, "--config", str(config)),
         log=logs / f"{name}.log",
         directory=Path.cwd(),
-        environment={**environment(), forkserver.VARIABLE: server, **(extra or {})},
+        environment={**child_variables.environment(), forkserver.VARIABLE: server, **(extra or {})},
         server=server,
         read_stdout=read_stdout,
     )
@@ -107,7 +76,7 @@ class Janitor:
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.DEVNULL,
             stderr=asyncio.subprocess.DEVNULL,
-            env=environment(),
+            env=child_variables.environment(),
             start_new_session=True,
         )
         return cls(process)

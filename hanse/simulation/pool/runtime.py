@@ -19,8 +19,8 @@ import socket
 
 from edge_agent.agent.clients import workloads
 from edge_agent.agent.copies import copy_workloads
-from federation.runtime import port, processes
-from federation.system import forkserver, interpreter, tasks
+from federation.runtime import port, processes, variables
+from federation.system import forks, interpreter, tasks
 from federation.telemetry import logs
 from hanse.simulation.pool import config, edge_logs
 
@@ -102,13 +102,13 @@ class SharedProcess:
         processes.write_private_file(self._turn_file, bytes(config.TURN_BYTES))
         ours, theirs = socket.socketpair()
         with ours, theirs, edge_logs.opened(self._settings.clients_log) as output:
-            process = await forkserver.start(
+            process = await forks.start(
                 interpreter.command("hanse.simulation.pool.hosting", str(self._turn_file)),
                 stdin=theirs.fileno(),
                 stdout=output,
                 stderr=output,
                 directory=self._settings.directory,
-                environment={**processes.inherited(os.environ), "PYTHONUNBUFFERED": "1"},
+                environment={**variables.inherited(os.environ), "PYTHONUNBUFFERED": "1"},
                 server=self._settings.clients_fork_server,
             )
             notices, orders = await asyncio.open_unix_connection(sock=ours.dup())

@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from federation.system import forkserver
+from federation.system import forks, forkserver
 
 pytestmark = pytest.mark.linux
 
@@ -58,7 +58,7 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     assert not list(directory.iterdir())
 
 
-async def _start(tmp_path: Path, server: str, *arguments: str) -> forkserver.Process:
+async def _start(tmp_path: Path, server: str, *arguments: str) -> forks.Process:
     (tmp_path / "program.py").write_text(PROGRAM)
     (tmp_path / "input").write_text("words")
     with (
@@ -66,7 +66,7 @@ async def _start(tmp_path: Path, server: str, *arguments: str) -> forkserver.Pro
         (tmp_path / "said").open("w") as stdout,
         (tmp_path / "noise").open("w") as noise,
     ):
-        return await forkserver.start(
+        return await forks.start(
             (sys.executable, *arguments),
             stdin=stdin.fileno(),
             stdout=stdout.fileno(),

@@ -8,6 +8,7 @@ import pytest
 import typer.main
 
 from hanse.cli import root
+from hanse.simulation.local import fork_servers
 
 PRINT_MODULES = """
 import atexit, sys
@@ -53,7 +54,21 @@ def test_simulate_leaves_flower_to_the_fork_server():
     """The server can finish its own imports only after the command has read the manifests."""
     printed, modules = imported("simulate", "--help")
     assert "--sweep" in printed
-    assert not modules & {"flwr", "kopf", "matplotlib", "aiohttp.web"}
+    assert not modules & {"flwr", "kopf", "matplotlib", "aiohttp"}
+
+
+def modules_after(*imports):
+    program = f"import sys, {', '.join(imports)}; print(*sys.modules)"
+    return set(subprocess.check_output([sys.executable, "-c", program], text=True).split())
+
+
+def test_the_fork_server_starts_before_the_commands_larger_imports():
+    assert not modules_after("hanse.cli.main", fork_servers.__name__) & {"asyncio", "pydantic", "structlog"}
+
+
+def test_the_fork_server_imports_nothing_that_only_clusters_need():
+    modules = modules_after(*fork_servers.BEFORE_NUMPY, *fork_servers.WITH_NUMPY)
+    assert not modules & {"aiohttp", "kopf", "kubernetes"}
 
 
 def test_the_list_of_commands_has_the_first_paragraph_of_each_help():

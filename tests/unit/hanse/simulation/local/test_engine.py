@@ -3,7 +3,7 @@
 import pytest
 
 from hanse.session.errors import SimulationError
-from hanse.simulation.local import engine, processes
+from hanse.simulation.local import child_variables, engine
 
 
 @pytest.mark.parametrize(
@@ -34,7 +34,7 @@ def test_environment_is_a_short_list(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("GITHUB_TOKEN", "x")
     monkeypatch.setenv("OMP_NUM_THREADS", "1")
 
-    variables = processes.environment()
+    variables = child_variables.environment()
 
     assert "AWS_SECRET_ACCESS_KEY" not in variables
     assert "GITHUB_TOKEN" not in variables

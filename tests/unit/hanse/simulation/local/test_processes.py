@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.simulation.local import processes
+from hanse.simulation.local import child_variables, processes
 from tests.fakes import waiting
 
 
@@ -62,6 +62,6 @@ def test_clients_share_the_cores(
     for name, value in set_by_user.items():
         monkeypatch.setenv(name, value)
 
-    variables = processes.threads_of_each(clients)
+    variables = child_variables.threads_of_each(clients)
 
     assert (variables["OMP_NUM_THREADS"], variables["RAYON_NUM_THREADS"]) == (openmp, rayon)
