@@ -7,11 +7,12 @@ Keys are generated at the edge and never leave it. Only certificate requests are
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import datetime as dt
 import pathlib
 import random
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 
 import grpc
 import grpc.aio
@@ -62,6 +63,9 @@ Backup = Callable[[], Awaitable[None]]
 """Copies the files of the identity's directory to storage that survives a loss of this disk. Raises: OSError.
 """
 
+Dial = Callable[[str, Sequence[str], str | None], contextlib.AbstractAsyncContextManager[pinning.PinnedHub]]
+"""Lends a channel for joining, given the hub's address, the accepted pins and the trust domain."""
+
 
 _DETECTED_HERE = frozenset({denials.Reason.CERTIFICATE_EXPIRED})
 """Reasons for a refused renewal that the agent detects itself. It then logs its own message, which says what
@@ -105,6 +109,18 @@ async def no_backup() -> None:
     """Do nothing: the identity's directory is on a disk that survives restarts."""
 
 
+@contextlib.asynccontextmanager
+async def own_channel(
+    address: str, pins: Sequence[str], trust_domain: str | None
+) -> AsyncIterator[pinning.PinnedHub]:
+    """A `Dial` that opens a channel for one join. Raises: as `pinning.dial`."""
+    hub = await pinning.dial(address, *pins, trust_domain=trust_domain)
+    try:
+        yield hub
+    finally:
+        await hub.channel.close()
+
+
 async def enroll(
     config: configs.AgentConfig,
     identity_directory: pathlib.Path,
@@ -113,6 +129,7 @@ async def enroll(
     now: Callable[[], dt.datetime],
     backup: Backup = no_backup,
     on_other_ca: Callable[[], None] = lambda: None,
+    dial: Dial = own_channel,
 ) -> Enrollment:
     """Return the stored membership if its certificate is valid. Otherwise join the hub.
 
@@ -133,7 +150,7 @@ async def enroll(
     failures = 0
     while True:
         try:
-            return await _join(config, identity_directory, stored, backup)
+            return await _join(config, identity_directory, stored, backup, dial)
         except (pinning.HubUnreachable, grpc.aio.AioRpcError) as error:
             denial = denials.from_rpc_error(error) if isinstance(error, grpc.aio.AioRpcError) else None
             if denial is not None and not denial.may_retry:
@@ -155,7 +172,7 @@ async def enroll(
 async def join_anew(config: configs.AgentConfig, identity_directory: pathlib.Path, backup: Backup) -> bool:
     """Replace a membership that the hub has ended, if the token is unused. Return whether that worked."""
     try:
-        await _join(config, identity_directory, None, backup)
+        await _join(config, identity_directory, None, backup, own_channel)
     except (grpc.aio.AioRpcError, pinning.HubUnreachable, pinning.HubNotTrusted, OSError) as error:
         _log.info("token not accepted", error=describe(error))
         return False
@@ -163,7 +180,11 @@ async def join_anew(config: configs.AgentConfig, identity_directory: pathlib.Pat
 
 
 async def _join(
-    config: configs.AgentConfig, identity_directory: pathlib.Path, stored: _Membership | None, backup: Backup
+    config: configs.AgentConfig,
+    identity_directory: pathlib.Path,
+    stored: _Membership | None,
+    backup: Backup,
+    dial: Dial,
 ) -> Enrollment:
     # All tries use the same key. If the reply to a successful try is lost, the hub recognises the request.
     key_pem = stored.material.key_pem if stored else await asyncio.to_thread(_pending_key, identity_directory)
@@ -177,8 +198,7 @@ async def _join(
         token = ""
     # The CA with which the agent joined may be retired. Its bundle has those that it has followed to.
     pins = bundle.pins(stored.material.bundle_pem) if stored and stored.has_owners_pin else [config.ca_pin]
-    hub = await pinning.dial(config.enrollment_address, *pins, trust_domain=config.trust_domain)
-    try:
+    async with dial(config.enrollment_address, pins, config.trust_domain) as hub:
         identity = identities.ClusterIdentity(hub.trust_domain, config.cluster)
         stub = hanse_pb2_grpc.EnrollmentStub(hub.channel)
         reply: hanse_pb2.JoinReply = await stub.Join(
@@ -191,8 +211,6 @@ async def _join(
             ),
             timeout=CALL_TIMEOUT_SECONDS,
         )
-    finally:
-        await hub.channel.close()
     failpoints.reach("agent.join-answered")
     bundle.verify_contains(reply.certificate.trust_bundle_pem, bundle.pins(hub.authority_pem)[0])
     enrollment = Enrollment(
@@ -292,8 +310,9 @@ async def _until_due(
     now: Callable[[], dt.datetime],
 ) -> None:
     """Wait until stored credentials are to be renewed. answered: see `Follower.until_outdated`."""
-    summary = await asyncio.to_thread(credentials.CredentialDirectory(path).summary)
-    hold(follower, path)
+    material = directory.read(path)
+    follower.hold(str(path), bundle.sha256(material.bundle_pem))
+    summary = certificates.summarise(material.chain_pem)
     due = rotation.renew_at(summary.not_before, summary.not_after, jitter=rng.random())
     await tasks.together(tasks.sleep_until(due, now), follower.until_outdated(str(path), answered))
 

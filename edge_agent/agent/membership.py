@@ -51,6 +51,7 @@ async def take_part(
     leaving: asyncio.Event | None = None,
     evicted: asyncio.Event | None = None,
     now: Callable[[], dt.datetime] = utc_now,
+    dial: credentials.Dial = credentials.own_channel,
 ) -> None:
     """Join the federation and run the agent until cancelled.
 
@@ -88,6 +89,7 @@ async def take_part(
         now=now,
         backup=backup,
         on_other_ca=backend.gate.remove_credentials,
+        dial=dial,
     )
     follower = following.Follower()
     credentials.hold(follower, backend.paths.identity)
@@ -126,8 +128,9 @@ async def take_part(
         follower=follower,
     )
     try:
-        returning = _return_token(channel, config.token_file, connected)
-        await tasks.together(renewal, agent.run(), returning)
+        # A simulation makes each token for one join, and its hub ends with it.
+        returning = [] if config.is_simulated else [_return_token(channel, config.token_file, connected)]
+        await tasks.together(renewal, agent.run(), *returning)
     except links.PermanentlyDenied as denied:
         is_new_start = not connected.is_set() and not (leaving is not None and leaving.is_set())
         if not (is_new_start and denied.reason in _NEEDS_A_TOKEN):

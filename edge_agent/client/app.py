@@ -41,7 +41,7 @@ from federation.flower import arrays as flower_arrays
 from federation.flower import host, node_ids, older_clients, randomness
 from federation.flower import messages as flower_messages
 from federation.runtime import port
-from federation.system import durable, failpoints, operating_system
+from federation.system import durable, failpoints
 from federation.telemetry import logs
 from federation.trust import credentials, tls
 
@@ -127,11 +127,8 @@ class Client:
         saved: saved_state.SavedState | None,
         withdrawn: message_handler.Withdrawn,
         around_app: Callable[[shutdown.App], shutdown.App] = lambda app: app,
-        sync: Callable[[int], None] = operating_system.sync,
     ) -> None:
         """Import the app, change to its directory, and open `saved`.
-
-        sync: writes a file to the disk, given its descriptor.
 
         Raises: CannotWork.
         """
@@ -143,7 +140,7 @@ class Client:
             location = f" ({frames[-1].location})" if frames else ""
             raise CannotWork(reasons.ClusterReason.APP_NOT_LOADABLE, f"{error}{location}") from error
         try:
-            kept_generators = _open_generators(config, saved, sync) if saved is not None else None
+            kept_generators = _open_generators(config, saved) if saved is not None else None
             state = saved.open() if saved is not None else None
         except saved_state.StateLost as error:
             log.error("state of the client app lost", detail=str(error))
@@ -208,7 +205,7 @@ def _saved_state(config: client_config.ClientConfig) -> saved_state.SavedState |
 
 
 def _open_generators(
-    config: client_config.ClientConfig, saved: saved_state.SavedState, sync: Callable[[int], None]
+    config: client_config.ClientConfig, saved: saved_state.SavedState
 ) -> saved_generators.SavedGenerators:
     """Call it after the app's import, and before `saved` is opened. Raises: OSError."""
     assert config.state_key_file is not None
@@ -217,7 +214,6 @@ def _open_generators(
         config.state_key_file.read_bytes(),
         app_generators.AppGenerators(_app_code(config).has_module),
         is_unconfirmed=saved.is_unconfirmed,
-        sync=sync,
     )
     generators.open(is_restart=saved.exists())
     return generators

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import collections
 import functools
+import itertools
 import sys
 import types
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
@@ -38,8 +39,13 @@ class Modules:
     def names(self) -> list[str]:
         if len(sys.modules) != self._count:
             self._count = len(sys.modules)
-            self._names = sorted(filter(self._is_selected, set(sys.modules) - self._skipped))
+            self._names = sorted(filter(self._is_selected, imported_except(self._skipped)))
         return self._names
+
+
+def imported_except(names: Set[str]) -> list[str]:
+    """Return the names of the other imported modules."""
+    return list(itertools.filterfalse(names.__contains__, list(sys.modules)))
 
 
 def namespace(module_name: str) -> Mapping[str, Any]:

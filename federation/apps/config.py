@@ -6,8 +6,10 @@ overrides replace values and keep their own type.
 Source: `flatten_dict` and `fuse_dicts` of `flwr.common.config`, flwr 1.41. The unit tests compare with them.
 """
 
+import copy
 import dataclasses
 import difflib
+import functools
 import pathlib
 import re
 import tomllib
@@ -91,12 +93,17 @@ def read_project(path: pathlib.Path) -> dict[str, Any]:
         text = path.read_text(encoding="utf-8-sig")  # some editors write a byte order mark
         if any(line.count(".") > MAXIMUM_DOTS for line in text.split("\n")):  # TOML has no other line ends
             raise errors.InvalidProject(f"{path} has a line with more than {MAXIMUM_DOTS} dots")
-        return tomllib.loads(text)
+        return copy.deepcopy(_parsed(text))
     except (ValueError, RecursionError) as error:  # for example a number with thousands of digits
         line = re.search(r"\(at line (\d+)", str(error))
         hint = typing_slips.hint(text, int(line[1])) if line else ""
         suffix = f"; {hint}" if hint else ""
         raise errors.InvalidProject(f"{path} is not valid TOML: {error}{suffix}") from error
+
+
+@functools.lru_cache(maxsize=4)  # the clients of a pool each read their copy
+def _parsed(text: str) -> dict[str, Any]:
+    return tomllib.loads(text)
 
 
 def client_app(app: AppConfig) -> str:

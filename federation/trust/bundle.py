@@ -8,6 +8,7 @@ when the certificate is renewed with the same key.
 
 from __future__ import annotations
 
+import functools
 import hashlib
 import re
 from collections.abc import Iterable
@@ -79,6 +80,7 @@ def find_pinned(candidates: Iterable[x509.Certificate], wanted_pin: str) -> x509
     )
 
 
+@functools.lru_cache(maxsize=8)
 def verify_contains(bundle_pem: bytes, wanted_pin: str) -> None:
     """Check that a bundle contains the pinned CA.
 

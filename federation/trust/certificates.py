@@ -6,6 +6,7 @@ certificate that passed it, or that comes from this hub's own CA.
 
 from __future__ import annotations
 
+import functools
 import hashlib
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -67,6 +68,7 @@ def to_pem(*certificates: x509.Certificate) -> bytes:
     return b"".join(certificate.public_bytes(serialization.Encoding.PEM) for certificate in certificates)
 
 
+@functools.lru_cache(maxsize=4096)  # each call of a peer shows its certificate again
 def summarise(pem: bytes) -> Summary:
     """Read the first certificate in a PEM text.
 

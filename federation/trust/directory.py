@@ -12,6 +12,7 @@ the three files, without `..data`, works too. Only one process may write at a ti
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import os
 import shutil
@@ -31,6 +32,8 @@ _LINK: Final = "..data"
 # A writer may replace the version between two steps of a reader. If that happens this often in a row,
 # something is wrong.
 _READ_ATTEMPTS: Final = 10
+
+_MOST_CHECKED: Final = 4096
 
 
 class CredentialsUnusable(Exception):
@@ -61,24 +64,21 @@ class Material:
 
         Raises: CredentialsUnusable.
         """
+        if (digest := self.digest) in _checked_digests:
+            return
         try:
             if not certificates.belongs_to(certificates.load(self.chain_pem)[0], keys.from_pem(self.key_pem)):
                 raise CredentialsUnusable("the private key and the certificate do not belong together")
             certificates.load(self.bundle_pem)
         except (certificates.InvalidCertificate, keys.InvalidKey) as error:
             raise CredentialsUnusable(str(error)) from error
+        if len(_checked_digests) >= _MOST_CHECKED:
+            _checked_digests.clear()
+        _checked_digests.add(digest)
 
 
-_is_durable = True
-
-
-def stop_syncing() -> None:
-    """Let this process write credentials without waiting for the disk, which takes five syncs each time.
-
-    It is for a process whose credentials nobody reads after a power failure.
-    """
-    global _is_durable
-    _is_durable = False
+_checked_digests: set[str] = set()
+"""The versions that have passed `Material.check`, which takes longer than reading them."""
 
 
 def write(path: Path, material: Material) -> None:
@@ -97,13 +97,13 @@ def write(path: Path, material: Material) -> None:
         try:
             for name, content in material.files.items():
                 _write_private(fresh / name, content)
-            _sync(*fresh.iterdir(), fresh)
+            _sync(*(fresh / name for name in material.files), fresh)
             fresh.rename(version)
         except OSError:
             # remove the partial version, for example from a full disk
             shutil.rmtree(fresh, ignore_errors=True)
             raise
-    before = path / (path / _LINK).readlink() if (path / _LINK).is_symlink() else None
+    before = _linked_version(path)
     _link(path / _LINK, version.name)
     for name in (KEY_NAME, CHAIN_NAME, BUNDLE_NAME):
         if not (path / name).is_symlink():
@@ -121,7 +121,7 @@ def read(path: Path) -> Material:
     """
     for _ in range(_READ_ATTEMPTS):
         try:
-            behind = (path / _LINK).resolve(strict=True) if (path / _LINK).is_symlink() else path
+            behind = _linked_version(path) or path
             material = Material(
                 (behind / KEY_NAME).read_bytes(),
                 (behind / CHAIN_NAME).read_bytes(),
@@ -152,6 +152,12 @@ def stamp(path: Path) -> tuple[object, ...]:
     return tuple(marks)
 
 
+def _linked_version(path: Path) -> Path | None:
+    """Return the directory of the current version; None if there is no link to one."""
+    link = path / _LINK
+    return path / link.readlink() if link.is_symlink() else None
+
+
 def _write_private(path: Path, content: bytes) -> None:
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     with os.fdopen(descriptor, "wb") as file:
@@ -160,12 +166,15 @@ def _write_private(path: Path, content: bytes) -> None:
 
 def _sync(*paths: Path) -> None:
     """All files are written before the first is synced, so that the file system can commit them together."""
-    for path in paths if _is_durable else ():
+    for path in paths:
         durable.sync(path)
 
 
 def _link(link: Path, target: str) -> None:
     """Create or replace a symbolic link atomically."""
+    with contextlib.suppress(FileExistsError):
+        link.symlink_to(target)
+        return
     temporary = link.with_name(f"{link.name}.{os.getpid()}.tmp")
     temporary.unlink(missing_ok=True)
     temporary.symlink_to(target)

@@ -42,7 +42,7 @@ def peer(context: grpc.aio.ServicerContext) -> certificates.Summary | None:
     presented = context.auth_context().get("x509_pem_cert")
     if not presented:
         return None
-    return _summarise(bytes(presented[0]))
+    return certificates.summarise(bytes(presented[0]))
 
 
 def peer_identity(context: grpc.aio.ServicerContext) -> identities.Identity:
@@ -57,11 +57,6 @@ def peer_identity(context: grpc.aio.ServicerContext) -> identities.Identity:
     if caller is None:
         raise denials.Denied(denials.Reason.UNKNOWN_IDENTITY, detail="there is no client certificate")
     return caller.identity
-
-
-@functools.lru_cache(maxsize=4096)
-def _summarise(pem: bytes) -> certificates.Summary:
-    return certificates.summarise(pem)
 
 
 def _utc_now() -> datetime:

@@ -27,6 +27,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import functools
 from collections.abc import Sequence
 from datetime import datetime
 
@@ -60,7 +61,7 @@ class Holder:
     until: datetime
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclasses.dataclass(frozen=True)
 class Keyring:
     """The federation's CAs. `successor` is there in Prepared, Published and Signing.
 
@@ -77,7 +78,7 @@ class Keyring:
     def signer(self) -> CertificateAuthority:
         return self.successor if self.successor and self.phase is Phase.SIGNING else self.current
 
-    @property
+    @functools.cached_property
     def pin(self) -> str:
         """The hash with which an edge joins now."""
         return bundle.pin(self.signer.certificate)
@@ -91,11 +92,11 @@ class Keyring:
             return (self.successor, self.current)
         return (self.current, self.successor)
 
-    @property
+    @functools.cached_property
     def bundle_pem(self) -> bytes:
         return certificates.to_pem(*(authority.certificate for authority in self.trusted))
 
-    @property
+    @functools.cached_property
     def bundle_sha256(self) -> str:
         return bundle.sha256(self.bundle_pem)
 

@@ -9,6 +9,7 @@ Source: RFC 5280 (profile), SPIFFE X.509-SVID (exactly one URI among the names; 
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -212,6 +213,11 @@ def requested_key_sha256(csr_pem: bytes) -> str | denials.Denial:
 def _requested_key(csr_pem: bytes) -> ec.EllipticCurvePublicKey | denials.Denial:
     if len(csr_pem) > MAXIMUM_REQUEST_BYTES:
         return _invalid(f"it has {len(csr_pem)} bytes, at most {MAXIMUM_REQUEST_BYTES} are read")
+    return _verified_key(csr_pem)
+
+
+@functools.lru_cache(maxsize=64)  # a join needs the key before it issues the certificate
+def _verified_key(csr_pem: bytes) -> ec.EllipticCurvePublicKey | denials.Denial:
     try:
         request = x509.load_pem_x509_csr(csr_pem)
         key = request.public_key()

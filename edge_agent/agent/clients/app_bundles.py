@@ -61,6 +61,8 @@ class BundleStore(Protocol):
 class Unpacked:
     """Stores apps as directories, for clients that can read the agent's disk."""
 
+    _putting = threading.Lock()  # the agents of one process may share a directory
+
     def __init__(self, directory: pathlib.Path) -> None:
         """The directory is created when needed."""
         self._directory = directory
@@ -73,9 +75,10 @@ class Unpacked:
 
     def put(self, digest: str, data: bytes) -> None:
         self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        if not self.holds(digest):
-            with durable.replacing(self.path(digest)) as fresh:
-                bundle.unpack(data, fresh)
+        with self._putting:
+            if not self.holds(digest):
+                with durable.replacing(self.path(digest)) as fresh:
+                    bundle.unpack(data, fresh)
 
 
 class Archives:

@@ -64,6 +64,8 @@ class AgentPaths:
     state_directory: pathlib.Path
     gate_volume: pathlib.Path | None = None
     """All that a gate in another container sees."""
+    shared_bundles: pathlib.Path | None = None
+    """Where the agents of one process keep their apps together."""
 
     @property
     def identity(self) -> pathlib.Path:
@@ -81,7 +83,7 @@ class AgentPaths:
 
     @property
     def bundles(self) -> pathlib.Path:
-        return self.state_directory / "bundles"
+        return self.shared_bundles or self.state_directory / "bundles"
 
     @property
     def session_open(self) -> pathlib.Path:

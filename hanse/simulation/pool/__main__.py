@@ -6,8 +6,8 @@ import argparse
 import asyncio
 import pathlib
 
-from federation.system import allocator, hardening, lifeline
-from federation.trust import directory, tls
+from federation.system import allocator, hardening, lifeline, operating_system
+from federation.trust import tls
 from hanse.simulation.pool import agents, config, edge_logs
 
 
@@ -17,7 +17,7 @@ def main() -> None:
     settings = config.PoolConfig.model_validate_json(parser.parse_args().config.read_bytes())
     edge_logs.configure("edge-agent")
     allocator.collect_for(len(settings.edges))
-    directory.stop_syncing()  # the edges of a resumed simulation join again, with new keys
+    operating_system.stop_syncing()  # a simulation that a power failure ends leaves no checkpoint
     tls.require()
     hardening.restrict_process()
     asyncio.run(agents.run(settings))

@@ -3,25 +3,65 @@
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
 import contextlib
 import functools
 import signal
+from collections.abc import AsyncIterator, Callable, Sequence
+from typing import Any
 
-from edge_agent.agent import gate_process, membership, on_processes
+from edge_agent.agent import credentials, gate_process, membership, on_processes
 from edge_agent.agent.clients import workloads
 from edge_agent.gate import app as gate_app
 from federation.runtime import processes
 from federation.system import lifeline, tasks
 from federation.telemetry import logs
+from federation.trust import pinning
 from hanse.simulation.pool import backends, config, edge_logs, runtime
 
 _log = logs.get_logger(__name__)
 
-JOINING_AT_ONCE = 8
+JOINING_AT_ONCE = 16
 """More would only wait at the hub, until their handshakes time out."""
 
 POLLS_PER_SECOND = 10
 """Of all agents together. A poll only finds what time has changed, such as the owner's hours."""
+
+
+class _WithoutThreads(concurrent.futures.ThreadPoolExecutor):
+    """Makes each call at once. Agents only use small files, which takes less time than waking a thread."""
+
+    def submit(
+        self, call: Callable[..., Any], /, *args: Any, **kwargs: Any
+    ) -> concurrent.futures.Future[Any]:
+        outcome = concurrent.futures.Future[Any]()
+        try:
+            outcome.set_result(call(*args, **kwargs))
+        except Exception as error:
+            outcome.set_exception(error)
+        return outcome
+
+
+class _SharedChannel:
+    """One channel for the joins of all edges. It shows no certificate, so it does not tell them apart."""
+
+    def __init__(self) -> None:
+        self._hubs: dict[tuple[str, tuple[str, ...], str | None], pinning.PinnedHub] = {}
+        self._dialing = asyncio.Lock()
+
+    @contextlib.asynccontextmanager
+    async def dial(
+        self, address: str, pins: Sequence[str], trust_domain: str | None
+    ) -> AsyncIterator[pinning.PinnedHub]:
+        key = address, tuple(pins), trust_domain
+        async with self._dialing:
+            if key not in self._hubs:
+                self._hubs[key] = await pinning.dial(address, *pins, trust_domain=trust_domain)
+        yield self._hubs[key]
+
+    async def close(self) -> None:
+        for hub in self._hubs.values():
+            await hub.channel.close()
 
 
 async def run(settings: config.PoolConfig) -> None:
@@ -30,15 +70,19 @@ async def run(settings: config.PoolConfig) -> None:
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
     lifeline.hold(functools.partial(loop.call_soon_threadsafe, stop.set))
+    if not any(edge.has_gate for edge in settings.edges):
+        loop.set_default_executor(_WithoutThreads())
     shared = runtime.SharedProcess(settings)
-    poll_seconds = len(settings.edges) / POLLS_PER_SECOND
+    enrollment = _SharedChannel()
     waiting, edge_tasks = iter(settings.edges), list[asyncio.Task[None]]()
 
     async def start_edges() -> None:
         for edge in waiting:
             settled = asyncio.Event()
             with edge_logs.written_to(edge.log, cluster=edge.agent.cluster):
-                edge_tasks.append(asyncio.create_task(_run_edge(edge, shared, poll_seconds, settled)))
+                edge_tasks.append(
+                    asyncio.create_task(_run_edge(edge, settings, shared, enrollment.dial, settled))
+                )
             await settled.wait()
         await stop.wait()
 
@@ -47,16 +91,23 @@ async def run(settings: config.PoolConfig) -> None:
     for task in edge_tasks:
         task.cancel()
     await asyncio.gather(*edge_tasks, return_exceptions=True)
+    await enrollment.close()
     await shared.close(max(edge.agent.stop_grace_seconds for edge in settings.edges))
 
 
 async def _run_edge(
-    edge: config.PooledEdge, shared: runtime.SharedProcess, poll_seconds: float, settled: asyncio.Event
+    edge: config.PooledEdge,
+    settings: config.PoolConfig,
+    shared: runtime.SharedProcess,
+    dial: credentials.Dial,
+    settled: asyncio.Event,
 ) -> None:
     """settled: set once the edge has a session or has failed."""
     agent = edge.agent
     assert agent.resource_directory is not None
-    paths = workloads.AgentPaths(agent.state_directory.absolute())
+    paths = workloads.AgentPaths(
+        agent.state_directory.absolute(), shared_bundles=settings.directory.absolute() / "bundles"
+    )
     clients = runtime.PooledRuntime(shared, paths.logs, agent.client_log)
     try:
         with gate_process.reserved_address() if edge.has_gate else contextlib.nullcontext("") as address:
@@ -72,14 +123,14 @@ async def _run_edge(
                 keeps_earlier_clients=agent.keeps_earlier_clients,
                 is_simulated=agent.is_simulated,
             )
-            backend.poll_seconds = max(backend.poll_seconds, poll_seconds)
+            backend.poll_seconds = max(backend.poll_seconds, len(settings.edges) / POLLS_PER_SECOND)
             gates = []
             if edge.has_gate:
                 gate = gate_app.Gate(on_processes.prepare_gate(agent, backend, address))
                 with edge_logs.written_to(agent.gate_log or edge.log, process="gate"):
                     gates.append(asyncio.create_task(gate.run()))
             await tasks.together(
-                membership.take_part(agent, backend, on_connection=lambda _: settled.set()), *gates
+                membership.take_part(agent, backend, on_connection=lambda _: settled.set(), dial=dial), *gates
             )
     except Exception:
         _log.exception("agent failed")

@@ -18,7 +18,7 @@ import types
 from collections.abc import Iterable
 from importlib import machinery
 
-from edge_agent.client.module_variables import libraries
+from edge_agent.client.module_variables import imported_except, libraries
 from federation.apps import config as app_config
 
 _HANSE = frozenset({*app_config.HANSE_PACKAGES, "hanse"})
@@ -50,7 +50,7 @@ class AppModules:
     def leave(self) -> None:
         names = list(self._modules)
         if len(sys.modules) != self._count:
-            imported = set(sys.modules) - libraries
+            imported = set(imported_except(libraries))
             names += filter(self.is_own, imported)
             libraries.update(imported.difference(names))
         self._modules = {name: sys.modules.pop(name) for name in names if name in sys.modules}

@@ -6,17 +6,23 @@ import dataclasses
 import functools
 import json
 import pathlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from edge_agent.agent import gate_access, owner_files, process_backend
 from edge_agent.agent.clients import workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.gate import holds, routes
 from edge_agent.policy import decision
-from federation.api import manifests
+from federation.api import manifests, meta
 from federation.runtime import port
 from federation.wire import assignments
 from hanse.simulation.pool import config
+
+
+@functools.lru_cache(maxsize=64)
+def _parsed(document_json: str) -> meta.Resource | manifests.ConfigMap | None:
+    """Copies of an edge share their resources, which nobody changes."""
+    return manifests.parse(json.loads(document_json), config.RESOURCES_NAME)
 
 
 class FixedDirectory(owner_files.Directory):
@@ -26,9 +32,7 @@ class FixedDirectory(owner_files.Directory):
         """Raises: OSError, ManifestError."""
         super().__init__(path)
         documents = json.loads((path / config.RESOURCES_NAME).read_bytes())
-        self._resources = owner_files.resources_of(
-            [manifests.parse(document, config.RESOURCES_NAME) for document in documents]
-        )
+        self._resources = owner_files.resources_of([_parsed(json.dumps(document)) for document in documents])
 
     def read(self) -> owner_files.Resources:
         return self._resources
@@ -40,6 +44,9 @@ class PooledBackend(process_backend.ProcessBackend):
 
     def follow_log(self, name: str) -> None:
         """Do nothing: the logs are among the results, and the hub would only pass their lines on."""
+
+    async def prune(self, is_wanted: Callable[[str], bool]) -> None:
+        """Do nothing: a pooled agent is never restarted, and a resumed one keeps the earlier clients."""
 
 
 class _NoGate(gate_access.GateAccess):

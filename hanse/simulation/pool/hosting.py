@@ -34,7 +34,7 @@ from edge_agent.client import config as client_config
 from federation.api import reasons
 from federation.apps import environment as app_environment
 from federation.flower import generators, randomness
-from federation.system import allocator, lifeline
+from federation.system import allocator, lifeline, operating_system
 from federation.telemetry import logs
 from federation.trust import credentials, tls
 from hanse.simulation.pool import (
@@ -61,10 +61,6 @@ Turns = queue.SimpleQueue[tuple["_HostedClient", Message | _Step] | None]
 """A client and what it is to do. None ends the process."""
 
 
-def _no_sync(_: int) -> None:
-    """A simulation that a power failure ends leaves no checkpoint."""
-
-
 class _HostedClient:
     state: process_state.ProcessState
     client: app.Client
@@ -77,7 +73,6 @@ class _HostedClient:
         self.saved = saved_state.SavedState(
             settings.state_directory / "kept",
             settings.state_key_file.read_bytes(),
-            sync=_no_sync,
             has_thread=False,
         )
         self.withdrawn = message_handler.Withdrawn()
@@ -211,12 +206,7 @@ class Host:
         try:
             with self._entered(hosted, state.importing, None):
                 hosted.client = app.Client(
-                    hosted.settings,
-                    state.generators,
-                    hosted.exchange,
-                    hosted.saved,
-                    hosted.withdrawn,
-                    sync=_no_sync,
+                    hosted.settings, state.generators, hosted.exchange, hosted.saved, hosted.withdrawn
                 )
         except app.CannotWork as error:
             if error.reason is None:
@@ -314,6 +304,7 @@ def main() -> None:
     with pathlib.Path(os.devnull).open("rb") as nothing:
         os.dup2(nothing.fileno(), 0)
     allocator.return_large_blocks(arenas=None, kept_free_bytes=allocator.CLIENT_KEPT_FREE_BYTES)
+    operating_system.stop_syncing()  # as in the agents' process
     tls.require()
     edge_logs.configure("client")
     with pathlib.Path(sys.argv[1]).open("r+b") as file, randomness.watching():

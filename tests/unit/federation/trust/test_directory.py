@@ -56,8 +56,9 @@ def test_all_files_are_written_before_the_first_sync(
 def test_a_process_can_write_without_syncs(tmp_path: Path, versions: list[directory.Material]) -> None:
     program = f"""
 import os, pathlib
+from federation.system import operating_system
 from federation.trust import directory
-directory.stop_syncing()
+operating_system.stop_syncing()
 os.fsync = None
 directory.write(pathlib.Path({str(tmp_path / "copy")!r}), directory.read(pathlib.Path({str(tmp_path)!r})))
 """
