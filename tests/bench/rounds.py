@@ -120,4 +120,4 @@ def _gigabyte(run: parts.Run) -> None:
 
 PART = parts.Part("rounds", "A round with two clients", 280, _beside_others)
 RECORDING_PART = parts.Part("recording", "The cost of journal and history", 200, _recording)
-GIGABYTE_PART = parts.Part("gigabyte", "A model of 1 GB", 110, _gigabyte)
+GIGABYTE_PART = parts.Part("gigabyte", "A model of 1 GB", 160, _gigabyte)
