@@ -43,6 +43,9 @@ _log = logs.get_logger(__name__)
 WELCOME_TIMEOUT_SECONDS = 10.0
 """Time limit from connecting to the hub's welcome message. After it the hub counts as unreachable."""
 
+GREETING_OFFER_BYTES = 16 * 1024
+"""A longer list of data sets follows the welcome. On a slow line it would use up the time for the welcome."""
+
 MAXIMUM_WAITING_LINES = 2000
 """How many log lines are queued while the hub is unreachable or slow. The oldest are dropped; the log files
 at the edge are complete.
@@ -278,6 +281,7 @@ class Link:
             call = stub.Session()
             self._follower.announce("")  # this session may be with an older hub
             try:
+                offers_now = hanse_pb2.OfferedDatasets(datasets=self._offers)
                 self._offers_changed = False
                 hello = hanse_pb2.AgentHello(
                     protocol=hanse_pb2.ProtocolRange(oldest=protocol.OLDEST, newest=protocol.NEWEST),
@@ -291,7 +295,7 @@ class Link:
                     bundle_sha256=self._follower.held,
                     instance=self._instance,
                     is_duplicate=self._is_duplicate,
-                    datasets=hanse_pb2.OfferedDatasets(datasets=self._offers),
+                    datasets=offers_now if offers_now.ByteSize() <= GREETING_OFFER_BYTES else None,
                 )
                 async with asyncio.timeout(WELCOME_TIMEOUT_SECONDS):
                     await calls.admitted(call)

@@ -19,7 +19,7 @@ from federation.api import conditions
 from federation.kube import stores
 from federation.trust import credentials
 from federation.wire import hanse_pb2
-from tests.fakes import running_hub, waiting
+from tests.fakes import running_hub, waiting, written
 from tests.fakes.runtime import FakeRuntime
 
 ZURICH = stores.Key("EdgeCluster", "zurich")
@@ -210,6 +210,30 @@ async def test_one_write_shows_a_session_and_its_data_sets(hub: running_hub.Loca
         assert shown[0] == ["heart"]
         await agent.offer("lungs")
         await hub.until(lambda status: status["datasets"][0]["name"] == "lungs", ZURICH)
+
+
+@pytest.mark.parametrize(("count", "in_greeting"), [(2, 2), (60, 0)])
+async def test_only_a_short_list_of_data_sets_delays_the_welcome(
+    hub: running_hub.LocalHub, tmp_path: pathlib.Path, count: int, in_greeting: int
+) -> None:
+    shown = []
+
+    async def record(verb: str, *arguments: Any) -> None:
+        if verb == "replace_status" and arguments[0] == ZURICH.kind and "agent" in arguments[3]:
+            shown.append(len(arguments[3].get("datasets", ())))
+
+    hub.store.before = record
+    labels = {letter * 60: "v" * 60 for letter in "abcde"}
+    spec = {"volume": {"configMap": {"name": "rows"}}, "mountPath": "/data", "labels": labels}
+    names = [f"set-{number}" for number in range(count)]
+    edge = Edge(hub, tmp_path / "edge")
+    written.write(
+        edge.directory / "declared" / "datasets.yaml",
+        [written.resource("EdgeDataset", name, "hanse", spec | {"name": name}) for name in names],
+    )
+    async with edge.running():
+        await hub.until(lambda status: len(status.get("datasets", ())) == count, ZURICH)
+    assert shown[0] == in_greeting
 
 
 async def test_a_greeting_without_any_data_set_removes_those_of_the_last_session(
