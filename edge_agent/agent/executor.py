@@ -333,9 +333,7 @@ class Agent:
         if is_private != self._table.runs_copies(assignment.uid) and assignment in self._table.using_data():
             message = f"the privacy of data set {offer.name} has changed; its client is stopped first"
             return decision.Waiting(reasons.ClusterReason.DATASET_UNAVAILABLE, "", None, message)
-        decided = decision.decide_by_rules(
-            request, self._declared.rules, self._settings.now(), len(self._declared.policies)
-        )
+        decided = self._declared.decide(request, self._settings.now())
         return self._admission.restrict(
             assignment, request, decided, offer.protection, self._table.assignments()
         )

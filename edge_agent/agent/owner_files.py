@@ -6,13 +6,14 @@
 from __future__ import annotations
 
 import dataclasses
+import datetime as dt
 import functools
 import pathlib
 import threading
 from collections.abc import Mapping, Sequence
 
 from edge_agent.agent.datasets import offers
-from edge_agent.policy import rules as policy_rules
+from edge_agent.policy import decision, rules
 from federation.api import dataset, errors, manifests, policy
 from federation.telemetry import logs
 
@@ -34,10 +35,13 @@ class Resources:
     config_maps: Mapping[str, Mapping[str, str]] = dataclasses.field(default_factory=dict)
     datasets: tuple[dataset.EdgeDataset, ...] = ()
 
+    def decide(self, request: decision.Request, now: dt.datetime) -> decision.Decision:
+        """Like `decision.decide`, but the rules are read only once."""
+        return decision.decide_by_rules(request, self._rules, now, len(self.policies))
+
     @functools.cached_property
-    def rules(self) -> tuple[policy_rules.Rule, ...]:
-        """Those of all policies."""
-        return tuple(rule for declared in self.policies for rule in policy_rules.read(declared))
+    def _rules(self) -> tuple[rules.Rule, ...]:
+        return tuple(rule for declared in self.policies for rule in rules.read(declared))
 
 
 class Directory:

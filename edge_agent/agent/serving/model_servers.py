@@ -232,7 +232,7 @@ class ModelServers:
     def _is_filtered(self, record: choice.Record, declared: owner_files.Resources) -> bool:
         """Whether a `release` applies to the service, or applied to a client that wrote to its claim."""
         request = self._request(record, record.serves, declared)
-        decided = decision.decide(request, declared.policies, self._now())
+        decided = declared.decide(request, self._now())
         return record.is_filtered or (isinstance(decided, decision.Allowed) and decided.release is not None)
 
     def _unwanted(self) -> list[_Key]:
@@ -278,7 +278,7 @@ class ModelServers:
         """Apply or remove the objects of one service. Raises: KubernetesError."""
         chosen, decided = self._choose(server.record, declared)
         request = self._request(server.record, choice.name_of(server.record.wanted), declared)
-        server.decided = (server.record.wanted, decision.decide(request, declared.policies, self._now()))
+        server.decided = (server.record.wanted, declared.decide(request, self._now()))
         if not isinstance(decided, decision.Allowed):
             await self._remove_pods(server)
             return served_models.Status(State.REFUSED, "", _sentence(decided.message))
@@ -331,7 +331,7 @@ class ModelServers:
         """
 
         def decide(name: str) -> decision.Decision:
-            return decision.decide(self._request(record, name, declared), declared.policies, self._now())
+            return declared.decide(self._request(record, name, declared), self._now())
 
         offered, now = choice.name_of(record.wanted), record.serves
         decided = decide(offered)
