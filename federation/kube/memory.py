@@ -69,13 +69,11 @@ class MemoryStore:
     async def list(
         self, kind: str, namespace: str | None = None, *, labels: str = "", fields: str = ""
     ) -> stores.Listing:
-        keys = sorted((key for key in self._objects if key.kind == kind), key=stores.list_order)
-        items = (
-            stored.copy()
-            for stored in map(self._objects.__getitem__, keys)
-            if _is_selected(stored.object, kind, namespace, labels, fields)
+        versions = (self._objects[key] for key in sorted(self._objects, key=stores.list_order))
+        selected = (
+            stored for stored in versions if _is_selected(stored.object, kind, namespace, labels, fields)
         )
-        return stores.Listing(tuple(items), str(self._version))
+        return stores.Listing(tuple(stored.copy() for stored in selected), str(self._version))
 
     async def watch(
         self,

@@ -35,7 +35,7 @@ class Rests:
         self._quiet_seconds = seconds / FACTOR
 
     async def wait(self, changed: asyncio.Event) -> None:
-        """Return when the changes so far are to be planned. changed: is set by each; this clears it."""
+        """Wait until the next plan is due. changed: each change sets it, and this method clears it."""
         loop = asyncio.get_running_loop()
         while True:
             changed.clear()

@@ -28,7 +28,6 @@ from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
 
-PREFIX = fetch_progress.WORKLOAD_PREFIX
 FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS = 30.0, 600.0
 
 MAXIMUM_NEEDED = 6000
@@ -111,8 +110,8 @@ class IndexFetches:
             fetch.is_unwanted = True
 
     def observe(self, event: port.WorkloadEvent) -> None:
-        """A workload whose name has PREFIX has changed."""
-        uid = event.name.removeprefix(PREFIX)
+        """The workload of a fetch has changed."""
+        uid = event.name.removeprefix(fetch_progress.WORKLOAD_PREFIX)
         if (fetch := self._fetches.get(uid)) is None:
             return
         if isinstance(event, port.Started):
@@ -143,7 +142,8 @@ class IndexFetches:
                     del self._fetches[uid]
                     with contextlib.suppress(port.RuntimeFailure):
                         await tasks.at_most(
-                            fetch_progress.READ_SECONDS, self._runtime.stop(PREFIX + uid, 0.0)
+                            fetch_progress.READ_SECONDS,
+                            self._runtime.stop(fetch_progress.WORKLOAD_PREFIX + uid, 0.0),
                         )
                 elif fetch.is_running:
                     progress = await self._progress(uid, fetch)
@@ -155,7 +155,9 @@ class IndexFetches:
         with contextlib.suppress(errors.KubernetesError, port.RuntimeFailure):
             if not fetch.pod:  # a Job of an earlier coordinator has no further Started
                 running = await self._runtime.list()
-                fetch.pod = next((job.handle for job in running if job.name == PREFIX + uid), "")
+                fetch.pod = next(
+                    (job.handle for job in running if job.name == fetch_progress.WORKLOAD_PREFIX + uid), ""
+                )
             if fetch.pod:
                 lines = await containers.log_tail(
                     self._api, fetch.namespace, fetch.pod, container=pod_states.CONTAINER, lines=1
@@ -189,7 +191,7 @@ class IndexFetches:
             app.package_store.claim, one_node=pods.is_for_one_node(claim), read_only=False
         )
         return port.Workload(
-            name=PREFIX + training.uid,
+            name=fetch_progress.WORKLOAD_PREFIX + training.uid,
             argv=("python3", "-P", "-m", index_fetch.__name__, str(_DIRECTORY / _ORDER)),
             directory=_DIRECTORY,
             files={_ORDER: order.model_dump_json().encode(), locks.FILE: lock},
