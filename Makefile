@@ -5,6 +5,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 .PHONY: help simulate test test-all test-fast test-torch lint generate docs pictures promises bench chaos fuzz lock clean
+.PHONY: test-machine test-kubernetes lanes
 .PHONY: dist dist-notes dist-wheel dist-manifests dist-charts dist-images push-images push-charts sign
 
 # Python keeps what it has compiled, whatever the shell says: a process that finds nothing compiled takes three times as
@@ -16,8 +17,9 @@ ARGS ?=
 BIN := .venv/bin
 PYTEST := $(BIN)/python -m pytest
 ENVIRONMENT := $(PYTHON) tools/environment.py
-# Real clusters are tested where they can run: on Linux as root. The first time, the programs that they need are built.
-# 0 leaves them out; 1 builds these programs on other machines, too, for the tests on real API servers.
+# The lanes that one call of make names run at the same time, because the tests on clusters mostly wait.
+LANES := $(filter test test-machine test-kubernetes,$(MAKECMDGOALS))
+# 0 leaves the clusters out of test-kubernetes and test-all. Their tests on API servers still run.
 CLUSTERS ?=
 FAST := $(wildcard tests/unit tests/contract tests/golden tests/loopback)
 
@@ -25,7 +27,7 @@ help:  ## list the targets
 	@echo "Hanse trains one model over data that stays in many Kubernetes clusters. Start with:  make simulate"
 	@echo
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /\1|/' | \
-		while IFS='|' read -r name text; do printf '  make %-14s %s\n' "$$name" "$$text"; done
+		while IFS='|' read -r name text; do printf '  make %-16s %s\n' "$$name" "$$text"; done
 	@echo
 	@echo "  PYTHON=python3.12 chooses another Python. ARGS='...' adds arguments to the command that make runs."
 
@@ -33,10 +35,16 @@ simulate:  ## run the example, four hospitals, on this machine (ARGS='--edges 6'
 	@$(ENVIRONMENT) .venv base
 	@$(BIN)/hanse simulate simulations/hospitals $(ARGS)
 
-test:  ## run the tests that every change must pass (20 to 30 minutes), also on real API servers and clusters
+test: lanes  ## run the tests that need no cluster, no root and no compiler
+
+test-machine: lanes  ## run the tests that need Linux as root: small disks, Chromium, bubblewrap, systemd
+
+test-kubernetes: lanes  ## run the tests on real API servers and, as root, on real clusters
+
+lanes:
 	@$(ENVIRONMENT) .venv base dev
 	@$(ENVIRONMENT) .venv-s3-server s3-server
-	@$(BIN)/python tools/run_tests.py --clusters "$(CLUSTERS)" $(ARGS)
+	@$(BIN)/python tools/run_tests.py --lanes "$(LANES)" --clusters "$(CLUSTERS)" $(ARGS)
 
 test-all:  ## run every test, on both releases of Kubernetes and with torch (about 6 GB)
 	@$(ENVIRONMENT) .venv base dev
@@ -48,8 +56,8 @@ test-all:  ## run every test, on both releases of Kubernetes and with torch (abo
 
 test-fast:  ## run the unit, contract, golden and loopback tests (about two minutes)
 	@$(ENVIRONMENT) .venv base dev
-	$(PYTEST) -n auto --dist loadfile -m "not torch and not process and not slow and not controlplane and not full" $(ARGS) $(FAST)
-	@echo "Skipped: the tests that start processes, API servers or clusters. To include them: make test"
+	$(PYTEST) -n auto --dist loadfile -m "not torch and not process and not slow and not controlplane and not machine and not full" $(ARGS) $(FAST)
+	@echo "Skipped: the tests that start processes or take long. To include them: make test"
 
 test-torch:  ## run the tests that need torch, in a separate environment (about 6 GB)
 	@$(ENVIRONMENT) .venv-torch torch lora xgboost
@@ -78,8 +86,9 @@ pictures: simulate  ## take the manual's pictures again
 	@$(ENVIRONMENT) .venv-torch torch lora xgboost
 	.venv-torch/bin/python -m tests.curve_picture
 
-promises:  ## list what Hanse promises its users, and the tests that show it
-	@$(PYTHON) tools/promises.py
+promises:  ## list what Hanse promises its users, the tests that show it, and the lane that runs each
+	@$(ENVIRONMENT) .venv base dev
+	@$(BIN)/python -m tools.promises
 
 bench:  ## measure Hanse, stock Flower and NVFLARE side by side, and write docs/reference/benchmarks.md
 	@$(ENVIRONMENT) .venv-bench bench dev torch nvflare

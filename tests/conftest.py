@@ -60,6 +60,12 @@ typer.testing._get_command = functools.cache(typer.main.get_command)
 structlog.get_config()["processors"][-1].exception_formatter = structlog.dev.plain_traceback
 
 SHARED_MEMORY = Path("/dev/shm")
+MARKS_BY_FIXTURE = {
+    "control_plane": "controlplane",
+    "disk": "machine",
+    "chromium": "machine",
+    "tab": "machine",
+}
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -94,14 +100,12 @@ def _free_memory(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPa
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark all tests that use the real API server as tests of the control plane, and skip those for Linux
-    elsewhere.
-    """
+    """Give tests the marks that their fixtures imply, and skip those for Linux elsewhere."""
     for item in items:
         if item.get_closest_marker("linux") and sys.platform != "linux":
             item.add_marker(pytest.mark.skip(reason="it needs Linux"))
-        if "control_plane" in getattr(item, "fixturenames", ()):
-            item.add_marker("controlplane")
+        for fixture in MARKS_BY_FIXTURE.keys() & getattr(item, "fixturenames", ()):
+            item.add_marker(MARKS_BY_FIXTURE[fixture])
 
 
 @pytest.fixture(scope="module", autouse=True)

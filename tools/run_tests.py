@@ -1,10 +1,11 @@
 """Run the tests in parts that share the processors, and say in one line each what was left out and why.
 
-`make test` and `make test-all` call it. Three lanes run at once, because two of them mostly wait: the tests
-without clusters, those on real API servers, and those on real clusters. The last two begin when the programs
-of a cluster are in the cache. The output of a lane is kept until the lanes before it have ended.
+A lane is a target of make: `test` is the same for every user, `test-machine` needs root, and
+`test-kubernetes` has real API servers and clusters. Up to three parts run at once, because two of them mostly
+wait: the tests without Kubernetes, those on API servers, and those on clusters. The last two begin when the
+programs of a cluster are in the cache. The output of a part is kept until the parts before it have ended.
 
-    .venv/bin/python tools/run_tests.py [--all] [--clusters 1|0] [ARGUMENTS FOR PYTEST...]
+    .venv/bin/python tools/run_tests.py [--lanes "LANE..." | --all] [--clusters 0] [ARGUMENTS FOR PYTEST...]
 """
 
 from __future__ import annotations
@@ -18,16 +19,13 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO
 
 ROOT = Path(__file__).resolve().parents[1]
-BUILD_MINUTES = 15
-"""How long it takes to build every program of a cluster, on two cores that have nothing else to do. Where
-official downloads or conda-forge can be reached, it takes two to four.
-"""
+TEST, MACHINE, KUBERNETES = LANES = ("test", "test-machine", "test-kubernetes")
 SHOW_SECONDS = 1.0
 ALWAYS = ("--durations=10", "--durations-min=10", "--maxfail=10")
 """Each part names the tests that took longest. A fault that makes many tests wait for ever ends it soon."""
@@ -48,7 +46,7 @@ NOTHING_SELECTED = 5
 """pytest's exit status where no test was chosen."""
 NOT_FULL = "Left out: the tests marked full and those that need torch. To include them: make test-all"
 
-WITHOUT_CLUSTERS = "tests without clusters"
+WITHOUT_CLUSTERS = "tests without Kubernetes"
 API_SERVERS = "tests on real API servers"
 LABS = "tests on clusters of their own"
 FEDERATIONS = "tests of a federation on real clusters"
@@ -69,26 +67,40 @@ class Findings:
 
     no_api_server: str = ""
     no_lab: str = ""
+    no_root: str = ""
     lacking: tuple[str, ...] = ()
     """Programs of a cluster that are not in the cache."""
 
 
 @dataclass(frozen=True)
 class Plan:
-    """Each computing part has a lane, and the waiting parts share one. `left_out` has one line each."""
+    """`local`, `on_api_servers` and `on_clusters` run at the same time. `left_out` has one line each."""
 
-    computing: tuple[Part, ...]
-    waiting: tuple[Part, ...] = ()
+    local: tuple[Part, ...] = ()
+    on_api_servers: tuple[Part, ...] = ()
+    on_clusters: tuple[Part, ...] = ()
     make_programs: bool = False
     left_out: tuple[str, ...] = ()
 
 
-def plan(findings: Findings, *, everything: bool = False, clusters: str = "", in_ci: bool = False) -> Plan:
-    """Which parts run on a machine like this.
+def lane_of(marks: Collection[str]) -> str:
+    """Return the target of make that runs a test with these marks."""
+    if "torch" in marks and "cluster" not in marks:
+        return "test-torch"
+    if "full" in marks or "torch" in marks:
+        return "test-all"
+    if "controlplane" in marks or "cluster" in marks:
+        return KUBERNETES
+    return MACHINE if "machine" in marks else TEST
+
+
+def plan(
+    findings: Findings, lanes: Collection[str] = LANES, *, everything: bool = False, clusters: str = ""
+) -> Plan:
+    """Which parts of these lanes run on a machine like this.
 
     everything: with the tests marked full, and those whose pods run torch.
-    clusters: "0" leaves clusters out; "1" makes missing programs also where no cluster can run, for the tests
-        on API servers; otherwise they are made where clusters can run.
+    clusters: "0" leaves clusters out.
     """
 
     def chosen(markers: str) -> tuple[str, str]:
@@ -101,32 +113,31 @@ def plan(findings: Findings, *, everything: bool = False, clusters: str = "", in
             if directory.name != "cluster" and any(directory.rglob("test_*.py"))
         )
     )
-    computing = [
-        Part(WITHOUT_CLUSTERS, (*chosen("not controlplane and not torch"), *places, *AT_ONCE, IN_ORDER)),
-        Part(API_SERVERS, (*chosen("controlplane and not torch"), *places, *AT_ONCE)),
-    ]
-    waiting = [Part(FEDERATIONS, (*chosen("cluster"), FEDERATION, *CLUSTER_TIMEOUT))]
-    if everything:  # a separate call, so that its clusters are removed before the others start
-        waiting.insert(0, Part(LABS, ("tests/cluster", f"--ignore={FEDERATION}", *CLUSTER_TIMEOUT)))
-
-    make_programs = bool(findings.lacking) and (
-        in_ci or clusters == "1" or (clusters != "0" and not findings.no_lab)
-    )
-    no_programs = (
-        f"{len(findings.lacking)} programs of a cluster are not in the cache and take up to {BUILD_MINUTES} "
-        "minutes to get. To include them: make test CLUSTERS=1"
-    )
-    not_wanted = "CLUSTERS=0 was given. To include them: make test" if clusters == "0" and not in_ci else ""
     left_out = []
-    if findings.no_api_server and not make_programs:
-        computing.pop()
-        left_out.append(
-            f"Left out: {API_SERVERS}: {no_programs if findings.lacking else findings.no_api_server}"
-        )
-    if why := findings.no_lab or not_wanted:
-        waiting = []
+    local = ["not machine"] if TEST in lanes else []
+    if MACHINE in lanes and findings.no_root:
+        left_out.append(f"Left out: tests that need root: {findings.no_root}")
+    elif MACHINE in lanes:
+        local.append("machine")
+    # One call for both lanes, because each call takes half a minute to load the tests.
+    markers = chosen(f"({' or '.join(local)}) and not controlplane and not torch")
+    local_parts = (Part(WITHOUT_CLUSTERS, (*markers, *places, *AT_ONCE, IN_ORDER)),) if local else ()
+    if KUBERNETES not in lanes:
+        return Plan(local_parts, left_out=tuple(left_out))
+
+    on_api_servers = [Part(API_SERVERS, (*chosen("controlplane and not torch"), *places, *AT_ONCE))]
+    on_clusters = [Part(FEDERATIONS, (*chosen("cluster"), FEDERATION, *CLUSTER_TIMEOUT))]
+    if everything:  # a separate call, so that its clusters are removed before the others start
+        on_clusters.insert(0, Part(LABS, ("tests/cluster", f"--ignore={FEDERATION}", *CLUSTER_TIMEOUT)))
+    if findings.no_api_server and not findings.lacking:
+        on_api_servers = []
+        left_out.append(f"Left out: {API_SERVERS}: {findings.no_api_server}")
+    if why := findings.no_lab or ("CLUSTERS=0 was given" if clusters == "0" else ""):
+        on_clusters = []
         left_out.append(f"Left out: tests on real clusters: {why}")
-    return Plan(tuple(computing), tuple(waiting), make_programs, tuple(left_out))
+    return Plan(
+        local_parts, tuple(on_api_servers), tuple(on_clusters), bool(findings.lacking), tuple(left_out)
+    )
 
 
 def inspect_machine(minors: Sequence[str]) -> Findings:
@@ -143,36 +154,39 @@ def inspect_machine(minors: Sequence[str]) -> Findings:
         lacking = {name for minor in minors for name in programs.lacking(minor)}
     except programs.ProgramsMissing as error:
         lacking, no_lab = set(), no_lab or str(error).rstrip(".")
-    return Findings(controlplane.missing(), no_lab, tuple(sorted(lacking)))
+    no_root = "" if sys.platform == "linux" and os.geteuid() == 0 else "run make as root on Linux"
+    return Findings(controlplane.missing(), no_lab, no_root, tuple(sorted(lacking)))
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run every part, so that one that fails hides nothing of the others; the exit status of the first that
-    fails, and 1 where CI would leave something out.
+    fails, and 1 where nothing ran or CI would leave something out.
     """
     from hanse.lab import programs, releases
 
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("--all", action="store_true", dest="everything")
+    parser.add_argument("--lanes", type=str.split, default=LANES)
     parser.add_argument("--clusters", choices=("", "0", "1"), default="")
     options, further = parser.parse_known_args(arguments)
     in_ci = os.environ.get("CI") in {"true", "1"}
     minors = tuple(releases.KUBERNETES) if options.everything else (programs.quickest_minor(),)
     os.environ[MINOR_VARIABLE] = minors[0]
-    todo = plan(
-        inspect_machine(minors), everything=options.everything, clusters=options.clusters, in_ci=in_ci
-    )
+    findings = Findings() if options.lanes == [TEST] else inspect_machine(minors)
+    todo = plan(findings, options.lanes, everything=options.everything, clusters=options.clusters)
     results = run_plan(todo, further, minors)
     print("\n".join(result.line for result in results))
     failed = next((result.status for result in results if result.status), 0)
     for line in todo.left_out:
         print(line)
+    if other_lanes := [lane for lane in LANES if lane not in options.lanes]:
+        print(f"Other lanes have more tests: make {' '.join(other_lanes)}")
     if not options.everything:
         print(NOT_FULL)
     if todo.left_out and in_ci:
         print("In CI every part has to run.", file=sys.stderr)
         return failed or 1
-    return failed
+    return failed if results else 1
 
 
 @dataclass(frozen=True)
@@ -215,17 +229,17 @@ def run_plan(todo: Plan, further: Sequence[str], minors: Sequence[str]) -> list[
         is_missing = any(result.status for result in programs.results.result())
         return [] if is_missing else run_parts(parts, out)
 
-    programs = Lane(lambda out: [make_programs(minors, out)] if todo.make_programs else [])
-    lanes = [
+    programs = Background(lambda out: [make_programs(minors, out)] if todo.make_programs else [])
+    others = [
         programs,
-        Lane(functools.partial(run_with_programs, todo.computing[1:])),
-        Lane(functools.partial(run_with_programs, todo.waiting)),
+        Background(functools.partial(run_with_programs, todo.on_api_servers)),
+        Background(functools.partial(run_with_programs, todo.on_clusters)),
     ]
-    results = run_parts(todo.computing[:1], sys.stdout)
-    return results + [result for lane in lanes for result in lane.follow()]
+    results = run_parts(todo.local, sys.stdout)
+    return results + [result for work in others for result in work.follow()]
 
 
-class Lane:
+class Background:
     """Work that starts at once on its own thread, and writes to a temporary file."""
 
     def __init__(self, work: Callable[[IO[str]], list[Result]]) -> None:
@@ -268,7 +282,7 @@ def make_programs(minors: Sequence[str], out: IO[str]) -> Result:
         for minor in minors:
             programs.ensure(minor, print_progress)
     except programs.ProgramsMissing as error:
-        print(f"{error} To do without clusters: make test CLUSTERS=0", file=out, flush=True)
+        print(f"{error} `make test` needs none of these programs.", file=out, flush=True)
         status = 1
     return Result(title, status, (time.monotonic() - began) / 60)
 

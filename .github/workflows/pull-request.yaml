@@ -50,7 +50,16 @@ jobs:
           key: lab-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
       - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
       # This container can run API servers but no lab. With CI=true, leaving out the labs would be an error.
-      - run: CI=false make test CLUSTERS=1
+      - run: CI=false make test test-kubernetes
+
+  machine:
+    runs-on: ubuntu-24.04
+    container: {image: "python:3.11-bookworm", options: --init --privileged}
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - run: make test-machine
 
   macos:
     runs-on: macos-15

@@ -124,6 +124,7 @@ def test_a_declared_file_is_left_to_an_upload(hub: Hub) -> None:
     assert len(hub.index.downloads) == 1
 
 
+@pytest.mark.machine
 def test_a_full_disk_gives_a_sentence_and_the_next_try_succeeds(hub: Hub) -> None:
     with disks.mounted(hub.place, 4) as disk:
         disk.fill()

@@ -86,6 +86,7 @@ def journal_on(run: running.Run, disk: disks.Disk, *, full: bool = False) -> Non
 
 
 @pytest.mark.promise("A training waits for space on a full disk, and then resumes")
+@pytest.mark.machine
 def test_a_full_disk_is_waited_for(
     tmp_path: Path, start: Any, server_app: str, reference: dict[str, Any]
 ) -> None:
@@ -109,6 +110,7 @@ def test_a_full_disk_is_waited_for(
 
 @pytest.mark.full
 @pytest.mark.parametrize("server_app", [APPS["strategy"]], ids=["strategy"], indirect=True)
+@pytest.mark.machine
 def test_an_aggregator_that_finds_no_room_at_its_start_is_started_later(
     tmp_path: Path, start: Any, server_app: str, reference: dict[str, Any]
 ) -> None:

@@ -25,6 +25,7 @@ CLIENT_APP = federations.CLIENT_APP.replace(
 
 
 @pytest.mark.promise("A newcomer tries the owner's page on a simulation, with an approval")
+@pytest.mark.machine
 async def test_a_simulation_waits_for_its_owner(tmp_path: Path, start: Starter) -> None:
     if not (program := browser.program()):
         pytest.skip("there is no Chromium; install Debian's package chromium")

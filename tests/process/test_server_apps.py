@@ -187,6 +187,7 @@ async def test_files_of_a_server_app_are_stored_with_its_model(has_arrays: bool,
     assert bool(safetensors.load_file(card.parent / "model.safetensors")) == has_arrays
 
 
+@pytest.mark.machine
 async def test_a_store_without_room_for_the_files_keeps_the_model(tmp_path: Path) -> None:
     """The training ends, and does not wait for the room that a checkpoint of the ServerApp needs."""
     writing = federations.SERVER_APP + "\nimport os\nopen('last.pt', 'wb').write(os.urandom(2**21))\n"

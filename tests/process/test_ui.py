@@ -31,6 +31,7 @@ PATIENCE_MILLISECONDS = 300_000
 
 
 @pytest.mark.promise("A page shows each round of a training, and which cluster was lost")
+@pytest.mark.machine
 async def test_a_page_shows_each_round_and_a_killed_cluster(tmp_path: Path, start: Starter) -> None:
     """A simulation opens its page. An edge is killed in round 2. The page shows it, and the others continue.
 

@@ -1,30 +1,65 @@
 """Module paths that must never move, because something outside this release names them."""
 
+import ast
+import importlib
 import importlib.util
 import pkgutil
+import re
+from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
-STARTED_BY_MANIFESTS = [
-    "coordinator",
-    "coordinator.door",
-    "coordinator.hub.sni_router",
-    "edge_agent",
-    "edge_agent.gate",
-]
+ROOT = Path(__file__).resolve().parents[2]
+PACKAGES = ("coordinator", "edge_agent", "federation", "hanse")
 
-STARTED_IN_IMAGES_OF_OTHER_RELEASES = [
+STARTED_BY_RELEASES = {
+    "coordinator",
     "coordinator.aggregator",
     "coordinator.aggregator.journal.removal",
+    "coordinator.aggregator.packages.index_fetch",
+    "coordinator.aggregator.packages.preparation",
+    "coordinator.aggregator.packages.receiver",
     "coordinator.aggregator.serverapp.model_fetch",
+    "coordinator.door",
+    "coordinator.hub.sni_router",
     "coordinator.tracker",
+    "edge_agent",
     "edge_agent.client",
     "edge_agent.client.network_check",
     "edge_agent.fetch",
+    "edge_agent.gate",
+    "edge_agent.gate.key_replacement",
+    "edge_agent.packages",
     "edge_agent.parts",
     "federation.audit",
     "federation.serving",
-]
+}
+"""What released versions start in pods, whose image may be of another release. A derived list alone would
+follow a module that moves.
+"""
+
+
+def started_by_the_code() -> Iterator[str]:
+    """Yield the module of each command for a pod, such as ("python3", "-P", "-m", MODULE)."""
+    for path in (path for package in PACKAGES for path in (ROOT / package).rglob("*.py")):
+        if '"-m"' not in (source := path.read_text()):
+            continue
+        for node in ast.walk(ast.parse(source)):
+            words = (
+                [ast.unparse(word) for word in node.elts] if isinstance(node, ast.Tuple | ast.List) else []
+            )
+            if "'-m'" in words[:-1] and words[0] in ("'python3'", "'-P'"):
+                module = importlib.import_module(".".join(path.relative_to(ROOT).with_suffix("").parts))
+                yield eval(words[words.index("'-m'") + 1], vars(module))
+
+
+def started_by_manifests() -> Iterator[str]:
+    for path in (*(ROOT / "manifests").rglob("*.yaml"), ROOT / "manifests/images/Dockerfile"):
+        yield from re.findall(r'python3"?, "?-P"?, "?-m"?, "?([\w.]+)', path.read_text())
+
+
+STARTED_TODAY = {*started_by_the_code(), *started_by_manifests()}
 
 NAMED_BY_COMMANDS_OF_OTHER_RELEASES = [
     "coordinator.hub.config:CoordinatorConfig",
@@ -43,7 +78,7 @@ NAMED_BY_APPS_AND_STORED_MODELS = [
 
 
 @pytest.mark.promise("Programs and data of released versions find the modules that they name")
-@pytest.mark.parametrize("program", STARTED_BY_MANIFESTS + STARTED_IN_IMAGES_OF_OTHER_RELEASES)
+@pytest.mark.parametrize("program", sorted(STARTED_BY_RELEASES | STARTED_TODAY))
 def test_python_can_start_the_program(program):
     spec = importlib.util.find_spec(program)
     assert spec
@@ -51,6 +86,17 @@ def test_python_can_start_the_program(program):
         assert importlib.util.find_spec(f"{program}.__main__")
     else:
         assert 'if __name__ == "__main__":' in spec.loader.get_source(program)
+
+
+def test_the_commands_in_the_code_are_found():
+    """One is written as text, one as a constant, one as a module's name, and one in a manifest."""
+    packages = "coordinator.aggregator.packages"
+    assert {
+        "edge_agent.fetch",
+        f"{packages}.preparation",
+        f"{packages}.receiver",
+        "edge_agent.gate",
+    } <= STARTED_TODAY
 
 
 @pytest.mark.parametrize("name", NAMED_BY_COMMANDS_OF_OTHER_RELEASES + NAMED_BY_APPS_AND_STORED_MODELS)

@@ -1,37 +1,26 @@
-"""`make test` and `make test-all` run what the machine can, and say what they leave out."""
+"""Each test has one lane, and a lane says what it leaves out on this machine."""
 
 from __future__ import annotations
 
-import importlib.util
-import sys
+import itertools
+import subprocess
 from pathlib import Path
-from types import ModuleType
 
 import pytest
 
+from tools import run_tests as tool
+
 ROOT = Path(__file__).resolve().parents[2]
 NO_SERVER = "no etcd"
-NO_ROOT = "no lab can run on this machine: a bare lab needs root"
+NO_ROOT = {"no_lab": "a bare lab needs root", "no_root": "run make as root on Linux"}
 NOTHING = {"no_api_server": NO_SERVER, "lacking": ("etcd", "kubelet")}
 """Found on a machine with an empty cache."""
-BUILD = "2 programs of a cluster are not in the cache and take up to 15 minutes to get"
-WITHOUT, SERVERS, LABS, FEDERATION = (
-    "tests without clusters",
-    "tests on real API servers",
-    "tests on clusters of their own",
-    "tests of a federation on real clusters",
-)
+WITHOUT, SERVERS, LABS, FEDERATION = tool.WITHOUT_CLUSTERS, tool.API_SERVERS, tool.LABS, tool.FEDERATIONS
+MARKS = ("controlplane", "machine", "full", "torch")
 
 
-@pytest.fixture(scope="module")
-def tool() -> ModuleType:
-    spec = importlib.util.spec_from_file_location("run_tests", ROOT / "tools/run_tests.py")
-    assert spec is not None
-    assert spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    sys.modules["run_tests"] = module
-    spec.loader.exec_module(module)
-    return module
+def parts_of(plan: tool.Plan) -> tuple[tool.Part, ...]:
+    return *plan.local, *plan.on_api_servers, *plan.on_clusters
 
 
 @pytest.mark.parametrize(
@@ -47,76 +36,74 @@ def tool() -> ModuleType:
             id="an API server from elsewhere",
         ),
         pytest.param(
-            NOTHING, {"clusters": "0"}, (WITHOUT,), False,
-            (f"{SERVERS}: {BUILD}. To include them: make test CLUSTERS=1",
-             "tests on real clusters: CLUSTERS=0 was given. To include them: make test"),
-            id="nothing is in the cache, and clusters are not wanted",
-        ),
-        pytest.param(
             {}, {"clusters": "0"}, (WITHOUT, SERVERS), False,
-            ("tests on real clusters: CLUSTERS=0 was given. To include them: make test",),
-            id="clusters are not wanted",
+            ("tests on real clusters: CLUSTERS=0 was given",), id="clusters are not wanted",
         ),
         pytest.param(
-            NOTHING, {"in_ci": True, "clusters": "0"}, (WITHOUT, SERVERS, FEDERATION), True, (),
-            id="CI leaves no part out",
+            NO_ROOT | NOTHING, {"lanes": ["test-kubernetes"]}, (SERVERS,), True,
+            ("tests on real clusters: a bare lab needs root",), id="API servers need no root",
         ),
         pytest.param(
-            {"no_lab": NO_ROOT, **NOTHING}, {}, (WITHOUT,), False,
-            (f"{SERVERS}: {BUILD}. To include them: make test CLUSTERS=1",
-             f"tests on real clusters: {NO_ROOT}"),
-            id="not root, and nothing is in the cache",
+            NO_ROOT, {"lanes": ["test-machine"]}, (), False,
+            ("tests that need root: run make as root on Linux",), id="not root",
         ),
         pytest.param(
-            {"no_lab": NO_ROOT, **NOTHING}, {"clusters": "1"}, (WITHOUT, SERVERS), True,
-            (f"tests on real clusters: {NO_ROOT}",), id="not root, and API servers requested",
-        ),
-        pytest.param(
-            {"no_lab": "this is Darwin", "no_api_server": NO_SERVER}, {"in_ci": True}, (WITHOUT,), False,
+            {"no_lab": "this is Darwin", "no_api_server": NO_SERVER}, {}, (WITHOUT,), False,
             (f"{SERVERS}: {NO_SERVER}", "tests on real clusters: this is Darwin"), id="another system",
         ),
     ],
 )  # fmt: skip
 def test_what_runs_and_what_is_said_of_the_rest(
-    tool: ModuleType, findings: dict, options: dict, want_parts: tuple, want_made: bool, want_left_out: tuple
+    findings: dict, options: dict, want_parts: tuple, want_made: bool, want_left_out: tuple
 ) -> None:
     """The parts in their order, whether programs are made, and one line on what is left out."""
     plan = tool.plan(tool.Findings(**findings), **options)
-    assert tuple(part.title for part in (*plan.computing, *plan.waiting)) == want_parts
+    assert tuple(part.title for part in parts_of(plan)) == want_parts
     assert plan.make_programs == want_made
     assert plan.left_out == tuple(f"Left out: {line}" for line in want_left_out)
 
 
-@pytest.mark.parametrize("markers", ["", "controlplane", "full", "controlplane full", "torch"])
-def test_markers_choose_one_part(tool: ModuleType, markers: str) -> None:
-    """`make test-all` runs each test once, `make test` those that are not full, and `make test-torch` those
-    that need torch.
+def test_make_test_is_the_same_for_every_user_and_machine() -> None:
+    plan = tool.plan(tool.Findings(), ["test"])
+    assert plan == tool.plan(tool.Findings(**NO_ROOT, **NOTHING), ["test"])
+    assert [part.title for part in parts_of(plan)] == [WITHOUT]
+
+
+@pytest.mark.parametrize("has_marks", list(itertools.product((False, True), repeat=len(MARKS))))
+def test_marks_choose_one_lane(has_marks: tuple[bool, ...]) -> None:
+    """The lane that `make promises` names runs a test once, and no other does. `make test-all` runs each
+    test once, and calls `make test-torch` for the rest.
     """
-    names = {name: name in markers.split() for name in ("controlplane", "full", "torch")}
-    for everything, want in (
-        (True, "torch" not in markers),
-        (False, not {"full", "torch"} & set(markers.split())),
-    ):
-        expressions = [
-            part.arguments[1] for part in tool.plan(tool.Findings(), everything=everything).computing
-        ]
-        assert sum(eval(expression, names) for expression in expressions) == want, expressions
+    names = dict(zip(MARKS, has_marks, strict=True))
+    lane = tool.lane_of([mark for mark in MARKS if names[mark]])
+
+    def runs(plan: tool.Plan) -> int:
+        return sum(eval(part.arguments[1], dict(names)) for part in (*plan.local, *plan.on_api_servers))
+
+    for lanes in (*([one] for one in tool.LANES), tool.LANES):
+        assert runs(tool.plan(tool.Findings(), lanes)) == (lane in lanes), lanes
+    assert runs(tool.plan(tool.Findings(), everything=True)) == (lane != "test-torch")
 
 
-def test_every_directory_with_tests_is_in_each_plan(tool: ModuleType) -> None:
+def test_ci_runs_all_lanes_in_one_call() -> None:
+    targets = (ROOT / ".ci/run").read_text().split("exec make ")[1].split()
+    printed = subprocess.run(["make", "-n", *targets], cwd=ROOT, capture_output=True, text=True, check=True)
+    (call,) = [line for line in printed.stdout.splitlines() if "run_tests.py" in line]
+    assert f'--lanes "{" ".join(tool.LANES)}"' in call
+
+
+def test_every_directory_with_tests_is_in_each_plan() -> None:
     """None is forgotten because it is new."""
     plan = tool.plan(tool.Findings())
-    named = {argument for part in (*plan.computing, *plan.waiting) for argument in part.arguments}
+    named = {argument for part in parts_of(plan) for argument in part.arguments}
     places = {path.relative_to(ROOT).parts[1] for path in (ROOT / "tests").rglob("test_*.py")}
     assert {f"tests/{place}" for place in places - {"cluster"}} <= named
 
 
-def test_the_lane_of_the_clusters_is_shown_afterwards(
-    tool: ModuleType, capfdbinary: pytest.CaptureFixture[bytes]
-) -> None:
+def test_the_parts_on_clusters_are_shown_afterwards(capfdbinary: pytest.CaptureFixture[bytes]) -> None:
     """All of it, in its order, and one part that fails hides nothing of the others."""
     parts = [tool.Part("a wrong option", ("--no-such-option",)), tool.Part("a version", ("--version",))]
-    results = tool.run_plan(tool.Plan((), tuple(parts)), (), ())
+    results = tool.run_plan(tool.Plan(on_clusters=tuple(parts)), (), ())
     printed = capfdbinary.readouterr().out.decode()
     assert [(result.title, result.status) for result in results] == [("a wrong option", 4), ("a version", 0)]
     assert results[0].line.startswith("FAILED  a wrong option: ")

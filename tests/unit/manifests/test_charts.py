@@ -51,6 +51,7 @@ def by_hand(chart: pathlib.Path) -> str:
     return "---\n".join(texts)
 
 
+@pytest.mark.controlplane  # for its kubectl
 @pytest.mark.parametrize("side", ["hub", "edge"])
 def test_a_chart_makes_the_objects_of_the_manifests(side: str) -> None:
     """Namespace and definitions, which `helm uninstall` keeps, and the installation itself."""

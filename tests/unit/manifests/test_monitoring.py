@@ -48,7 +48,7 @@ def promtool(
     return subprocess.run([program, command, "rules", file], capture_output=True, text=True)
 
 
-@pytest.mark.linux
+@pytest.mark.machine  # promtool comes from a package of Debian
 def test_all_expressions_parse_and_name_metrics_that_exist(tmp_path: pathlib.Path) -> None:
     metric_names = {metric.name for metric in metrics.ALL}
     alerts = [rule["expr"] for rule in rule_groups()["groups"][0]["rules"]]
@@ -140,7 +140,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("alert", RULES)
-@pytest.mark.linux
+@pytest.mark.machine  # promtool comes from a package of Debian
 def test_each_alert_fires_and_stays_silent(alert: str, tmp_path: pathlib.Path) -> None:
     """`promtool` runs its rule on series of ten hours."""
     group = {"name": "one", "rules": [RULES[alert]]}

@@ -130,6 +130,7 @@ FIRST = (
 )
 
 
+@pytest.mark.machine
 def test_the_first_process_of_a_container_ends_when_it_is_asked() -> None:
     """The process runs in a new PID namespace. There the kernel delivers SIGTERM only to a process with a
     handler for it.

@@ -215,6 +215,7 @@ def test_clusters_that_this_machine_cannot_make(directory: Path, monkeypatch: py
     refused(["a lab of kind needs"], directory, "--on", "kind")
 
 
+@pytest.mark.machine
 def test_full_disk(directory: Path, tmp_path: Path) -> None:
     """A disk without room is named before anything starts."""
     with disks.mounted(tmp_path, 1) as disk:

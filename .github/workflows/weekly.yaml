@@ -1,0 +1,43 @@
+# What takes too long for each change. Check changes of this file with actionlint.
+name: weekly
+
+on:
+  schedule:
+    - cron: "17 2 * * 0"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  make:
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [test-all, chaos, fuzz, real-tables, flower-examples]
+    runs-on: ubuntu-24.04
+    # Tests fetch Debian's packages. Labs and small disks need the privileges.
+    container: {image: "python:3.11-bookworm", options: --init --privileged}
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@v5
+        # The tests of upgrades install earlier commits.
+        with: {persist-credentials: false, fetch-depth: 0}
+      - uses: azure/setup-helm@v4
+        with: {version: v4.2.0}
+      - uses: azure/setup-kubectl@v4
+        with: {version: v1.34.3}
+      - uses: actions/cache@v4
+        if: matrix.target == 'test-all'
+        with:
+          path: ~/.cache/hanse/lab
+          key: all-labs-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
+      - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
+      # With CI=true, each week would have the same seed.
+      - run: CI=false make ${{ matrix.target }}
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: ${{ matrix.target }}
+          path: "*-results"
+          if-no-files-found: ignore
