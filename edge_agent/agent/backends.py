@@ -48,6 +48,9 @@ class NoEnvironment(Exception):
 Report = Callable[[reasons.ClusterReason, str], None]
 """Receives why a client does not start yet."""
 
+HubWheels = Callable[[], tuple[str, ...] | None]
+"""Returns `decision.Allowed.hub_wheels` by the owner's current rules."""
+
 
 class Backend(abc.ABC):
     """Where one agent's clients run and its owner's resources are. A backend overrides what applies to it."""
@@ -92,7 +95,9 @@ class Backend(abc.ABC):
         """
         return ()
 
-    async def provide_environment(self, assignment: assignments.Assignment, report: Report) -> None:
+    async def provide_environment(
+        self, assignment: assignments.Assignment, report: Report, hub_wheels: HubWheels
+    ) -> None:
         """Return when the app's packages and files are ready for `workload`. It may be cancelled.
 
         Local processes inherit the environment that the simulation has built.

@@ -514,7 +514,11 @@ class Agent:
                 await asyncio.sleep(self._backend.poll_seconds)
             raise backends.NoEnvironment("the client was stopped before its packages were there")
 
-        providing = self._backend.provide_environment(assignment, report)
+        def hub_wheels() -> tuple[str, ...] | None:
+            decided = self._decided(assignment)
+            return decided.hub_wheels if isinstance(decided, decision.Allowed) else ()
+
+        providing = self._backend.provide_environment(assignment, report, hub_wheels)
         if assignment.packages is None:
             await providing
         else:

@@ -133,7 +133,9 @@ class KubernetesBackend(backends.Backend):
             raise assignments.InvalidAssignment("its configuration is not there any more") from error
         return base64.b64decode(secret["data"][workloads.CONFIG_NAME])
 
-    async def provide_environment(self, assignment: assignments.Assignment, report: backends.Report) -> None:
+    async def provide_environment(
+        self, assignment: assignments.Assignment, report: backends.Report, hub_wheels: backends.HubWheels
+    ) -> None:
         lock = await asyncio.to_thread(self._announced_lock, assignment)
         if assignment.packages is None:
             return
@@ -153,7 +155,7 @@ class KubernetesBackend(backends.Backend):
                 lock, identity.files, await self._exit_addresses(), proxy, await self._mirror_ips()
             )
 
-        await self._packages.provide(assignment, prepare, report)
+        await self._packages.provide(assignment, prepare, report, hub_wheels)
 
     def _announced_lock(self, assignment: assignments.Assignment) -> bytes:
         """Return the app's lock, if it brings what the policy has decided about. Raises: NoEnvironment."""

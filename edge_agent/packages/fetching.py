@@ -25,6 +25,10 @@ TRIES = 3
 """How often in a row a call may bring nothing. Then the pod ends, and the agent starts another later."""
 
 _APPLY_AGAIN = "the training's author must run `hanse apply` again"
+_NAME_BY_HASH = (
+    "the owner's rule takes a wheel from the hub only if packages.fromHub has its hash, which `hanse policy "
+    "test` shows"
+)
 
 
 class NotBuilt(Exception):
@@ -47,7 +51,7 @@ def build(order: orders.Order) -> str:
         with store.locked():
             for key, used_at in order.last_uses.items():
                 store.mark_used(key, used_at)
-            while store.environment(needed.key) is None:
+            while _unvouched(order, store, needed) or store.environment(needed.key) is None:
                 try:
                     _fill(order, store, needed, kept)
                 except OSError as error:
@@ -66,29 +70,55 @@ def left(order: orders.Order) -> list[str]:
     return list(filter(package_store.Store(order.store).has_environment, order.last_uses))
 
 
+def _unvouched(
+    order: orders.Order, store: package_store.Store, needed: contents.Contents
+) -> list[locks.Blob]:
+    """Return the wheels that a mirror has yet to give, even if the store has them or their environment.
+
+    Raises: NotBuilt if the edge has no mirror.
+    """
+    wheels = [
+        wheel
+        for wheel in (package.wheels[0] for package in needed.packages)
+        if not order.hub_may_give(wheel.sha256) and not store.is_vouched_for(wheel, order.mirror_urls)
+    ]
+    if wheels and not order.mirrors:
+        others = f" and {len(wheels) - 1} more" if len(wheels) > 1 else ""
+        raise NotBuilt(
+            Reason.PACKAGES_NOT_ALLOWED, f"only the hub supplies {wheels[0].name}{others}; {_NAME_BY_HASH}"
+        )
+    return wheels
+
+
 def _fill(order: orders.Order, store: package_store.Store, needed: contents.Contents, kept: set[str]) -> None:
     lacking = store.lacking(needed.blobs)
+    wheels = [package.wheels[0] for package in needed.packages]
+    unvouched, hashes = _unvouched(order, store, needed), {blob.sha256 for blob in lacking}
+    mirrored = [wheel for wheel in wheels if order.mirrors and (wheel in unvouched or wheel.sha256 in hashes)]
     store.make_room(lacking, order.limit_bytes, kept)
-    asyncio.run(_fetch(order, store, lacking, {package.wheels[0].sha256 for package in needed.packages}))
+    asyncio.run(_fetch(order, store, lacking, mirrored))
     fetch_progress.show(f"unpacking the app's packages and files ({sentences.size(needed.size)})")
     store.build(needed)
     store.shrink(order.limit_bytes, kept)
 
 
 async def _fetch(
-    order: orders.Order, store: package_store.Store, blobs: Sequence[locks.Blob], wheel_hashes: set[str]
+    order: orders.Order,
+    store: package_store.Store,
+    blobs: Sequence[locks.Blob],
+    mirrored: Sequence[locks.Blob],
 ) -> None:
     counter = fetch_progress.Counter(
         "fetching the app's packages and files",
         sum(map(store.received_bytes, blobs)),
-        sum(blob.size for blob in blobs),
+        sum(blob.size for blob in locks.distinct([*blobs, *mirrored])),
     )
     identity = credentials.CredentialDirectory(order.credentials)
     channel = identity.reloading_channel(order.address, order.server_name)
     try:
+        for wheel in mirrored:
+            await _from_mirrors(order, store, wheel, counter.advance)
         for blob in blobs:
-            if order.mirrors and blob.sha256 in wheel_hashes:
-                await _from_mirrors(order, store, blob, counter.advance)
             if not store.has(blob):
                 with store.receiving(blob) as target:
                     await _fetch_blob(channel, blob, target, counter.advance)
@@ -105,7 +135,7 @@ async def _from_mirrors(
     from federation import index_downloads  # an edge without mirrors does not wait for aiohttp
 
     try:
-        with store.receiving(wheel) as target:
+        with store.receiving(wheel, order.mirror_urls) as target:
             await index_downloads.Indexes(order.mirrors, order.mirror_secrets, is_private=True).fetch(
                 wheel, target, advance
             )
@@ -116,6 +146,8 @@ async def _from_mirrors(
                 Reason.DIGEST_MISMATCH if is_changed else Reason.FETCHING_PACKAGES,
                 f"{error}; this edge takes wheels only from its mirror, so ask its owner",
             ) from error
+        if not order.hub_may_give(wheel.sha256):
+            raise NotBuilt(Reason.PACKAGES_NOT_ALLOWED, f"{error}; {_NAME_BY_HASH}") from error
 
 
 async def _fetch_blob(

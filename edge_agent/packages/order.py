@@ -27,6 +27,7 @@ class Order(pydantic.BaseModel):
     is_complete: the environment also gets the packages that the image has. That of a model must still be
         right after the edge's image has changed.
     mirrors, mirror_secrets: see `index_downloads.Indexes`. falls_back: the hub gives what they do not.
+    hub_wheels: see `decision.Allowed`.
     """
 
     model_config = pydantic.ConfigDict(extra="forbid", frozen=True)
@@ -45,4 +46,14 @@ class Order(pydantic.BaseModel):
     mirrors: package_indexes.Indexes = ()
     mirror_secrets: pathlib.Path = pathlib.Path()
     falls_back: bool = False
+    hub_wheels: tuple[str, ...] | None = None
     termination_log: pathlib.Path
+
+    @property
+    def mirror_urls(self) -> str:
+        return " ".join(mirror.url for mirror in self.mirrors)
+
+    def hub_may_give(self, sha256: str) -> bool:
+        """Whether a wheel with this hash is installed although no mirror has given it."""
+        is_allowed = self.hub_wheels is None or f"sha256:{sha256}" in self.hub_wheels
+        return is_allowed and (self.falls_back or not self.mirrors)

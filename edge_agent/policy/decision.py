@@ -121,6 +121,7 @@ class Allowed:
     privacy: set by `private_data` for a private data set.
     other_rules: those that select the training too, so that their protections hold.
     verdict, is_approved_by_name: the owner's approval, if the rule needs one.
+    hub_wheels: the hashes of the wheels that need come from neither image nor mirror; None: all.
     """
 
     rule: str
@@ -139,6 +140,7 @@ class Allowed:
     verdict: approvals.Verdict | None = None
     is_approved_by_name: bool = False
     trusts_trainer: bool = False
+    hub_wheels: tuple[str, ...] | None = None
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -362,6 +364,7 @@ def _by_strictest(
         verdict=verdict,
         is_approved_by_name=rule.manual_approval and verdict is None,
         trusts_trainer=rule.trusts_trainer,
+        hub_wheels=rule.hub_wheels,
         egress_bytes_per_day=limiting.egress_bytes_per_day,
         egress_rule=None if limiting is rule else (limiting.policy, limiting.name),
         higher_limits=tuple(

@@ -179,6 +179,12 @@ class Rule:
         return self.images is None and (self.digests is not None or self.signers is not None)
 
     @property
+    def hub_wheels(self) -> tuple[str, ...] | None:
+        """A package can do all that the app can, and nobody reads one. So a trainer gets none by default."""
+        named = None if self.packages is None else self.packages.from_hub
+        return () if named is None and self.trusts_trainer else named
+
+    @property
     def relies_on_images(self) -> bool:
         """Whether it allows no packages although it does not say so.
 

@@ -95,7 +95,7 @@ class AppsRule(Model):
 class PackagesRule(Model):
     """Which packages and files an app may bring in its lock."""
 
-    CEL = (meta.any_of("names", "maximumSize"),)
+    CEL = (meta.any_of("names", "maximumSize", "fromHub"),)
 
     names: Annotated[
         Annotated[tuple[Glob, ...], Field(max_length=512)] | None,
@@ -108,6 +108,14 @@ class PackagesRule(Model):
     maximum_size: Annotated[
         meta.Quantity | None,
         Doc("is how many bytes the wheels and files of an app may have; 0 forbids them.", _ANY),
+    ] = None
+    from_hub: Annotated[
+        Annotated[tuple[meta.Digest, ...], Field(max_length=512)] | None,
+        meta.a_set(
+            "are the hashes of the wheels that may come from the hub. All others must be in the client's "
+            "image or come from the edge's mirror. Without it, any may, but none under privacy.trainer.",
+            _ANY,
+        ),
     ] = None
 
 

@@ -26,7 +26,7 @@ from typing import Any, TypeAlias
 import pathspec
 
 from federation.api import sentences
-from federation.apps import config, errors
+from federation.apps import config, errors, hidden_code
 
 _Matches: TypeAlias = Callable[[str], bool]
 
@@ -99,8 +99,8 @@ def pack(directory: pathlib.Path) -> Bundle:
     Units: all files together have at most `MAXIMUM_BUNDLE_BYTES`.
 
     Raises: NoAppDirectory; NoProject; InvalidProject (also if fab-include or fab-exclude match nothing or
-    select other kinds of files, and for names that no edge would unpack); BundleTooLarge; OSError if a file
-    cannot be read.
+    select other kinds of files, for names that no edge would unpack, and for `hidden_code`); BundleTooLarge;
+    OSError if a file cannot be read.
     """
     paths, left_out = _choose(directory)
     for name in paths:
@@ -109,6 +109,9 @@ def pack(directory: pathlib.Path) -> Bundle:
                 f"{directory} has a file that cannot be packed, {shown(name)}, because its name {why}; "
                 "rename it, or leave it out with fab-exclude"
             )
+    for name in (*paths, *_declared(directory, _walk(directory), must_match=False)):
+        if why := hidden_code.why(name, is_declared=False):
+            raise errors.InvalidProject(f"{shown(name)} of {directory} {why}; {hidden_code.NEXT_STEP}")
     sizes = {name: path.stat().st_size for name, path in paths.items()}
     _check_size(directory, sizes)
     buffer = io.BytesIO()
@@ -236,7 +239,8 @@ def declared_files(directory: pathlib.Path, *, must_match: bool = False) -> dict
     Raises: NoAppDirectory, NoProject, InvalidProject.
     """
     _check_is_app(directory)
-    return _declared(directory, _walk(directory), must_match=must_match)
+    declared = _declared(directory, _walk(directory), must_match=must_match)
+    return {name: path for name, path in declared.items() if not hidden_code.why(name, is_declared=True)}
 
 
 def _declared(
@@ -361,6 +365,8 @@ def _check_entry(entry: zipfile.ZipInfo) -> None:
     # `filename` ends at a NUL character, so the original name is checked.
     if why := why_unsafe(entry.orig_filename):
         raise errors.InvalidBundle(f"the archive has an unsafe name {shown(name)}: it {why}")
+    if why := hidden_code.why(name, is_declared=False):
+        raise errors.InvalidBundle(f"{shown(name)} of the archive {why}; {hidden_code.NEXT_STEP}")
     kind = stat.S_IFMT(entry.external_attr >> 16)
     if kind not in (0, stat.S_IFREG):
         raise errors.InvalidBundle(f"{name!r} of the archive is a link or device, not a file")

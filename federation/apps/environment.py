@@ -11,6 +11,7 @@ can be mounted read-only. `installing` builds it.
 
 from __future__ import annotations
 
+import glob
 import importlib
 import os
 import pathlib
@@ -80,11 +81,30 @@ def _is_imported(entry: pathlib.Path) -> bool:
     return entry.suffix in ("", ".py", ".so") and entry.name.partition(".")[0] in sys.modules
 
 
+def _refuse_replaced_modules(app: pathlib.Path, packages: pathlib.Path) -> None:
+    """The app comes first on the import path, but a directory without `__init__.py` yields to a package."""
+    for top in app.iterdir():
+        if (top / "__init__.py").exists() or not any((packages / top.name).glob("__init__.*")):
+            continue
+        for module in (path.relative_to(app) for path in top.rglob("*.py")):
+            replacement = (packages / module).with_suffix("")
+            if replacement.is_dir() or any(replacement.parent.glob(f"{glob.escape(module.stem)}.*")):
+                raise errors.InvalidProject(
+                    f"one of the app's packages would be imported in place of its {module}; add "
+                    f"{top.name}/__init__.py to the app, or rename that directory"
+                )
+
+
 def link_files(app: pathlib.Path) -> None:
-    """Give an unpacked app its declared files, as links into the current environment. Raises: OSError."""
+    """Give an unpacked app its declared files, as links into the current environment.
+
+    Raises: InvalidProject if a package would be imported in place of a module of the app; OSError.
+    """
     directory = current()
     if directory is None:
         return
+    for packages in (directory / PREFIX).glob(str(site_packages("*"))):
+        _refuse_replaced_modules(app, packages)
     for parent, _, names in os.walk(directory / FILES):
         for name in names:
             file = pathlib.Path(parent, name)

@@ -22,7 +22,7 @@ from packaging import utils as package_names
 from packaging.version import Version
 
 from federation.api import sentences
-from federation.apps import bundle, config, errors
+from federation.apps import bundle, config, errors, hidden_code
 
 FILE = bundle.LOCK_FILE
 FORMAT = 1
@@ -258,6 +258,9 @@ def _blob(row: Mapping[str, Any], name: str) -> Blob:
 
 
 def _check_whole(lock: Lock) -> None:
+    for file in lock.files:
+        if why := hidden_code.why(file.name, is_declared=True):
+            raise ValueError(f"its file {bundle.shown(file.name)} {why}")
     needs = [(package.name, machine) for package in lock.packages for machine in package.machines]
     if len(set(needs)) < len(needs) or len({model.name for model in lock.models}) < len(lock.models):
         raise ValueError("it lists a package or a model twice")

@@ -2,6 +2,8 @@
 
     blobs/SHA256              a wheel or a file whose hash was checked
     blobs/SHA256.partial      the beginning of one; a transfer resumes at its end
+    blobs/SHA256.mirrored     the beginning of a wheel, with bytes of the owner's mirror only
+    vouched/SHA256            the owner's mirror has given this wheel; the text names both
     environments/KEY/         see `environment`
     environments/KEY.json     its size and its blobs
     pins/USER.KEY             a model service uses this environment
@@ -29,7 +31,7 @@ from federation.apps import contents as app_contents
 from federation.apps import lock as locks
 from federation.system import durable
 
-BLOBS, ENVIRONMENTS, PINS = "blobs", layout.ENVIRONMENTS, "pins"
+BLOBS, ENVIRONMENTS, PINS, VOUCHED = "blobs", layout.ENVIRONMENTS, "pins", "vouched"
 
 PINS_OF_A_USER = 5
 """Pods of earlier versions keep answering while those of a later one do not start."""
@@ -73,7 +75,7 @@ class Store:
 
     def received_bytes(self, blob: locks.Blob) -> int:
         """Return how much of a blob is here."""
-        for path in (self.path(blob), self._partial(blob)):
+        for path in (self.path(blob), self._partial(blob), self._partial(blob).with_suffix(".mirrored")):
             with contextlib.suppress(FileNotFoundError):
                 return min(path.stat().st_size, blob.size)
         return 0
@@ -88,12 +90,14 @@ class Store:
         return [blob for blob in blobs if not self.has(blob)]
 
     @contextlib.contextmanager
-    def receiving(self, blob: locks.Blob) -> Iterator[BinaryIO]:
+    def receiving(self, blob: locks.Blob, mirrors: str = "") -> Iterator[BinaryIO]:
         """Yield the file to which the rest of a blob is appended. If the block fails, its bytes stay.
+
+        mirrors: names the owner's mirrors, if the bytes come from them. They never continue those of the hub.
 
         Raises: InvalidBlob if the block ends and the file has another hash. The file is removed then.
         """
-        partial = self._partial(blob)
+        partial = self._partial(blob).with_suffix(".mirrored") if mirrors else self._partial(blob)
         with partial.open("ab") as stream:
             yield stream
         if partial.stat().st_size != blob.size or _sha256(partial) != blob.sha256:
@@ -103,6 +107,14 @@ class Store:
             )
         durable.sync(partial)
         partial.replace(self.path(blob))
+        if mirrors:
+            (self.directory / VOUCHED).mkdir(exist_ok=True)
+            durable.replace(self.directory / VOUCHED / blob.sha256, f"{blob.name} {mirrors}".encode())
+
+    def is_vouched_for(self, wheel: locks.Blob, mirrors: str) -> bool:
+        """Whether these mirrors have given these bytes under this name. The hub can fill a store, too."""
+        record = self.directory / VOUCHED / wheel.sha256
+        return record.is_file() and record.read_bytes() == f"{wheel.name} {mirrors}".encode()
 
     def environment(self, key: str) -> pathlib.Path | None:
         """Return an environment and mark it as used; None if it is not built."""

@@ -26,6 +26,7 @@ def of_lock(lock: locks.Lock, blobs: Path) -> dict[str, list[dict[str, Any]]]:
             "version": package.version,
             "licence": _licence(package, blobs),
             "bytes": max(wheel.size for wheel in package.wheels),
+            "hashes": [f"sha256:{wheel.sha256}" for wheel in package.wheels],
         }
         for package in lock.packages
     ]

@@ -250,6 +250,7 @@ async def test_an_edge_behind_a_proxy_with_a_login_gets_its_packages(
     assert way_out.asked == [http_proxy.NAME]
 
 
+@pytest.mark.machine
 def test_a_full_disk_at_an_edge_costs_no_byte_and_unneeded_entries_make_room(
     app: App, federation: fakes.Federation, proxy: proxies.Proxy, tmp_path: Path
 ) -> None:
@@ -265,6 +266,7 @@ def test_a_full_disk_at_an_edge_costs_no_byte_and_unneeded_entries_make_room(
     assert proxy.carried["downward"] < 1.1 * len(TABLE)
 
 
+@pytest.mark.machine
 def test_a_full_disk_at_the_hub_gives_one_sentence_to_the_upload_and_to_the_aggregator(
     app: App, tmp_path: Path
 ) -> None:
@@ -283,3 +285,47 @@ def test_a_full_disk_at_the_hub_gives_one_sentence_to_the_upload_and_to_the_aggr
         assert "the claim is full" in (tmp_path / "last-words").read_text()
         disk.make_room()
         assert preparation.main(arguments) == 0
+
+
+@pytest.mark.promise("An edge with a mirror installs no wheel that only the hub has supplied")
+@pytest.mark.parametrize("earlier", ["as a file", "as an environment", "all but its last byte"])
+def test_what_the_hub_has_put_into_the_cache_does_not_pass_for_the_mirrors(
+    app: App, federation: fakes.Federation, earlier: str
+) -> None:
+    wheel, order = app.lock.packages[0].wheels[0], order_of(app, federation, federation.address)
+    if earlier == "as a file":
+        as_file = dataclasses.replace(wheel, name="table.bin")
+        app.write(dataclasses.replace(app.lock, packages=(), files=(as_file,)))
+    fetching.build(order)
+    if earlier == "all but its last byte":
+        stored = package_store.Store(order.store).path(wheel)
+        stored.rename(stored.with_suffix(".partial")).write_bytes(app.hub.path(wheel).read_bytes()[:-1])
+    app.write(app.lock)
+    with package_index.running() as mirror:
+        mirrors = (package_indexes.Index(url=f"http://{mirror.address}/simple"),)
+        order = order.model_copy(update={"mirrors": mirrors})
+        with pytest.raises(fetching.NotBuilt, match="takes wheels only from its mirror"):
+            fetching.build(order)
+        mirror.add("brought")
+        assert fetching.build(order) == fetching.build(order)
+    assert mirror.downloads == [wheel.name]
+
+
+@pytest.mark.promise("A reviewed trainer gets a wheel from the hub only if the rule names its hash")
+def test_a_rule_that_names_the_hubs_wheels_gets_no_others(app: App, federation: fakes.Federation) -> None:
+    wheel, order = app.lock.packages[0].wheels[0], order_of(app, federation, federation.address)
+    key = fetching.build(order)  # for another training
+    strict = order.model_copy(update={"hub_wheels": ()})
+    with pytest.raises(
+        fetching.NotBuilt, match=r"only the hub supplies brought-1\.0.*whl; .*fromHub"
+    ) as raised:
+        fetching.build(strict)
+    assert (raised.value.reason, raised.value.may_retry) == ("PackagesNotAllowed", True)
+    assert fetching.build(order.model_copy(update={"hub_wheels": (f"sha256:{wheel.sha256}",)})) == key
+    with package_index.running() as mirror:
+        mirrors = (package_indexes.Index(url=f"http://{mirror.address}/simple"),)
+        strict = strict.model_copy(update={"mirrors": mirrors, "falls_back": True})
+        with pytest.raises(fetching.NotBuilt, match=r"the mirror does not have it; .*fromHub"):
+            fetching.build(strict)
+        mirror.add("brought")
+        assert fetching.build(strict) == key

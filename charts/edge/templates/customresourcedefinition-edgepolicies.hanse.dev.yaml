@@ -245,10 +245,22 @@ spec:
                           pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$
                           x-kubernetes-int-or-string: true
                           nullable: true
+                        fromHub:
+                          description: fromHub are the hashes of the wheels that may come from the hub. All others
+                            must be in the client's image or come from the edge's mirror. Without it, any may, but
+                            none under privacy.trainer. No default. At most 512 items. May change at any time.
+                          items:
+                            maxLength: 71
+                            pattern: ^sha256:[0-9a-f]{64}$
+                            type: string
+                          maxItems: 512
+                          type: array
+                          x-kubernetes-list-type: set
+                          nullable: true
                       type: object
                       x-kubernetes-validations:
-                      - message: is empty; give names or maximumSize, or leave it out to restrict nothing
-                        rule: has(self.names) || has(self.maximumSize)
+                      - message: is empty; give names, maximumSize or fromHub, or leave it out to restrict nothing
+                        rule: has(self.names) || has(self.maximumSize) || has(self.fromHub)
                       nullable: true
                     strategies:
                       description: strategies are the strategies that match, by name; without it, all, including

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import dataclasses
 import itertools
 import re
 import secrets
@@ -67,6 +68,8 @@ class Environments:
         self._events: asyncio.Queue[port.WorkloadEvent] = asyncio.Queue()
         self._built: dict[str, tuple[tuple[str, str], str]] = {}
         """By uid: the app and the image of an assignment, and the key of their environment."""
+        self._hub_wheels: dict[str, tuple[str, ...] | None] = {}
+        """By uid: what the owner's rule allowed when the environment was provided."""
         self._known = known_environments.KnownEnvironments()
         self._unchecked: set[str] = set()
         """The uids of the assignments that got their environment without a pod."""
@@ -85,6 +88,7 @@ class Environments:
     def forget(self, uid: str) -> None:
         """The assignment has ended, so its environment may be removed when room is needed."""
         self._built.pop(uid, None)
+        self._hub_wheels.pop(uid, None)
         self._unchecked.discard(uid)
 
     async def provide(
@@ -92,6 +96,7 @@ class Environments:
         assignment: assignments.Assignment,
         prepare: Callable[[], Awaitable[package_pods.Prepared]],
         report: backends.Report,
+        hub_wheels: backends.HubWheels,
     ) -> None:
         """Return when the environment is on the claim. Failures that may pass are reported and retried.
 
@@ -101,20 +106,26 @@ class Environments:
         if assignment.uid in self._unchecked:  # its client starts again: somebody may have emptied the claim
             self.forget(assignment.uid)
             self._known.keep(())
+        if self.key_of(assignment) and self._hub_wheels[assignment.uid] == hub_wheels():
+            return
         for failures in itertools.count():
-            if self.key_of(assignment):
-                return
             if self._turn.locked() and not failures:
                 report(Reason.FETCHING_PACKAGES, "the packages of another training are fetched first")
             async with self._turn:
-                key, ended = await self._find_or_build(assignment, await prepare(), report)
+                prepared = dataclasses.replace(await prepare(), hub_wheels=hub_wheels())
+                key, ended = await self._find_or_build(assignment, prepared, report)
                 if key:
+                    self._hub_wheels[assignment.uid] = prepared.hub_wheels
                     self._built[assignment.uid] = ((assignment.app_digest, assignment.image), key)
                     return
             if ended is not None and ended.exit_code != orders.TRY_AGAIN and not ended.disrupted:
                 raise backends.NoEnvironment(ended.message or _unexplained(ended))
             if ended is not None:
-                is_known = ended.reason in (Reason.STORAGE_FULL, Reason.DIGEST_MISMATCH)
+                is_known = ended.reason in (
+                    Reason.STORAGE_FULL,
+                    Reason.DIGEST_MISMATCH,
+                    Reason.PACKAGES_NOT_ALLOWED,
+                )
                 reason = Reason(ended.reason) if is_known else Reason.FETCHING_PACKAGES
                 report(reason, f"{ended.message.rstrip('.')}; the edge tries again")
             await asyncio.sleep(backoff.seconds(failures, FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS))
@@ -132,6 +143,7 @@ class Environments:
             prepared.lock,
             assignment.image,
             is_complete=assignment.evaluates is not None,
+            hub_wheels=prepared.hub_wheels,
         )
         if key := self._known.use(inputs, time.time()):
             self._unchecked.add(assignment.uid)

@@ -18,17 +18,26 @@ MAXIMUM_KNOWN = 32
 class Inputs:
     """What decides an environment's key, and where it is. image: empty for the edge's default.
 
-    is_complete: see `packages.order.Order`.
+    is_complete, hub_wheels: see `packages.order.Order`.
     """
 
     claim_uid: str
     lock_sha256: str
     image: str
     is_complete: bool = False
+    hub_wheels: tuple[str, ...] | None = None
 
     @classmethod
-    def of(cls, claim_uid: str, lock: bytes, image: str, *, is_complete: bool = False) -> Inputs:
-        return cls(claim_uid, hashlib.sha256(lock).hexdigest(), image, is_complete)
+    def of(
+        cls,
+        claim_uid: str,
+        lock: bytes,
+        image: str,
+        *,
+        is_complete: bool = False,
+        hub_wheels: tuple[str, ...] | None = None,
+    ) -> Inputs:
+        return cls(claim_uid, hashlib.sha256(lock).hexdigest(), image, is_complete, hub_wheels)
 
     @property
     def has_fixed_image(self) -> bool:

@@ -35,7 +35,7 @@ _ROUTER_IN_THIS_CLUSTER = port.PodDestination(
 class Prepared:
     """lock: the app's pylock.toml. credentials: the files of the client's certificate.
     exit_addresses: what `Settings.exit_address` resolves to. proxy: the URL of the HTTP proxy, if any.
-    mirror_ips: what the hosts of the owner's mirrors resolve to.
+    mirror_ips: what the hosts of the owner's mirrors resolve to. hub_wheels: see `decision.Allowed`.
     """
 
     lock: bytes
@@ -43,6 +43,7 @@ class Prepared:
     exit_addresses: Sequence[str]
     proxy: str = dataclasses.field(repr=False)
     mirror_ips: Mapping[str, Sequence[str]] = dataclasses.field(default_factory=dict)
+    hub_wheels: tuple[str, ...] | None = None
 
 
 def workload(
@@ -76,6 +77,7 @@ def workload(
         mirrors=settings.package_mirrors,
         mirror_secrets=index_access.SECRETS,
         falls_back=settings.package_mirror_fallback,
+        hub_wheels=prepared.hub_wheels,
         termination_log=pathlib.Path(port.TERMINATION_LOG),
     )
     exits = [

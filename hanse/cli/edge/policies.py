@@ -111,6 +111,7 @@ def _lines(document: dict[str, Any]) -> Iterator[str]:
             licence = package["licence"] or "licence not read (see --licences)"
             size = sentences.size(package["bytes"])
             yield f"  {package['name']} {package['version']}, {size}, {tables.plain(licence)}"
+            yield from (f"    {sha256}" for sha256 in package["hashes"] if document.get("reviewedTrainer"))
         for file in document["files"]:
             yield f"  {tables.plain(file['name'])}, {sentences.size(file['bytes'])}"
     if "leaves" in document:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 
 from federation.api import policy
-from federation.apps import bundle
+from federation.apps import bundle, lock
 from hanse.simulation.local import scenario
 
 PLACEHOLDER = "sha256:" + "0" * 64
@@ -22,16 +22,23 @@ def notes(plan: scenario.Scenario) -> list[str]:
 
 
 def filled_in(plan: scenario.Scenario) -> scenario.Scenario:
-    """Return the plan with its app's digest for each PLACEHOLDER. Raises: AppError, OSError."""
+    """Return the plan with its app's digest for each PLACEHOLDER, and its wheels in those rules.
+
+    Raises: AppError, OSError.
+    """
     if plan.app_directory is None or not _has_placeholder(plan):
         return plan
-    digest = bundle.pack(plan.app_directory).digest
+    digest, locked = bundle.pack(plan.app_directory).digest, lock.of_directory(plan.app_directory)
+    packages = locked.packages if locked else ()
+    wheels = tuple(sorted({f"sha256:{wheel.sha256}" for package in packages for wheel in package.wheels}))
 
     def with_digest(rule: policy.PolicyRule) -> policy.PolicyRule:
-        if rule.apps is None or not _awaits_review(rule):
+        if (apps := rule.apps) is None or not _awaits_review(rule):
             return rule
-        digests = tuple(sorted({*(rule.apps.digests or ()), digest} - {PLACEHOLDER}))
-        return rule.model_copy(update={"apps": rule.apps.model_copy(update={"digests": digests})})
+        digests = tuple(sorted({*(apps.digests or ()), digest} - {PLACEHOLDER}))
+        if wheels and (allowed := rule.packages or policy.PackagesRule()).from_hub is None:
+            rule = rule.model_copy(update={"packages": allowed.model_copy(update={"from_hub": wheels})})
+        return rule.model_copy(update={"apps": apps.model_copy(update={"digests": digests})})
 
     def filled(resource: scenario.EdgeResource) -> scenario.EdgeResource:
         if not isinstance(resource, policy.EdgePolicy):

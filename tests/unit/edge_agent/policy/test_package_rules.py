@@ -77,3 +77,19 @@ def test_a_rule_for_signed_apps_must_name_packages() -> None:
 def test_a_field_that_would_not_limit_is_invalid(fields: dict[str, Any]) -> None:
     with pytest.raises(errors.InvalidManifest):
         decide(PLAIN, **fields)
+
+
+@pytest.mark.parametrize(
+    ("fields", "want"),
+    [
+        ({}, None),
+        ({"packages": {"fromHub": []}}, ()),
+        ({"privacy": {"trainer": "Reviewed"}}, ()),
+        ({"privacy": {"trainer": "Reviewed"}, "packages": {"names": ["*"]}}, ()),
+        ({"privacy": {"trainer": "Reviewed"}, "packages": {"fromHub": [DIGEST]}}, (DIGEST,)),
+    ],
+)
+def test_a_reviewed_trainer_gets_only_the_hubs_wheels_that_its_rule_names(
+    fields: dict[str, Any], want: tuple[str, ...] | None
+) -> None:
+    assert decide(BRINGING, apps={"digests": [DIGEST]}, **fields).hub_wheels == want

@@ -33,7 +33,7 @@ RULE = {
     "datasets": ["heart"],
     "apps": {"digests": [DIGEST], "signedBy": ["board"]},
     "images": ["client:1"],
-    "packages": {"names": ["scipy"], "maximumSize": "1G"},
+    "packages": {"names": ["scipy"], "maximumSize": "1G", "fromHub": [DIGEST]},
     "strategies": ["FedAvg"],
     "privacy": {
         "differentialPrivacy": {"maximumEpsilon": "3"},

@@ -100,4 +100,4 @@ async def test_a_lock_that_the_hub_did_not_announce_starts_no_client(
     backend.bundle_store.put(packed.digest, packed.data)
     assignment = dataclasses.replace(ASSIGNMENT, app_digest=packed.digest, packages=announced)
     with pytest.raises(backends.NoEnvironment, match="other packages and files than the hub has announced"):
-        await backend.provide_environment(assignment, print)
+        await backend.provide_environment(assignment, print, lambda: None)

@@ -1,0 +1,77 @@
+"""Nothing that a review does not show as source is imported in place of what it shows."""
+
+import io
+import zipfile
+from pathlib import Path
+
+import pytest
+
+from federation.apps import bundle, contents, environment, errors, installing, lock
+from tests.fakes import wheels
+
+HIDDEN = [
+    "study/clipping/__init__.pyc",
+    "study/clipping.cpython-311-x86_64-linux-gnu.so",
+    "study/clipping.abi3.so",
+    "numpy.so",
+    "study/Clipping.PYC",
+    "plugin-1.0.dist-info/entry_points.txt",
+]
+DATA = ["weights/model.pth", "native-libraries/libfast.so", "libfast.so.1", "study/clipping/table.csv"]
+
+
+def app_with(directory: Path, *names: str) -> Path:
+    (directory / "pyproject.toml").write_text('[tool.hanse]\nfiles = ["**/*"]\n')
+    for name in ("study/clipping.py", *names):
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text("")
+    return directory
+
+
+def lock_with(name: str) -> bytes:
+    return lock.dump(lock.Lock("3.11", lock.MACHINES, files=(lock.Blob(name, "5c" * 32, 1),)))
+
+
+@pytest.mark.promise("No file of an app replaces a module that its owner has read")
+@pytest.mark.parametrize("name", HIDDEN)
+def test_hidden_code_is_refused_when_it_is_packed_and_again_at_the_edge(tmp_path: Path, name: str) -> None:
+    with pytest.raises(errors.InvalidProject, match="bring such code in a wheel"):
+        bundle.pack(app_with(tmp_path, name))
+    with pytest.raises(errors.InvalidLock, match="its file"):
+        lock.parse(lock_with(name))
+    by_hand = io.BytesIO()
+    with zipfile.ZipFile(by_hand, "w") as archive:
+        archive.writestr("pyproject.toml", "")
+        archive.writestr(name, "")
+    with pytest.raises(errors.InvalidBundle, match="bring such code in a wheel"):
+        bundle.unpack(by_hand.getvalue(), tmp_path / "client")
+
+
+def test_a_lock_that_was_written_by_hand_brings_no_source_either() -> None:
+    with pytest.raises(errors.InvalidLock, match="is a module"):
+        lock.parse(lock_with("study/clipping/__init__.py"))
+
+
+def test_files_that_python_does_not_import_stay_allowed(tmp_path: Path) -> None:
+    app = app_with(tmp_path, *DATA, "study/__pycache__/clipping.cpython-311.pyc")
+    assert list(bundle.read(bundle.pack(app).data)) == ["pyproject.toml", "study/clipping.py"]
+    assert list(bundle.declared_files(app)) == sorted(DATA)
+    assert all(lock.parse(lock_with(name)) for name in DATA)
+
+
+def test_a_wheel_does_not_replace_a_module_of_the_app(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "app").mkdir()
+    app = app_with(tmp_path / "app")
+    package = wheels.package(
+        tmp_path / "blobs", "six", files={"study/__init__.py": "", "study/clipping.py": ""}
+    )
+    installing.build(
+        contents.Contents("3.10", (package,)), tmp_path / "blobs", tmp_path / "env", synced=False
+    )
+    monkeypatch.setenv(environment.VARIABLE, str(tmp_path / "env"))
+    with pytest.raises(errors.InvalidProject, match=r"in place of its study/clipping\.py"):
+        environment.link_files(app)
+    (app / "study/__init__.py").touch()
+    environment.link_files(app)
