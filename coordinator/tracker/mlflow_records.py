@@ -283,6 +283,10 @@ def read_me(card: Mapping[str, Any]) -> bytes:
         f"- clusters: {', '.join(f'{name} ({count} examples)' for name, count in examples.items())}",
         f"- SHA-256: {card.get('sha256', '')}",
     ]
+    if _entry(card, "protection", "masks"):
+        lines.append("- masks: the hub could read only the sum of the clusters' updates")
+    if noisy := (card.get("protection") or {}).get("noise_at"):
+        lines.append(f"- noise for differential privacy: added by {', '.join(noisy)}")
     for entry in of_model or entries[-1:]:
         values = ", ".join(
             f"{name} {sentences.number(None if value is None else float(value))}"

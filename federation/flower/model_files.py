@@ -43,6 +43,8 @@ class Card:
     data_use: the task, columns and files, if the app names them; see federation/models/data_use.py.
     packages: the versions in the app's lock, by name; empty if it has none.
     gate_notices: by cluster, what its gate has done in any round, as words of `api.release.Notice`.
+    protection: `masks`: the hub could read only sums of updates. `noise_at`: the clusters that added noise
+        for a private data set.
     Units: examples are those that a cluster reported for its last round.
     """
 
@@ -66,6 +68,7 @@ class Card:
     data_use: Mapping[str, Any] = field(default_factory=dict)
     packages: Mapping[str, str] = field(default_factory=dict)
     gate_notices: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    protection: Mapping[str, Any] = field(default_factory=dict)
 
     def to_json(self) -> bytes:
         """Return the card as indented JSON with sorted keys, so that equal cards give equal files."""

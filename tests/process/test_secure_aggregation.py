@@ -84,6 +84,8 @@ def test_the_hub_stores_only_masked_updates(start: Starter, tmp_path: Path) -> N
     run = start("simulate", directory, "--keep", tmp_path / "results", "-o", "json")
     kill_at(run, tmp_path / "2-Unmask", "aggregator")
     finish(run, tmp_path, [list(EXAMPLES)[:3]] * 2)
+    card = json.loads((tmp_path / "results" / "card.json").read_text())
+    assert card["protection"] == {"masks": True, "noise_at": []}
 
 
 @pytest.mark.full

@@ -18,7 +18,7 @@ from flwr.app import ArrayRecord
 from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator import final_report, progress_collector
 from coordinator.aggregator.journal import disk_space
-from federation.api import reasons, training
+from federation.api import reasons, release, training
 from federation.apps import bundle, run_record, written_files
 from federation.apps import errors as app_errors
 from federation.apps import lock as locks
@@ -248,6 +248,8 @@ class ModelSaver:
     def _card(
         self, arrays: ArrayRecord, number: int, digest: str, origin: Origin, files: written_files.Packed
     ) -> model_files.Card:
+        notices = self._progress.recorder.gate_notices
+        noisy = [cluster for cluster, words in sorted(notices.items()) if release.Notice.NOISE_ADDED in words]
         return model_files.Card(
             training=f"{self._config.namespace}/{self._config.name}",
             round=number,
@@ -270,7 +272,8 @@ class ModelSaver:
             kept_metrics=origin.kept_metrics,
             metrics_left_out=self._progress.recorder.left_out,
             data_use=data_use.written_in(self._app_directory),
-            gate_notices=self._progress.recorder.gate_notices,
+            gate_notices=notices,
+            protection={"masks": self._spec.masks_updates, "noise_at": noisy},
         )
 
     def _url(self) -> str:
