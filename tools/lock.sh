@@ -26,6 +26,7 @@ compile torch pyproject.toml requirements/build.in --extra dev --extra s3 --extr
 compile lora pyproject.toml requirements/build.in --extra dev --extra s3 --extra tracing --extra torch --extra lora -c requirements/torch.txt "$@"
 compile xgboost requirements/xgboost.in requirements/build.in -c requirements/lora.txt "$@"
 compile nvflare requirements/nvflare.in requirements/build.in -c requirements/torch.txt -c requirements/bench.txt "$@"
+compile real-tables requirements/real-tables.in requirements/build.in -c requirements/torch.txt -c requirements/xgboost.txt "$@"
 compile fuzz requirements/fuzz.in requirements/build.in -c requirements/dev.txt "$@"
 # The S3 server of the tests needs an older python-dateutil than the Kubernetes client does.
 compile s3-server requirements/s3-server.in requirements/build.in "$@"
