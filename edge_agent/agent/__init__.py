@@ -7,7 +7,7 @@ An assignment passes through these modules in order:
 3. `lifecycle` (pure) is the state machine of an assignment. It returns instructions, such as "start the
    client".
 4. `executor` carries out the instructions through a `backends.Backend`: `process_backend` starts local
-   processes, and `kubernetes_backend` starts Jobs in one namespace of a cluster.
+   processes, `machine` starts them in sandboxes, and `kubernetes_backend` starts Jobs in one namespace.
 
 `membership` joins the federation and renews certificates. `owner_files` and `owner_watch` read the owner's
 data sets and policies. Start reading in `app` and `lifecycle`.

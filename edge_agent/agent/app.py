@@ -1,10 +1,10 @@
-"""Starts the edge agent: reads its configuration, handles signals, and runs it as a local process or on
-Kubernetes.
+"""Starts the edge agent: reads its configuration, handles signals, and runs it with local processes, with
+sandboxes on one machine, or on Kubernetes.
 
     python -m edge_agent --config FILE
 
 Exit codes: 0 stopped by a signal; 2 the configuration is invalid; 3 the hub does not admit this agent or has
-removed it; 4 the Kubernetes API server of the edge refuses what the agent needs.
+removed it; 4 the Kubernetes API server or the machine of the edge refuses what the agent needs.
 """
 
 from __future__ import annotations
@@ -68,7 +68,11 @@ async def run(config: configs.AgentConfig) -> int:
         loop.add_signal_handler(number, stop.set)
     lifeline.hold(functools.partial(loop.call_soon_threadsafe, stop.set))
     try:
-        if config.kubernetes is None:
+        if config.machine is not None:
+            from edge_agent.agent import on_machine
+
+            await on_machine.run(config, stop)
+        elif config.kubernetes is None:
             await on_processes.run(config, stop)
         else:
             from edge_agent.agent import on_kubernetes  # a simulation does not need the Kubernetes client
@@ -80,6 +84,9 @@ async def run(config: configs.AgentConfig) -> int:
             await asyncio.to_thread(_write_termination_message, str(error))
         return EXIT_DENIED
     except port.RuntimeFailure as error:
+        if config.kubernetes is None:
+            _log.error("the machine does not let the agent work", error=str(error))
+            return EXIT_BACKEND
         _log.error("the edge's Kubernetes does not let the agent work", error=str(error))
         await asyncio.to_thread(_write_termination_message, str(error))
         return EXIT_BACKEND

@@ -1,5 +1,5 @@
-"""The interface between the agent and the place where its clients run: local processes or a Kubernetes
-namespace.
+"""The interface between the agent and the place where its clients run: local processes, sandboxes or a
+Kubernetes namespace.
 """
 
 # ruff: noqa: B027  (empty methods are defaults)
@@ -19,6 +19,9 @@ from edge_agent.agent.datasets import offers
 from edge_agent.parts import division
 from edge_agent.policy import decision
 from federation.api import approvals, dataset_privacy, reasons, sentences
+from federation.apps import bundle, lock_summary
+from federation.apps import errors as app_errors
+from federation.apps import lock as locks
 from federation.runtime import port
 from federation.wire import assignments
 
@@ -50,6 +53,22 @@ Report = Callable[[reasons.ClusterReason, str], None]
 
 HubWheels = Callable[[], tuple[str, ...] | None]
 """Returns `decision.Allowed.hub_wheels` by the owner's current rules."""
+
+
+def announced_lock(archives: app_bundles.Archives, assignment: assignments.Assignment) -> bytes:
+    """Return the app's lock, if it brings what the policy has decided about. Raises: NoEnvironment."""
+    try:
+        files = bundle.read(archives.read(assignment.app_digest)) if assignment.from_bundle else {}
+        lock = files.get(locks.FILE, b"")
+        packages = lock_summary.of(locks.parse(lock))
+    except app_errors.AppError as error:
+        raise NoEnvironment(str(error)) from error
+    if packages != assignment.packages:
+        raise NoEnvironment(
+            "the app's lock lists other packages and files than the hub has announced; ask the hub's "
+            "operator to upgrade Hanse"
+        )
+    return lock
 
 
 class Backend(abc.ABC):
@@ -88,6 +107,18 @@ class Backend(abc.ABC):
         """Return the owner's current data sets and policies. The same object is returned while nothing has
         changed.
         """
+
+    def restrict(
+        self,
+        assignment: assignments.Assignment,
+        decided: decision.Decision,
+        eventual: Callable[[], decision.Decision],
+    ) -> decision.Decision:
+        """Return the policy's decision, or a refusal of what cannot run or be enforced here.
+
+        eventual: returns the decision after all waiting.
+        """
+        return decided
 
     async def existing_clients(self) -> tuple[ExistingClient, ...]:
         """Return the clients that an earlier agent left. Clients without a readable annotation

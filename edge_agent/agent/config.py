@@ -12,7 +12,7 @@ from typing import Annotated, Literal
 import pydantic
 
 from edge_agent.client import config as client_config
-from federation.api import package_indexes, typing_slips
+from federation.api import meta, package_indexes, typing_slips
 from federation.wire import proxies
 
 DEFAULT_NAMESPACE = "hanse"
@@ -96,6 +96,27 @@ class KubernetesConfig(pydantic.BaseModel):
     """How to reach the API server; empty: with the pod's service account."""
 
 
+class MachineConfig(pydantic.BaseModel):
+    """Settings of an agent on one Linux machine, where clients run in sandboxes."""
+
+    model_config = pydantic.ConfigDict(extra="forbid", frozen=True)
+
+    owner_directory: pathlib.Path = pathlib.Path("/etc/hanse")
+    """Where the owner's commands store approvals and stops. The agent only reads it."""
+    socket_directory: pathlib.Path = pathlib.Path("/run/hanse")
+    """The directory of the gate's socket. Clients see it, so it must have nothing else."""
+    scratch_size: meta.Quantity = "1Gi"
+    """The size of each of a client's /tmp and /dev/shm. Both are in memory, and count for its limit."""
+    most_processes: int = pydantic.Field(default=4096, ge=64)
+    """How many processes and threads a client may have."""
+    packages_size: meta.Quantity = "10Gi"
+    """From this size on, the packages and files that no training needs are removed."""
+    package_mirrors: package_indexes.Indexes = ()
+    """As on Kubernetes. The files of the first mirror's `secret` are in `indexes/0` of `owner_directory`."""
+    package_mirror_fallback: bool = False
+    """Whether a wheel that no mirror gives comes from the hub; false: the training waits for the mirror."""
+
+
 class AgentConfig(pydantic.BaseModel):
     """The configuration of `python -m edge_agent --config FILE`."""
 
@@ -118,7 +139,9 @@ class AgentConfig(pydantic.BaseModel):
     trust_domain: str | None = None
     """The hub's trust domain; empty: the one in its CA certificate."""
     resource_directory: pathlib.Path | None = None
-    """Without Kubernetes: the directory with manifests of EdgeDatasets, EdgePolicies and ConfigMaps."""
+    """Without Kubernetes: the directory with manifests of EdgeDatasets, EdgePolicies and ConfigMaps. Without
+    `machine`, an app runs with the agent's own rights: it can read the edge's keys and all data, and send
+    them anywhere."""
     state_directory: pathlib.Path
     """The directory for keys, apps and logs; readable by this user only."""
     labels: dict[str, str] = pydantic.Field(default_factory=dict)
@@ -141,6 +164,8 @@ class AgentConfig(pydantic.BaseModel):
     """How long a client may take to end when asked."""
     kubernetes: KubernetesConfig | None = None
     """Settings of an agent on Kubernetes; empty: clients run as processes."""
+    machine: MachineConfig | None = None
+    """Settings of an agent that runs these processes in sandboxes; `hanse join --machine` writes them."""
 
     @pydantic.model_validator(mode="after")
     def _check(self) -> AgentConfig:
@@ -148,6 +173,8 @@ class AgentConfig(pydantic.BaseModel):
             raise ValueError("give ca_pin or ca_pin_file, the hash of the hub's CA key")
         if (self.resource_directory is None) == (self.kubernetes is None):
             raise ValueError("give either resource_directory, for local processes, or kubernetes")
+        if self.machine is not None and (self.resource_directory is None or self.client_log is not None):
+            raise ValueError("machine needs resource_directory, and its clients cannot share a client_log")
         return self
 
     def proxy_with_login(self) -> str:

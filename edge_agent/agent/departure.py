@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import enum
 
+from edge_agent.agent import hub_link as links
 from federation.api import conditions, leaving
 from federation.kube import client, errors
 from federation.telemetry import logs
@@ -34,6 +35,13 @@ CONFIRMATIONS = frozenset(
 )
 """Denials by which the hub confirms that this cluster has no membership, because it has left.
 """
+
+
+def has_left(error: Exception, is_leaving: asyncio.Event) -> bool:
+    """Whether the hub ended the session because this edge leaves."""
+    return (
+        is_leaving.is_set() and isinstance(error, links.PermanentlyDenied) and error.reason in CONFIRMATIONS
+    )
 
 
 class Cause(enum.Enum):

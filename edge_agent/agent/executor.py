@@ -333,7 +333,9 @@ class Agent:
         if is_private != self._table.runs_copies(assignment.uid) and assignment in self._table.using_data():
             message = f"the privacy of data set {offer.name} has changed; its client is stopped first"
             return decision.Waiting(reasons.ClusterReason.DATASET_UNAVAILABLE, "", None, message)
-        decided = self._declared.decide(request, self._settings.now())
+        now = self._settings.now()
+        eventual = functools.partial(decision.after_waiting, request, self._declared.policies, now)
+        decided = self._backend.restrict(assignment, self._declared.decide(request, now), eventual)
         return self._admission.restrict(
             assignment, request, decided, offer.protection, self._table.assignments()
         )

@@ -28,9 +28,6 @@ from edge_agent.gate import config as gate_config
 from edge_agent.parts import division
 from edge_agent.policy import decision
 from federation.api import approvals, dataset_privacy
-from federation.apps import bundle, lock_summary
-from federation.apps import errors as app_errors
-from federation.apps import lock as locks
 from federation.kube import client, errors
 from federation.runtime import jobs as runtime_jobs
 from federation.runtime import name_resolution, port
@@ -136,7 +133,7 @@ class KubernetesBackend(backends.Backend):
     async def provide_environment(
         self, assignment: assignments.Assignment, report: backends.Report, hub_wheels: backends.HubWheels
     ) -> None:
-        lock = await asyncio.to_thread(self._announced_lock, assignment)
+        lock = await asyncio.to_thread(backends.announced_lock, self.bundle_store, assignment)
         if assignment.packages is None:
             return
         if self._packages is None or not self._settings.agent_image:
@@ -156,23 +153,6 @@ class KubernetesBackend(backends.Backend):
             )
 
         await self._packages.provide(assignment, prepare, report, hub_wheels)
-
-    def _announced_lock(self, assignment: assignments.Assignment) -> bytes:
-        """Return the app's lock, if it brings what the policy has decided about. Raises: NoEnvironment."""
-        try:
-            files = (
-                bundle.read(self.bundle_store.read(assignment.app_digest)) if assignment.from_bundle else {}
-            )
-            lock = files.get(locks.FILE, b"")
-            packages = lock_summary.of(locks.parse(lock))
-        except app_errors.AppError as error:
-            raise backends.NoEnvironment(str(error)) from error
-        if packages != assignment.packages:
-            raise backends.NoEnvironment(
-                "the app's lock lists other packages and files than the hub has announced; ask the hub's "
-                "operator to upgrade Hanse"
-            )
-        return lock
 
     async def workload(
         self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer

@@ -78,7 +78,7 @@ async def run(
                 _until_stopped(kubernetes, paths, api, stop, leaving, evicted),
             )
     except links.PermanentlyDenied as error:
-        if not _has_left(error, leaving):
+        if not departure.has_left(error, leaving):
             raise
         _log.info("left the federation", cluster=config.cluster)
     except errors.KubernetesError as error:
@@ -108,15 +108,6 @@ async def _until_stopped(
     leaving.set()
     await asyncio.sleep(departure.NOTIFY_SECONDS)
     _log.warning("hub not told that this edge leaves")
-
-
-def _has_left(error: Exception, leaving: asyncio.Event) -> bool:
-    """Whether the hub ended the session because this edge leaves."""
-    return (
-        leaving.is_set()
-        and isinstance(error, links.PermanentlyDenied)
-        and error.reason in departure.CONFIRMATIONS
-    )
 
 
 def _membership_has_ended(error: Exception) -> bool:
@@ -278,7 +269,7 @@ async def _run(
             ),
         )
     except (credentials.NotEnrolled, links.PermanentlyDenied) as error:
-        if _has_left(error, leaving):
+        if departure.has_left(error, leaving):
             await departure.leave_receipt(api, kubernetes.namespace)
         if _membership_has_ended(error):
             await remove_clients()

@@ -14,10 +14,19 @@ from edge_agent.gate import config as gate_config
 from federation.audit import files as audit_files
 from federation.runtime import processes
 from federation.system import tasks
+from federation.telemetry import logs
+
+_log = logs.get_logger(__name__)
 
 
 async def run(config: configs.AgentConfig, stop: asyncio.Event) -> None:
     """Run until `stop`, then stop the gate and the clients."""
+    if not config.is_simulated:
+        _log.warning(
+            "apps run with this agent's own rights",
+            detail="they can read its keys and all data, and use the network; `hanse join --machine` runs "
+            "them in a sandbox",
+        )
     with gate_process.reserved_address() as gate_address:
         await _run(config, gate_address, stop)
 

@@ -5,12 +5,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import datetime as dt
 import functools
 import pathlib
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from edge_agent.agent.datasets import offers
 from edge_agent.policy import decision, rules
@@ -20,6 +21,7 @@ from federation.telemetry import logs
 _log = logs.get_logger(__name__)
 
 Signature = tuple[tuple[str, int, int], ...]
+"""Each file's path, the time of its last change (also of its mode), and its size."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -71,14 +73,7 @@ class Directory:
             return self._resources
 
     def _current_signature(self) -> Signature:
-        file_versions = []
-        for path in sorted(self._path.rglob("*")):
-            try:
-                status = path.stat()
-            except FileNotFoundError:
-                continue
-            file_versions.append((str(path), status.st_mtime_ns, status.st_size))
-        return tuple(file_versions)
+        return signature_of(self._path.rglob("*"))
 
     def _load(self, signature: Signature) -> None:
         if not any(name.endswith(manifests.EXTENSIONS) for name, _, _ in signature):
@@ -94,6 +89,15 @@ class Directory:
             return
         self._resources = resources_of(objects)
         _log.info("manifests read", path=str(self._path), count=len(objects))
+
+
+def signature_of(paths: Iterable[pathlib.Path]) -> Signature:
+    file_versions = []
+    for path in sorted(paths):
+        with contextlib.suppress(OSError):  # it was removed, or reading it gives the sentence
+            status = path.stat()
+            file_versions.append((str(path), status.st_ctime_ns, status.st_size))
+    return tuple(file_versions)
 
 
 def resources_of(objects: Sequence[object]) -> Resources:

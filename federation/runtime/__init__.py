@@ -1,7 +1,7 @@
-"""Starts workloads, as local processes or as Kubernetes Jobs.
+"""Starts workloads, as local processes, in sandboxes, or as Kubernetes Jobs.
 
 `port` defines the interface `Runtime` and the type `Workload`. `processes` runs workloads as local processes,
-`jobs` as Jobs. For Jobs, `pods` builds the objects, `mirror` watches them, and `pod_states` explains their
-state. `queued_jobs` leaves their start to Kueue. `variables` lists what a local process inherits. Start
-reading in `port`.
+`sandboxes` confines these with bubblewrap, and `jobs` runs them as Jobs. For Jobs, `pods` builds the objects,
+`mirror` watches them, and `pod_states` explains their state. `queued_jobs` leaves their start to Kueue.
+`variables` lists what a local process inherits. Start reading in `port`.
 """

@@ -1,4 +1,4 @@
-"""The interface of a runtime: it starts workloads, as local processes in a simulation or as Kubernetes Jobs.
+"""The interface of a runtime: it starts workloads as local processes, in sandboxes, or as Kubernetes Jobs.
 
 The coordinator and the edge agent describe a workload and receive events about it. Every implementation must
 pass tests/contract/test_runtime.py.
@@ -93,7 +93,7 @@ class RuntimeClosed(RuntimeFailure):
 class Resources:
     """The requests and limits of a workload, as Kubernetes quantities by resource name.
 
-    Local processes store them but do not enforce them.
+    Local processes outside a sandbox store them but do not enforce them.
     """
 
     requests: Mapping[str, str] = dataclasses.field(default_factory=dict)
@@ -209,6 +209,21 @@ class Pod:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
+class Sandbox:
+    """What a workload in a sandbox sees of its machine, besides Python, `/usr` and its own `files`.
+
+    reads, writes: files and directories that exist. Paths are the same inside and outside.
+    has_network: it shares the machine's network. Never for an app.
+    has_file_locks: false if it must not signal to another sandbox by locking or watching a file of both.
+    """
+
+    reads: tuple[pathlib.PurePath, ...] = ()
+    writes: tuple[pathlib.PurePath, ...] = ()
+    has_network: bool = False
+    has_file_locks: bool = True
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
 class Workload:
     """One program that runs until it ends.
 
@@ -220,6 +235,7 @@ class Workload:
     image: the image for a container runtime; local processes ignore it.
     pod: settings for a container runtime; local processes ignore them. In a container `files` are mounted
         read-only at `directory`, and writable directories are in `pod.mounts`.
+    sandbox: settings for `sandboxes`; other runtimes ignore them. In a sandbox `files` are read-only too.
 
     Raises: InvalidWorkload if a field breaks these rules.
     """
@@ -232,6 +248,7 @@ class Workload:
     resources: Resources = dataclasses.field(default_factory=Resources)
     image: str = ""
     pod: Pod = dataclasses.field(default_factory=Pod)
+    sandbox: Sandbox = Sandbox()
 
     def __post_init__(self) -> None:
         if len(self.name) > MAXIMUM_NAME_LENGTH or not _NAME.fullmatch(self.name):

@@ -52,7 +52,7 @@ class Child:
             if read_stdout:
                 read_end, stdout = os.pipe()
                 streams.callback(os.close, stdout)
-                reader = await _reader(read_end)
+                reader = await pipe_reader(read_end)
             process = await forks.start(
                 argv,
                 stdin=stdin,
@@ -74,6 +74,10 @@ class Child:
     def log_tail(self, lines: int = port.LOG_TAIL_LINES) -> tuple[str, ...]:
         return read_tail(self.log, lines)
 
+    async def ended(self, name: str) -> port.Exited:
+        """Wait for the end, and describe it as that of the workload `name`."""
+        return exit_of(name, await self.exit_status, await asyncio.to_thread(self.log_tail))
+
     def send(self, number: signal.Signals) -> None:
         """Send a signal to the process group, if the process still runs."""
         if self.running:
@@ -86,10 +90,13 @@ class Child:
         """
         if self.running:
             with contextlib.suppress(ProcessLookupError, PermissionError):
-                os.kill(self.process.pid, signal.SIGTERM)
+                os.kill(self._program_pid(), signal.SIGTERM)
         await asyncio.wait({self.exit_status}, timeout=grace_seconds)
         self.send(signal.SIGKILL)
         await asyncio.wait({self.exit_status})
+
+    def _program_pid(self) -> int:
+        return self.process.pid
 
     async def _reap(self, lifeline: int) -> int:
         try:
@@ -102,7 +109,8 @@ class Child:
             os.close(lifeline)
 
 
-async def _reader(descriptor: int) -> asyncio.StreamReader:
+async def pipe_reader(descriptor: int) -> asyncio.StreamReader:
+    """The reader closes the descriptor at the end of the pipe."""
     reader = asyncio.StreamReader(limit=16 * 1024 * 1024)
     await asyncio.get_running_loop().connect_read_pipe(
         lambda: asyncio.StreamReaderProtocol(reader), os.fdopen(descriptor, "rb", buffering=0)
@@ -147,13 +155,7 @@ class Processes:
         self._starting.add(workload.name)
         try:
             await asyncio.to_thread(self._prepare, workload)
-            child = await Child.start(
-                workload.argv,
-                log=self.log_path(workload.name),
-                directory=pathlib.Path(workload.directory),
-                environment={**self._environment, **workload.environment},
-                server=os.environ.get(forkserver.VARIABLE, ""),
-            )
+            child = await self._launch(workload)
         except (OSError, ValueError) as error:
             raise port.not_started(workload.name, error) from error
         finally:
@@ -199,6 +201,16 @@ class Processes:
     def log_path(self, name: str) -> pathlib.Path:
         return self._log_file or self._logs_directory / f"{name}.log"
 
+    async def _launch(self, workload: port.Workload) -> Child:
+        """Raises: OSError, ValueError, port.WorkloadNotStarted."""
+        return await Child.start(
+            workload.argv,
+            log=self.log_path(workload.name),
+            directory=pathlib.Path(workload.directory),
+            environment={**self._environment, **workload.environment},
+            server=os.environ.get(forkserver.VARIABLE, ""),
+        )
+
     def _check_open(self, workload: port.Workload) -> None:
         if self._closed:
             raise port.RuntimeClosed(f"workload {workload.name}: the runtime is closed")
@@ -211,10 +223,9 @@ class Processes:
         make_private_directory(self.log_path(workload.name).parent)
 
     async def _watch(self, name: str, child: Child) -> None:
-        status = await child.exit_status
-        tail = await asyncio.to_thread(child.log_tail)
+        ended = await child.ended(name)
         self._running.pop(name, None)
-        self._events.put_nowait(exit_of(name, status, tail))
+        self._events.put_nowait(ended)
 
 
 def exit_of(name: str, status: int, log_tail: tuple[str, ...] = ()) -> port.Exited:

@@ -12,8 +12,10 @@ from collections.abc import AsyncIterator, Callable
 import pytest
 
 from federation.runtime import port, processes
+from federation.runtime.sandboxes import runtime as sandboxes
+from tests.fakes import sandbox_host
 
-RUNTIMES = ["processes"]
+RUNTIMES = ["processes", pytest.param("sandboxes", marks=pytest.mark.machine)]
 
 
 @dataclasses.dataclass
@@ -29,10 +31,14 @@ async def place(request: pytest.FixtureRequest, tmp_path: pathlib.Path) -> Async
     """Give each runtime of RUNTIMES in turn, and close it afterwards."""
 
     def workload(name: str, program: str, **fields: object) -> port.Workload:
-        fields = {"directory": tmp_path / "work" / name, **fields}
+        pipes = port.Sandbox(writes=tuple(path for path in tmp_path.iterdir() if path.is_fifo()))
+        fields = {"directory": tmp_path / "work" / name, "sandbox": pipes, **fields}
         return port.Workload(name=name, argv=(sys.executable, "-c", program), **fields)
 
     runtime = processes.Processes(tmp_path / "logs")
+    if request.param == "sandboxes":
+        sandbox_host.require_bubblewrap()
+        runtime = sandboxes.Sandboxes(tmp_path / "logs", sandboxes.Settings())
     yield Place(runtime, workload)
     await runtime.close(0)
 
@@ -124,8 +130,8 @@ async def test_stop_ends_a_workload_that_does_not_listen_with_its_children(
     program = (
         "import os, signal, time\n"
         "signal.signal(signal.SIGTERM, signal.SIG_IGN)\n"
-        f"os.fork()\nfile = open({str(fifo)!r}, 'w')\n"
-        f"open({str(ready)!r}, 'w').close() if os.getppid() == {os.getpid()} else None\n"
+        f"is_parent = os.fork()\nfile = open({str(fifo)!r}, 'w')\n"
+        f"open({str(ready)!r}, 'w').close() if is_parent else None\n"
         "while True: time.sleep(60)\n"
     )
     await place.runtime.start(place.workload("deaf", program))

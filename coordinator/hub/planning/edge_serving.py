@@ -101,7 +101,10 @@ def entry(edge: Edge, before: Mapping[str, Any]) -> dict[str, Any]:
         message = "Its agent is not connected. Its model servers continue to answer."
     elif not edge.can_serve:
         state, version = State.NOT_SUPPORTED, None
-        message = "Its agent cannot serve models. Ask its owner to upgrade it, on a cluster with storage."
+        message = (
+            "Its agent cannot serve models. A machine without Kubernetes serves none. On a cluster, ask its "
+            "owner to upgrade the agent and to give it storage."
+        )
     elif edge.status is None:
         state, message = State.STARTING, "The edge has not answered yet."
     else:

@@ -66,7 +66,7 @@ def copy_process(
     settings = config.ClientConfig.read(client.files[workloads.CONFIG_NAME]).model_copy(
         update={
             "credential_directory": directory,
-            "state_directory": directory.with_name("state") / _generation(order) / str(copy),
+            "state_directory": directory.with_name("state") / generation(order) / str(copy),
             "node_config": dict(node_config),
         }
     )
@@ -147,7 +147,7 @@ def copy_pod(
     own_order = order.model_copy(update={"targets": {copy: pathlib.Path(part.path)}})
     saved = port.Mount(workloads.STATE, scratch.source, read_only=False)
     if state is not None:
-        saved = dataclasses.replace(saved, source=state, sub_path=_generation(order))
+        saved = dataclasses.replace(saved, source=state, sub_path=generation(order))
     # The hub's limits do not apply to the division: it reads all persons, and must not fail for one of them.
     preparation = port.Preparation(
         agent_image,
@@ -176,6 +176,6 @@ def _whole_data(offer: offers.Offer) -> port.Mount:
     return dataclasses.replace(offer.mount, path=SOURCE)
 
 
-def _generation(order: division.Order) -> str:
+def generation(order: division.Order) -> str:
     """Return the directory for saved state. A copy must not find what it saved under another division."""
     return f"division-{hashlib.sha256(order.secret.encode()).hexdigest()[:12]}"

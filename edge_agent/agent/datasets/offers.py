@@ -155,8 +155,8 @@ def _offer(dataset: api.EdgeDataset, config_maps: Sequence[manifests.ConfigMap])
         kind = type(spec.volume).model_fields[kinds[0]].alias if kinds else "none"
         return dataclasses.replace(
             offer,
-            unavailable=f"data set {spec.name} is in a volume of kind {kind}, which simulations do not have; "
-            "use hostPath or configMap there",
+            unavailable=f"data set {spec.name} is in a volume of kind {kind}, which needs Kubernetes; "
+            "use hostPath or configMap on a machine and in simulations",
         )
     config_map_name = spec.volume.config_map.name
     for config_map in config_maps:

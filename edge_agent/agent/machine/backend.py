@@ -1,0 +1,182 @@
+"""Decides what the sandbox of each client, division and copy sees.
+
+An app may write only below its state and its results. The agent opens no file there, because it could be a
+link to a key.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import dataclasses
+import hmac
+import pathlib
+import time
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from edge_agent.agent import backends, owner_report, process_backend
+from edge_agent.agent import config as configs
+from edge_agent.agent.clients import app_bundles, workloads
+from edge_agent.agent.copies import copy_workloads
+from edge_agent.agent.datasets import offers
+from edge_agent.agent.machine import abilities, data_checks, environments, owner_rules, places
+from edge_agent.client import config as client_config
+from edge_agent.parts import division
+from edge_agent.policy import decision
+from federation.apps import layout
+from federation.runtime import port, processes
+from federation.runtime.sandboxes import runtime as sandboxes
+from federation.wire import assignments
+
+KEPT_LOG_DAYS = 7
+
+
+class MachineBackend(process_backend.ProcessBackend):
+    bundle_store: app_bundles.Archives
+
+    def __init__(self, config: configs.AgentConfig, settings: sandboxes.Settings) -> None:
+        self._at = at = places.Places.of(config)
+        runtime = sandboxes.Sandboxes(at.agent.logs, settings)
+        self.rules = owner_rules.Rules(at)
+        report = owner_report.Report(
+            resource_directory=at.resources, apps_directory=at.reviews, audit_directory=at.audit
+        )
+        super().__init__(
+            cluster=config.cluster,
+            paths=at.agent,
+            runtime=runtime,
+            directory=self.rules,
+            log_path=runtime.log_path,
+            log_level=config.log_level,
+            gate_address=f"unix:{at.socket}",
+            report=owner_report.Writer(at.report, report),
+        )
+        self.bundle_store = app_bundles.Archives(at.agent.bundles)
+        self.abilities = abilities.Abilities(sandbox_problem="it has not been tried yet")
+        self.file_problems: dict[str, str] = {}
+        """What the last start of a client has found among the files of a data set."""
+        self._environments = environments.Environments(config, settings)
+
+    def restrict(
+        self,
+        assignment: assignments.Assignment,
+        decided: decision.Decision,
+        eventual: Callable[[], decision.Decision],
+    ) -> decision.Decision:
+        is_waiting = isinstance(decided, decision.Waiting)
+        return self.abilities.restrict(assignment, decided, eventual() if is_waiting else decided)
+
+    async def provide_environment(
+        self, assignment: assignments.Assignment, report: backends.Report, hub_wheels: backends.HubWheels
+    ) -> None:
+        lock = await asyncio.to_thread(backends.announced_lock, self.bundle_store, assignment)
+        if assignment.packages is not None:
+            await self._environments.provide(assignment, lock, report, hub_wheels)
+
+    async def workload(
+        self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
+    ) -> port.Workload:
+        await asyncio.to_thread(self._check, offer)
+        client = await super().workload(hub, assignment, allowed, offer)
+        return await asyncio.to_thread(self._confined, client, assignment, allowed, offer)
+
+    def _check(self, offer: offers.Offer) -> None:
+        """Raises: offers.DatasetUnavailable. The hub reads its text, so it names no file."""
+        self.file_problems.pop(offer.name, None)
+        if not (fault := data_checks.of_offer(offer, self._at)) and offer.directory is not None:
+            fault = self.file_problems[offer.name] = data_checks.of_files(offer.directory)
+        if fault:
+            raise offers.DatasetUnavailable(
+                f"data set {offer.name} cannot be given to a client; its owner finds the cause with "
+                "`hanse doctor`"
+            )
+
+    def _confined(
+        self,
+        client: port.Workload,
+        assignment: assignments.Assignment,
+        allowed: decision.Allowed,
+        offer: offers.Offer,
+    ) -> port.Workload:
+        app = pathlib.Path(client.directory, "bundle")
+        files, settings = _reconfigured(
+            client, app_directory=None, app_bundle=app, app_digest=assignment.app_digest
+        )
+        writes = (settings.state_directory, *filter(None, [settings.results_directory]))
+        for directory in (app, settings.state_directory):
+            processes.make_private_directory(directory)
+        if settings.results_directory is not None:
+            settings.results_directory.mkdir(parents=True, exist_ok=True)
+        processes.write_private_file(app / "app.fab", self.bundle_store.read(assignment.app_digest))
+        environment = {**client.environment, "HOME": str(settings.state_directory)}
+        reads = [self._at.sockets, app]  # the directory, because a restarted gate makes a new socket
+        if assignment.packages is not None:
+            reads.append(self._environments.directory_of(assignment))
+            environment[layout.ENVIRONMENT_VARIABLE] = str(reads[-1])
+        if offer.protection is None:  # otherwise only copies start, and each gets its part
+            reads.append(offers.place(offer, self.paths.data))
+        return dataclasses.replace(
+            client,
+            files=files,
+            environment=environment,
+            resources=workloads.resources(assignment, allowed),
+            sandbox=port.Sandbox(tuple(reads), writes),
+        )
+
+    async def division_workload(
+        self, client: port.Workload, offer: offers.Offer, order: division.Order
+    ) -> port.Workload:
+        workload = await super().division_workload(client, offer, order)
+        source, parts = (
+            await asyncio.to_thread(offers.place, offer, self.paths.data),
+            self.paths.data / client.name,
+        )
+        await asyncio.to_thread(processes.make_private_directory, parts)
+        summary = workload.directory / copy_workloads.SUMMARY_NAME
+        return dataclasses.replace(workload, sandbox=port.Sandbox((source,), (parts, summary)))
+
+    async def copy_workload(
+        self,
+        client: port.Workload,
+        assignment: assignments.Assignment,
+        offer: offers.Offer,
+        order: division.Order,
+        copy: int,
+    ) -> port.Workload:
+        workload = await super().copy_workload(client, assignment, offer, order, copy)
+        # Not below `state`, in which an earlier client of this training may have left links.
+        state = pathlib.Path(client.directory, "copies", copy_workloads.generation(order), str(copy))
+        await asyncio.to_thread(processes.make_private_directory, state)
+        key_file = pathlib.Path(workload.directory, workloads.STATE_KEY_NAME)
+        files, _ = _reconfigured(workload, state_directory=state, state_key_file=key_file)
+        key = hmac.digest(client.files[workloads.STATE_KEY_NAME], str(copy).encode(), "sha256")
+        part = self.paths.data / client.name / str(copy)
+        return dataclasses.replace(
+            workload,
+            files={**files, workloads.STATE_KEY_NAME: key},
+            environment={**workload.environment, "HOME": str(state)},
+            sandbox=port.Sandbox((*client.sandbox.reads, part), (state,), has_file_locks=False),
+        )
+
+    def follow_log(self, name: str) -> None:
+        """As on a cluster, the hub gets no live log: an app's output may contain the owner's data."""
+
+    async def discard(self, assignment: assignments.Assignment) -> None:
+        self._environments.forget(assignment.uid)
+        await super().discard(assignment)
+        await asyncio.to_thread(self._remove_old_logs)
+
+    def _remove_old_logs(self) -> None:
+        for log in self.paths.logs.glob("client-*"):
+            if time.time() - log.stat().st_mtime > KEPT_LOG_DAYS * 86_400:
+                log.unlink(missing_ok=True)
+
+
+def _reconfigured(
+    workload: port.Workload, **changes: Any
+) -> tuple[Mapping[str, bytes], client_config.ClientConfig]:
+    """Return a client's files with a changed configuration, and that configuration."""
+    settings = client_config.ClientConfig.read(workload.files[workloads.CONFIG_NAME]).model_copy(
+        update=changes
+    )
+    return {**workload.files, workloads.CONFIG_NAME: settings.model_dump_json().encode()}, settings

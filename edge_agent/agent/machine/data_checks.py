@@ -1,0 +1,83 @@
+"""Finds why a directory must not be given to a client, or cannot. Sentences are for the machine's owner."""
+
+from __future__ import annotations
+
+import os
+import pathlib
+import shlex
+import subprocess
+from typing import Any
+
+from edge_agent.agent.datasets import offers
+from edge_agent.agent.machine import places
+from federation.runtime.sandboxes import bubblewrap
+
+_OF_THE_SYSTEM = ("/proc", "/sys", "/dev/pts", "/etc/passwd", "/run/systemd", "/run/user")
+
+
+def of_offer(offer: offers.Offer, at: places.Places) -> str:
+    """Return the first fault that shows without a look at each file; empty if there is none."""
+    if offer.directory is None and offer.files is None:
+        return offer.unavailable or ""
+    if offer.directory is not None and (fault := of_place(offer.directory, at)):
+        return fault
+    if offer.results is None:
+        return ""
+    if fault := of_place(offer.results, at):
+        return fault
+    if offer.directory is not None and _overlap(offer.results, offer.directory):
+        return f"the results in {offer.results} would be among the data; choose another directory for them"
+    if not os.access(offer.results, os.W_OK):
+        return (
+            f"the agent cannot write results into {offer.results}; give that directory to its user. For the "
+            f"service, also add ReadWritePaths={offer.results} with `sudo systemctl edit hanse-agent`"
+        )
+    return ""
+
+
+def of_place(directory: pathlib.Path, at: places.Places) -> str:
+    try:
+        if not directory.is_dir():
+            return f"{directory} is no directory; correct its hostPath"
+    except PermissionError:
+        return _unreadable(directory)
+    for own in (at.owner, at.resources, at.state, at.sockets, *map(pathlib.Path, _OF_THE_SYSTEM)):
+        if _overlap(directory, own):
+            return f"an app must not see {own}, and would through {directory}; move the data elsewhere"
+    return of_shared(directory)
+
+
+def of_shared(directory: pathlib.Path) -> str:
+    shared = next((path for path in bubblewrap.shared_paths() if _overlap(directory, path)), None)
+    return f"every client can read {shared}, so move {directory} elsewhere, such as /srv" if shared else ""
+
+
+def of_files(directory: pathlib.Path, **as_user: Any) -> str:
+    """Look at each file. A read-only mount does not close a socket or a pipe. as_user: for `subprocess`."""
+    special, unreadable = ("-type", "s", "-o", "-type", "p"), ("!", "-type", "l", "!", "-readable")
+    done = subprocess.run(
+        [
+            *("find", "-H", str(directory), "-name", "lost+found", "!", "-executable", "-prune", "-o"),
+            *("(", *special, "-o", *unreadable, ")", "-printf", "%y%p", "-quit"),
+        ],
+        capture_output=True,
+        cwd="/",
+        **as_user,
+    )
+    kind, path = done.stdout[:1], done.stdout[1:].decode(errors="replace")
+    if kind in (b"s", b"p"):
+        name = "socket" if kind == b"s" else "pipe"
+        return f"{path} is a {name}, through which an app could send data; move it"
+    return _unreadable(directory, path) if kind or done.returncode else ""
+
+
+def _unreadable(directory: pathlib.Path, path: str = "") -> str:
+    return (
+        f"the agent cannot read {path or directory}; allow that, for the service with `sudo setfacl -R -m "
+        f"u:hanse:rX {shlex.quote(str(directory))}`. It must also be able to enter each directory above"
+    )
+
+
+def _overlap(first: pathlib.Path, second: pathlib.Path) -> bool:
+    first, second = (pathlib.Path(os.path.realpath(path)) for path in (first, second))
+    return first.is_relative_to(second) or second.is_relative_to(first)

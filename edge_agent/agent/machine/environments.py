@@ -1,0 +1,129 @@
+"""Provides the environments of apps in a machine's cache. `clients/environments` does that on a cluster.
+
+`edge_agent.packages` builds them, one at a time. It unpacks what the hub sends, so it runs in a sandbox that
+has the network and the cache, but neither data nor the agent's keys.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import json
+import os
+import pathlib
+import sys
+
+from edge_agent.agent import backends
+from edge_agent.agent import config as configs
+from edge_agent.agent.machine import places
+from edge_agent.packages import order as orders
+from federation.api import meta, reasons
+from federation.apps import fetch_progress, image_probe, layout
+from federation.apps import lock as locks
+from federation.runtime import port, processes
+from federation.runtime.sandboxes import runtime as sandboxes
+from federation.system import backoff, interpreter
+from federation.wire import addresses, assignments, proxies
+
+FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS = 2.0, 30.0
+
+_NAME, _ORDER, _IMAGE, _OUTCOME = "packages", "order.json", "image.json", "outcome.json"
+_Reason = reasons.ClusterReason
+
+
+class Environments:
+    def __init__(self, config: configs.AgentConfig, settings: sandboxes.Settings) -> None:
+        assert config.machine is not None
+        self._machine, self._hub_address, self._settings = config.machine, config.enrollment_address, settings
+        self._at = places.Places.of(config)
+        self._store, self._directory = self._at.state / "packages", self._at.state / "building"
+        self._turn = asyncio.Lock()
+        self._keys: dict[str, str] = {}
+        """The environments that assignments need, by uid."""
+
+    def directory_of(self, assignment: assignments.Assignment) -> pathlib.Path:
+        """Only after `provide`."""
+        return self._store / layout.ENVIRONMENTS / self._keys[assignment.uid]
+
+    def forget(self, uid: str) -> None:
+        self._keys.pop(uid, None)
+
+    async def provide(
+        self,
+        assignment: assignments.Assignment,
+        lock: bytes,
+        report: backends.Report,
+        hub_wheels: backends.HubWheels,
+    ) -> None:
+        """As `clients.environments.Environments.provide`."""
+        for failures in itertools.count():
+            if self._turn.locked() and not failures:
+                report(_Reason.FETCHING_PACKAGES, "the packages of another training are fetched first")
+            async with self._turn:
+                order = self._order(assignment, hub_wheels())
+                try:
+                    ended = await self._run(await asyncio.to_thread(self._workload, order, lock), report)
+                    outcome = json.loads(order.termination_log.read_bytes() or "{}")
+                finally:
+                    processes.remove_tree(self._directory)  # the order has the proxy's password
+                if ended.succeeded:
+                    self._keys[assignment.uid] = outcome["message"].split()[0]
+                    return
+            message = (
+                outcome.get("message") or ended.message or f"building them failed: {ended.log_tail[-1:]}"
+            )
+            if ended.exit_code != orders.TRY_AGAIN:
+                raise backends.NoEnvironment(message)
+            report(_Reason(outcome["reason"]), f"{message.rstrip('.')}; the edge tries again")
+            await asyncio.sleep(backoff.seconds(failures, FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS))
+
+    def _order(self, assignment: assignments.Assignment, hub_wheels: tuple[str, ...] | None) -> orders.Order:
+        # As the gate, it connects only to the host with which the edge has joined, whatever the hub names.
+        host, number = addresses.split(self._hub_address)
+        if not (proxy := proxies.choose(self._hub_address, os.environ)):
+            number = addresses.split(assignment.aggregator_address)[1]
+        return orders.Order(
+            store=self._store,
+            lock=self._directory / locks.FILE,
+            image=self._directory / _IMAGE,
+            needed=tuple(sorted(self._keys.values())),
+            limit_bytes=int(meta.quantity(self._machine.packages_size)),
+            credentials=self._at.agent.client_credentials(assignment),
+            address=addresses.join(host, number),
+            server_name=assignment.aggregator_server_name,
+            proxy=proxy,
+            mirrors=self._machine.package_mirrors,
+            mirror_secrets=self._at.owner / "indexes",
+            falls_back=self._machine.package_mirror_fallback,
+            hub_wheels=hub_wheels,
+            termination_log=self._directory / _OUTCOME,
+        )
+
+    def _workload(self, order: orders.Order, lock: bytes) -> port.Workload:
+        processes.make_private_directory(self._store)
+        image = image_probe.Image.here().model_dump_json().encode()
+        logins = [order.mirror_secrets] if order.mirror_secrets.is_dir() else []
+        return port.Workload(
+            name=_NAME,
+            argv=interpreter.command("edge_agent.packages", _ORDER, python=sys.executable),
+            directory=self._directory,
+            files={_ORDER: order.model_dump_json().encode(), locks.FILE: lock, _IMAGE: image, _OUTCOME: b""},
+            sandbox=port.Sandbox(
+                (order.credentials, *logins), (self._store, order.termination_log), has_network=True
+            ),
+        )
+
+    async def _run(self, workload: port.Workload, report: backends.Report) -> port.Exited:
+        runtime = sandboxes.Sandboxes(self._directory / "logs", self._settings)
+        report(_Reason.FETCHING_PACKAGES, "checking which of the app's packages and files the edge lacks")
+        try:
+            await runtime.start(workload)
+            while True:
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(fetch_progress.READ_SECONDS):
+                        return await runtime.next_exit()
+                if progress := fetch_progress.read(processes.read_tail(runtime.log_path(_NAME), 1)):
+                    report(_Reason.FETCHING_PACKAGES, progress)
+        finally:
+            await runtime.close(0)

@@ -1,0 +1,102 @@
+"""Reads a machine's data sets and policies: the owner's manifests, and the decisions of the owner's commands.
+
+The commands never rewrite a manifest. So its comments stay, and a tool that deploys it removes no approval.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from typing import Any
+
+import pydantic
+
+from edge_agent.agent import owner_files
+from edge_agent.agent.machine import places
+from federation.api import dataset, errors, manifests, meta, policy, validation
+from federation.telemetry import logs
+
+_log = logs.get_logger(__name__)
+
+Resource = meta.Resource | manifests.ConfigMap
+
+
+class Decisions(pydantic.BaseModel, extra="forbid"):
+    """annotations: approvals and rejections, by policy. An empty text hides an annotation of the manifest.
+    policies: those that stop a training, by name.
+    """
+
+    annotations: dict[str, dict[str, str]] = {}
+    policies: dict[str, dict[str, Any]] = {}
+
+
+class Unusable(Exception):
+    """The text names the file and its fault."""
+
+
+def decisions(at: places.Places) -> Decisions:
+    """Raises: Unusable."""
+    try:
+        return Decisions.model_validate_json(at.decisions.read_bytes())
+    except FileNotFoundError:
+        return Decisions()
+    except OSError as error:
+        raise Unusable(f"{at.decisions} cannot be read: {error.strerror}") from error
+    except ValueError as error:
+        raise Unusable(
+            f"{at.decisions} is damaged; restore it, or remove it with all approvals and stops"
+        ) from error
+
+
+def load(at: places.Places) -> list[Resource]:
+    """Return what is in force. Raises: Unusable."""
+    decided = decisions(at)
+    try:
+        loaded = manifests.read_directory(at.resources) if manifests.manifest_files(at.resources) else []
+        stops = [validation.parse(stop, str(at.decisions)) for stop in decided.policies.values()]
+    except errors.ManifestError as error:
+        raise Unusable(f"in {at.resources}: {error}") from error
+    except OSError as error:
+        raise Unusable(f"{at.resources} cannot be read: {error.strerror}") from error
+    if unlisted := manifests.about_unlisted(at.resources, loaded):  # it may deny something
+        raise Unusable(unlisted[0])
+    resources = [*(entry.resource for entry in loaded), *stops]
+    names = [f"EdgePolicy {item.name}" for item in resources if isinstance(item, policy.EdgePolicy)]
+    names += [f"data set {item.spec.name}" for item in resources if isinstance(item, dataset.EdgeDataset)]
+    if twin := next((name for name in names if names.count(name) > 1), None):  # one may lack a protection
+        raise Unusable(f"in {at.resources}: {twin} is declared twice; remove or rename one")
+    return [_annotated(resource, decided) for resource in resources]
+
+
+def _annotated(resource: Resource, decided: Decisions) -> Resource:
+    if not isinstance(resource, policy.EdgePolicy) or resource.name not in decided.annotations:
+        return resource
+    merged = {**resource.metadata.annotations, **decided.annotations[resource.name]}
+    annotations = {key: text for key, text in merged.items() if text}
+    return resource.model_copy(
+        update={"metadata": resource.metadata.model_copy(update={"annotations": annotations})}
+    )
+
+
+class Rules(owner_files.Directory):
+    """What the agent decides by. While a file is unusable, no client runs, and `problem` says why."""
+
+    def __init__(self, at: places.Places) -> None:
+        super().__init__(at.resources)
+        self.problem = ""
+        self._at = at
+
+    def _current_signature(self) -> owner_files.Signature:
+        return owner_files.signature_of([self._at.decisions, self._path, *self._path.rglob("*")])
+
+    def _load(self, signature: owner_files.Signature) -> None:
+        try:
+            self._resources, self.problem = owner_files.resources_of(load(self._at)), ""
+        except Unusable as error:
+            self.problem = str(error)
+            _log.error("manifests not usable, no client runs", error=self.problem)
+            # The hub still sees the offers, so that trainings wait and their clients' state stays.
+            why = "the edge's manifests have a fault; its owner finds it with `hanse doctor`"
+            waiting = (
+                dataclasses.replace(offer, unavailable=why, pending=True) for offer in self._resources.offers
+            )
+            self._resources = dataclasses.replace(self._resources, offers=tuple(waiting))

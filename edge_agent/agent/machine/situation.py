@@ -1,0 +1,70 @@
+"""What the agent of a machine tells its owner's commands about itself, and whether it runs."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import time
+from collections.abc import Iterator
+
+import pydantic
+
+from edge_agent.agent.machine import abilities as machine_abilities
+from edge_agent.agent.machine import places
+from federation.audit import files as audit_files
+from federation.runtime import port
+
+_LOCK_TRIES, _LOCK_SECONDS = 20, 0.05
+
+
+class Situation(pydantic.BaseModel):
+    """python: the agent's interpreter. started_at: Unix seconds.
+    is_connected: a session is open; otherwise `connection_error` may say why not.
+    end: why the agent has ended for good. has_left: the hub has confirmed that this edge has left.
+    rules_problem, dataset_problems (by spec.name): why no client runs, at all or on a data set.
+    """
+
+    version: str = ""
+    python: str = ""
+    started_at: float = 0.0
+    is_connected: bool = False
+    connection_error: str = ""
+    end: str = ""
+    has_left: bool = False
+    abilities: machine_abilities.Abilities = machine_abilities.Abilities()
+    rules_problem: str = ""
+    dataset_problems: dict[str, str] = {}
+    gate_key: str = ""
+    audit_head: audit_files.Head | None = None
+
+
+def read(at: places.Places) -> Situation:
+    """Return the last one that was written; an empty one if there is none."""
+    with contextlib.suppress(FileNotFoundError, ValueError):
+        return Situation.model_validate_json(at.situation.read_bytes())
+    return Situation()
+
+
+def is_running(at: places.Places) -> bool:
+    try:
+        with at.lock.open("rb") as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except FileNotFoundError:
+        return False
+    except BlockingIOError:
+        return True
+    return False
+
+
+@contextlib.contextmanager
+def as_only_agent(at: places.Places) -> Iterator[None]:
+    """Raises: port.RuntimeFailure."""
+    with at.lock.open("ab") as file:
+        for _ in range(_LOCK_TRIES):  # `is_running` holds the lock for a moment
+            with contextlib.suppress(BlockingIOError):
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                break
+            time.sleep(_LOCK_SECONDS)
+        else:
+            raise port.RuntimeFailure(f"another agent uses {at.state}; stop that one first")
+        yield

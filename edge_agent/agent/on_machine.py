@@ -1,0 +1,176 @@
+"""Runs the agent on one Linux machine, as the setting `machine` asks for.
+
+Clients are sandboxes that end with the agent. Their saved state stays, so that the next agent resumes them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import pathlib
+import sys
+import threading
+import time
+
+import pydantic
+
+from edge_agent.agent import config as configs
+from edge_agent.agent import credentials, departure, gate_process, membership, on_processes, owner_files
+from edge_agent.agent import hub_link as links
+from edge_agent.agent.machine import abilities, data_checks, places, situation
+from edge_agent.agent.machine import backend as machine_backend
+from edge_agent.policy.privacy import budget
+from federation import gate_key
+from federation.api import meta
+from federation.audit import files as audit_files
+from federation.runtime import port, processes
+from federation.runtime.sandboxes import cgroups
+from federation.runtime.sandboxes import runtime as sandboxes
+from federation.system import durable, tasks, version
+from federation.telemetry import logs
+
+_log = logs.get_logger(__name__)
+
+POLL_SECONDS = 0.5
+TRIAL_SECONDS = 10.0
+"""How soon a sandbox is tried again, if it has failed."""
+
+_COSTS = pydantic.TypeAdapter(dict[str, budget.Cost])
+
+
+async def run(config: configs.AgentConfig, stop: asyncio.Event) -> None:
+    """Run until `stop`, or until the owner leaves. Raises: as `on_kubernetes.run`."""
+    at = places.Places.of(config)
+    try:
+        for directory in (at.state, at.sockets):
+            processes.make_private_directory(directory)
+        with situation.as_only_agent(at):
+            await _Machine(config, at).run(stop)
+    except OSError as error:
+        raise port.RuntimeFailure(str(error)) from error
+
+
+class _Machine:
+    def __init__(self, config: configs.AgentConfig, at: places.Places) -> None:
+        assert config.machine is not None
+        self._config, self._at = config, at
+        cgroup: pathlib.Path | None = None
+        try:
+            cgroup, self._limits_problem = cgroups.take_over(), ""
+        except cgroups.NoCgroups as error:
+            self._limits_problem = str(error)
+            _log.warning("trainings with limits for memory or processors are refused", error=str(error))
+        scratch_bytes = int(meta.quantity(config.machine.scratch_size))
+        self._settings = sandboxes.Settings(scratch_bytes, config.machine.most_processes, cgroup)
+        self._backend = machine_backend.MachineBackend(config, self._settings)
+        self._situation = situation.Situation(
+            version=version.VERSION, python=sys.executable, started_at=time.time()
+        )
+        self._leaving = asyncio.Event()
+        self._stored: dict[pathlib.Path, bytes] = {}
+        self._writing = threading.Lock()  # the thread of a cancelled task goes on
+
+    async def run(self, stop: asyncio.Event) -> None:
+        config, backend, paths = self._config, self._backend, self._at.agent
+        self._read_budgets()
+        await self._try_sandbox()
+        gate = await asyncio.to_thread(on_processes.prepare_gate, config, backend, f"unix:{self._at.socket}")
+        gate = gate.model_copy(update={"hub_address": config.enrollment_address})
+        taking_part = membership.take_part(
+            config,
+            backend,
+            on_connection=lambda is_open: setattr(self._situation, "is_connected", is_open),
+            on_connection_error=lambda text: setattr(self._situation, "connection_error", text),
+            leaving=self._leaving,
+        )
+        try:
+            await tasks.together(
+                taking_part,
+                gate_process.run(gate, config.gate_log or paths.logs / "gate.log"),
+                self._follow(),
+                self._keep_trying_sandbox(),
+                self._until_left(),
+                stop.wait(),
+            )
+        except (credentials.NotEnrolled, links.PermanentlyDenied) as error:
+            self._situation.end = str(error)
+            self._situation.has_left = departure.has_left(error, self._leaving)
+            raise
+        finally:
+            await backend.runtime.close(config.stop_grace_seconds)
+            await asyncio.to_thread(processes.remove_tree, paths.data)  # copies of data
+            self._situation.is_connected = False
+            await self._store()
+
+    async def _until_left(self) -> None:
+        """Return if the hub does not confirm in time that the owner leaves."""
+        while not self._at.leaving.exists():  # noqa: ASYNC110
+            await asyncio.sleep(POLL_SECONDS)
+        self._leaving.set()
+        await asyncio.sleep(departure.NOTIFY_SECONDS)
+        self._situation.end = "the hub was not told that this edge leaves"
+        _log.warning("hub not told that this edge leaves")
+
+    async def _try_sandbox(self) -> None:
+        at = self._at
+        problem = next(filter(None, map(data_checks.of_shared, (at.owner, at.resources, at.state))), "")
+        if os.geteuid() == 0:
+            problem = "the agent runs as root, whom a sandbox does not confine; run it as another user"
+        problem = problem or await sandboxes.problem(at.state / "trial", self._settings)
+        if problem and problem != self._backend.abilities.sandbox_problem:
+            _log.error("no client can start", error=problem)
+        self._backend.abilities = self._situation.abilities = abilities.Abilities(
+            sandbox_problem=problem, limits_problem=self._limits_problem, gpus=len(self._settings.gpus())
+        )
+
+    async def _keep_trying_sandbox(self) -> None:
+        while True:
+            await asyncio.sleep(TRIAL_SECONDS)
+            if self._backend.abilities.sandbox_problem or self._backend.abilities.gpus != len(
+                self._settings.gpus()
+            ):
+                await self._try_sandbox()
+
+    def _read_budgets(self) -> None:
+        file = self._at.witnessed_budgets
+        try:
+            self._backend.witnessed_budgets.update(_COSTS.validate_json(file.read_bytes()))
+        except FileNotFoundError:
+            pass
+        except (OSError, ValueError):
+            self._backend.gate_storage_problem = (
+                f"{file} is damaged; restore or remove it, and restart the agent"
+            )
+
+    async def _follow(self) -> None:
+        while True:
+            await self._store()
+            await asyncio.sleep(POLL_SECONDS)
+
+    async def _store(self) -> None:
+        declared = await self._backend.declared()
+        try:
+            await asyncio.to_thread(self._write_all, declared, dict(self._backend.witnessed_budgets))
+        except OSError as error:
+            _log.warning("report for the owner not written", error=str(error))
+
+    def _write_all(self, declared: owner_files.Resources, budgets: dict[str, float]) -> None:
+        backend, at = self._backend, self._at
+        with self._writing:
+            if budgets:
+                self._write(at.witnessed_budgets, _COSTS.dump_json(budgets, indent=1), is_synced=True)
+            faults = {
+                offer.name: data_checks.of_offer(offer, at) or backend.file_problems.get(offer.name, "")
+                for offer in declared.offers
+            }
+            self._situation.dataset_problems = {name: fault for name, fault in faults.items() if fault}
+            self._situation.rules_problem = backend.rules.problem
+            self._situation.gate_key = gate_key.fingerprint(at.agent.gate_state)
+            self._situation.audit_head = audit_files.head_in(at.audit)
+            self._write(at.situation, self._situation.model_dump_json(indent=1).encode())
+
+    def _write(self, path: pathlib.Path, content: bytes, *, is_synced: bool = False) -> None:
+        if self._stored.get(path) != content:
+            with durable.replacing(path, synced=is_synced) as partial:
+                partial.write_bytes(content)
+            self._stored[path] = content
