@@ -18,6 +18,7 @@ _log = logs.get_logger(__name__)
 
 FIRST_DELAY_SECONDS, LONGEST_DELAY_SECONDS = 0.1, 10.0
 STOP_SECONDS = 5.0
+CONFIG_NAME = "gate.json"
 
 
 @contextlib.contextmanager
@@ -41,7 +42,7 @@ async def run(config: gate_config.GateConfig, log: pathlib.Path) -> None:
 
 
 async def _run_once(config: gate_config.GateConfig, log: pathlib.Path) -> int:
-    path = config.routes_directory / "gate.json"
+    path = config.routes_directory / CONFIG_NAME
     processes.write_private_file(path, config.model_dump_json(indent=1).encode())
     log.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     gate = await processes.Child.start(

@@ -1,6 +1,7 @@
 """How an owner reaches an edge: the data sets and policies, the apps that wait, and the audit log.
 
-`OnCluster` asks the edge's API server. `simulated_edges` has the same for an edge of a simulation.
+`OnCluster` asks the edge's API server. `machine_access` has the same for the edge on this machine, and
+`simulated_edges` for an edge of a simulation.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from pathlib import Path
 from typing import Concatenate, ParamSpec, Protocol, TypeVar
 
 from federation.kube import client, errors
-from hanse.edge import app_reviews, audit_sources
+from hanse.edge import app_reviews, audit_sources, machine_access, machines
 from hanse.session import users
 from hanse.session.errors import Failed
 from hanse.session.session import Session
@@ -107,5 +108,11 @@ def run(
     *args: _P.args,
     **kwargs: _P.kwargs,
 ) -> _T:
-    """Like `Session.run`, for work whose first argument is the edge in this namespace."""
+    """Like `Session.run`, for work whose first argument is the edge on this machine or in this namespace."""
+    if (machine := machines.find(session)) is not None:
+
+        async def on_machine() -> _T:
+            return await work(machine_access.OnMachine(session, machine), *args, **kwargs)
+
+        return session.complete(on_machine())
     return session.run(lambda connected: work(OnCluster(connected, namespace), *args, **kwargs))

@@ -14,7 +14,7 @@ from federation.api import meta, policy, sentences
 from federation.audit import files
 from federation.kube import client, containers, errors
 from federation.system import scratch
-from hanse.edge import uploads
+from hanse.edge import machines, uploads
 from hanse.results import outcomes, run_finder
 from hanse.session import kube_api
 from hanse.session.errors import Refused
@@ -47,7 +47,7 @@ class Source:
 def opened(
     session: Session, place: str, cluster: str, namespace: str, *, after: int = 0, needs_gate: bool = False
 ) -> Iterator[list[Source]]:
-    """place: empty for the edge of the kubeconfig. cluster: one edge of a simulation. Raises: Refused.
+    """place: empty for this machine's or the kubeconfig's edge. cluster: of a simulation. Raises: Refused.
 
     after: an edge need not send the lines up to this number.
     needs_gate: raise NoGate if none runs, instead of starting a pod that reads its claim.
@@ -57,6 +57,9 @@ def opened(
         return
     if cluster:
         raise Refused("--cluster chooses an edge of a simulation; name the run, or use --context")
+    if (machine := machines.find(session)) is not None:
+        yield [of_machine(machine)]
+        return
     if not session.names_cluster and not session.has_cluster():
         raise Refused("there is no kubeconfig; name a simulation, a log's directory, or --kubeconfig")
     with scratch.directory("audit") as directory:
@@ -88,6 +91,16 @@ def _of_simulation(place: Path, cluster: str) -> list[Source]:
 def in_directory(title: str, directory: Path) -> Source:
     head = files.head_in(directory)
     return Source(title, files.segments(directory), head)
+
+
+def of_machine(machine: machines.Machine) -> Source:
+    title, directory, published_head = (
+        machine.config.cluster,
+        machine.at.audit,
+        machine.situation().audit_head,
+    )
+    source = in_directory(title, directory) if directory.is_dir() else Source(title, [])
+    return dataclasses.replace(source, published_head=published_head)
 
 
 async def download(

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from federation.attestation import coco, snp
 from federation.policy import aggregators
+from hanse.edge import machines
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 
@@ -44,8 +45,16 @@ def _verified(path: Path, content: bytes, certificates: list[bytes]) -> dict[str
     return {aggregators.MEASUREMENTS: verified.measurement, aggregators.MINIMUM_TCB: verified.tcb_line}
 
 
-async def key(session: Session, namespace: str) -> str:
+def key(session: Session, namespace: str) -> str:
     """Return the fingerprint of the gate's key, as the agent publishes it. Raises: Refused."""
+    if (machine := machines.find(session)) is None:
+        return session.run(_published_key, namespace)
+    if not (fingerprint := machine.situation().gate_key):
+        raise Refused(f"the agent has not made the key yet; {machine.how_to_start}")
+    return fingerprint
+
+
+async def _published_key(session: Session, namespace: str) -> str:
     policies = (await session.api.list("EdgePolicy", namespace)).items
     if not policies:
         raise Refused(f"namespace {namespace} has no EdgePolicy, whose status shows the key; apply one first")

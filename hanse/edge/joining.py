@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
+import re
 from collections.abc import Mapping
 
 from federation.api import typing_slips
@@ -67,8 +68,33 @@ class Plan:
         )
 
 
-def plan(request: Request, installation: installed.Installed) -> Plan:
-    """Return the manifests for an edge that has this installation. Raises: Refused."""
+def as_one_word(hub: str, token: str, ca_hash: str, cluster: str) -> str:
+    """Return all that an edge needs to join, as the argument of `hanse join`."""
+    return f"{token}@{hub}/{cluster}/{ca_hash}"
+
+
+def _unpacked(request: Request) -> Request:
+    """Return the request with the parts of `as_one_word`. An option takes precedence."""
+    word = typing_slips.pasted(request.hub)
+    if not word.startswith("hanse_"):
+        return request
+    if not (match := re.fullmatch(r"([^@]+)@([^/]+)/([^/]*)/([^/]+)", word)):  # never show a part of a secret
+        raise Refused(
+            "the token lacks the hub's address; use the whole line that `hanse token create` prints"
+        )
+    token, hub, name, ca_hash = match.groups()
+    return dataclasses.replace(
+        request,
+        hub=hub,
+        token=request.token or token,
+        ca_hash=request.ca_hash or ca_hash,
+        name=request.name or name,
+    )
+
+
+def invitation(request: Request, installation: installed.Installed) -> edge_manifests.Invitation:
+    """Return the request, checked and completed from this installation. Raises: Refused."""
+    request = _unpacked(request)
     hub, token, ca_hash, name = map(
         typing_slips.pasted, (request.hub, request.token, request.ca_hash, request.name)
     )
@@ -81,7 +107,7 @@ def plan(request: Request, installation: installed.Installed) -> Plan:
     required = {"HUB": hub, "--token": token or is_member, "--ca-hash": ca_hash, "--name": name}
     if absent := [option for option, value in required.items() if not value]:
         raise Refused(f"missing {', '.join(absent)}; use the whole line that `hanse token create` prints")
-    invitation = edge_manifests.Invitation(
+    return edge_manifests.Invitation(
         hub,
         token,
         ca_hash,
@@ -95,12 +121,17 @@ def plan(request: Request, installation: installed.Installed) -> Plan:
         is_member=is_member,
         mounts_proxy_login=not (request.only_invitation and installation.lacks_proxy_mount),
     )
+
+
+def plan(request: Request, installation: installed.Installed) -> Plan:
+    """Return the manifests for an edge that has this installation. Raises: Refused."""
+    invited = invitation(request, installation)
     if request.only_invitation:
-        manifests = edge_manifests.invitation_manifests(invitation, namespace=request.namespace)
+        manifests = edge_manifests.invitation_manifests(invited, namespace=request.namespace)
     else:
         registry = installation.registry if request.registry is None else request.registry
-        manifests = edge_manifests.agent(invitation, namespace=request.namespace, registry=registry)
-    return Plan(request, installation, invitation, manifests)
+        manifests = edge_manifests.agent(invited, namespace=request.namespace, registry=registry)
+    return Plan(request, installation, invited, manifests)
 
 
 async def join(session: Session, request: Request, *, timeout: float, skip_checks: bool = False) -> Plan:

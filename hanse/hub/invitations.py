@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import secrets
+import shlex
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -11,7 +12,7 @@ from coordinator.hub.enrollment import token_secrets, tokens
 from federation.api import conditions
 from federation.kube import client, errors
 from federation.wire import addresses
-from hanse.edge import edge_manifests
+from hanse.edge import edge_manifests, joining
 from hanse.hub import ca_state
 from hanse.session import kube_api
 from hanse.session.errors import Refused
@@ -112,6 +113,11 @@ class Invitation:
     hub: str
     ca_hash: str
     command: str = dataclasses.field(repr=False)
+
+    def for_machine(self) -> Invitation:
+        word = shlex.quote(joining.as_one_word(self.hub, self.token, self.ca_hash, self.record.cluster))
+        name = "" if self.record.cluster else " --name NAME"
+        return dataclasses.replace(self, command=f"sudo hanse join --machine {word}{name}")
 
     def document(self) -> dict[str, Any]:
         """Return the fields of `-o json`."""

@@ -22,7 +22,7 @@ from aiohttp import web
 
 from federation.api import sentences
 from federation.kube import errors
-from hanse.edge import access, app_reviews, approvals, simulated_edges, stops
+from hanse.edge import access, app_reviews, approvals, machine_access, machines, simulated_edges, stops
 from hanse.results import edge_reports
 from hanse.session.errors import Error, Refused, explained
 from hanse.session.reporter import Reporter
@@ -75,6 +75,10 @@ class Pages:
         """session: a connected one. is_first: whether the browser begins with this edge."""
         self._open(CLUSTER, access.OnCluster(dataclasses.replace(session, reporter=Reporter()), namespace))
         self._is_first = is_first
+
+    def add_machine(self, machine: machines.Machine) -> None:
+        self._open(CLUSTER, machine_access.OnMachine(Session(), machine))
+        self._is_first = True
 
     def routes(self) -> list[web.RouteDef]:
         readers = {

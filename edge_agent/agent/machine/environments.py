@@ -37,7 +37,7 @@ class Environments:
         assert config.machine is not None
         self._machine, self._hub_address, self._settings = config.machine, config.enrollment_address, settings
         self._at = places.Places.of(config)
-        self._store, self._directory = self._at.state / "packages", self._at.state / "building"
+        self._store, self._directory = self._at.packages, self._at.building
         self._turn = asyncio.Lock()
         self._keys: dict[str, str] = {}
         """The environments that assignments need, by uid."""

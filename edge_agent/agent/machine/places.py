@@ -63,6 +63,15 @@ class Places:
         return self.state / "reviews"
 
     @property
+    def packages(self) -> pathlib.Path:
+        return self.state / "packages"
+
+    @property
+    def building(self) -> pathlib.Path:
+        """The files of the sandbox that builds an environment in `packages`."""
+        return self.state / "building"
+
+    @property
     def audit(self) -> pathlib.Path:
         return self.agent.gate_state / audit_files.DIRECTORY
 

@@ -26,6 +26,7 @@ class Situation(pydantic.BaseModel):
 
     version: str = ""
     python: str = ""
+    python_version: str = ""
     started_at: float = 0.0
     is_connected: bool = False
     connection_error: str = ""

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from hanse.cli.common import groups, options, output
-from hanse.cli.dataset import budgets, dataset_comparison, dataset_finder, uploads
+from hanse.cli.dataset import budgets, dataset_comparison, dataset_finder, machine_offers, uploads
 from hanse.display import tables
 from hanse.hub import offers, selectors
 
@@ -50,4 +50,5 @@ def _row(name: str, clusters: Sequence[dict[str, Any]]) -> tables.Row:
 app.command("find", connects=True)(dataset_finder.find)
 app.command("compare", connects=True)(dataset_comparison.compare)
 app.command("budget", connects=True)(budgets.budget)
+app.command("offer")(machine_offers.offer)
 app.command("upload", connects=True)(uploads.upload)

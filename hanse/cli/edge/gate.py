@@ -20,14 +20,14 @@ def key(
 ) -> None:
     """Print the fingerprint of your gate's key, for secure aggregation and attestation.
 
-    Run it with the kubeconfig of the edge. Give the line to the other owners, but not through the hub or its
-    operator. They add it to their ConfigMap hanse-known-members. The key lasts as long as the gate's volume,
-    or until `hanse gate replace-keys`.
+    Run it with the edge's kubeconfig or on its machine. Give the line to the other owners, but not through
+    the hub or its operator. They add it to their ConfigMap hanse-known-members. The key lasts as long as the
+    gate's volume, or until `hanse gate replace-keys`.
 
     Example: `hanse gate key`
     """
     session = options.session()
-    fingerprint = session.run(gates.key, namespace)
+    fingerprint = gates.key(session, namespace)
     output.result(form, fingerprint, {"gateKey": fingerprint})
 
 
@@ -46,9 +46,7 @@ def replace_keys(
 
     Example: `hanse gate replace-keys --only audit`
     """
-    replaced = options.session().run(
-        gate_keys.replace, namespace, [only] if only else list(gate_keys.Purpose)
-    )
+    replaced = gate_keys.replace(options.session(), namespace, [only] if only else list(gate_keys.Purpose))
     lines = []
     if "publicKey" in replaced:
         lines += ["The audit log has a new key. Give it to your auditors:", replaced["publicKey"].strip()]

@@ -1,7 +1,8 @@
-"""`hanse join`: connects an edge cluster to a federation."""
+"""`hanse join`: connects a cluster or a machine to a federation."""
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Mapping
 from typing import Annotated
@@ -10,12 +11,16 @@ import typer
 
 from federation.wire import proxies
 from hanse.cli.common import options, output, times
-from hanse.edge import edge_manifests, installed, joining
+from hanse.edge import edge_manifests, installed, joining, machines
 from hanse.session.errors import Refused
+from hanse.session.session import Session
 
 
 def join(
-    hub: Annotated[str, typer.Argument(metavar="HUB", help="The hub's address as HOST:PORT.")] = "",
+    hub: Annotated[
+        str,
+        typer.Argument(metavar="HUB", help="The hub's address as HOST:PORT, or the long token of a machine."),
+    ] = "",
     token: Annotated[
         str,
         typer.Option(
@@ -37,6 +42,17 @@ def join(
             help="A label by which trainings can select this edge; can be repeated.",
         ),
     ] = None,
+    machine: Annotated[
+        bool, typer.Option("--machine", help="Join this Linux machine, without Kubernetes, as a service.")
+    ] = False,
+    foreground: Annotated[
+        bool,
+        typer.Option(
+            "--foreground",
+            help="With --machine: install no service, and run the agent until Ctrl-C. Needs no root. Its "
+            "files are in HANSE_MACHINE (default: ~/.local/state/hanse/machine).",
+        ),
+    ] = False,
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     registry: Annotated[
         str | None,
@@ -113,9 +129,33 @@ def join(
     On an edge that has joined, `hanse join --apply` upgrades the agent. It needs no token and keeps all
     settings that you do not give. With --ca-hash, it confirms the hub's new CA.
 
-    Example: `hanse join hub.example.org:443 --token hanse_… --ca-hash sha256:… --name zurich --apply`
+    With --machine, it lists what it will create, installs the agent on this machine, and waits. Clients run
+    in sandboxes. Run it again to upgrade.
+
+    Examples: `hanse join hub.example.org:443 --token hanse_… --ca-hash sha256:… --name zurich --apply`,
+    `hanse join --machine hanse_…`
     """
     session = options.session()
+    on_machine = machines.find(session) if apply and not machine else None
+    if machine or foreground or on_machine:
+        for_clusters = {
+            "--registry": registry,
+            "--client-state": client_state,
+            "--storage-class": storage_class,
+            "--pull-secret": pull_secret,
+            "--only-invitation": only_invitation,
+            "--only-setup": only_setup,
+            "--skip-checks": skip_checks,
+        }
+        if given := [option for option, value in for_clusters.items() if value]:
+            raise Refused(f"{given[0]} is only for a cluster; leave it out, or name one with --kubeconfig")
+        if session.names_cluster:
+            raise Refused("--machine joins this machine; leave out --kubeconfig and --context")
+        labelled = None if labels is None else parsed_labels(labels)
+        in_foreground = foreground or (on_machine is not None and not on_machine.is_service)
+        request = joining.Request(hub, token, ca_hash, name, labelled, proxy=proxy)
+        _join_machine(session, request, in_foreground, timeout, form)
+        return
     if only_setup:
         if apply:
             raise Refused("--only-setup prints and --apply applies everything; leave one of the two out")
@@ -169,6 +209,28 @@ def join(
         output.show(form, result)
         return
     session.reporter.progress(plan.outcome)
+
+
+def _join_machine(
+    session: Session, request: joining.Request, in_foreground: bool, timeout: float, form: output.Output
+) -> None:
+    from hanse.machine import joining as machine_joining
+
+    plan = machine_joining.plan(request, in_foreground=in_foreground)
+    for line in plan.lines():
+        session.reporter.progress(line)
+    if in_foreground:
+        command = machine_joining.prepare_foreground(plan)
+        session.reporter.progress("The agent runs until Ctrl-C. Next, in another terminal: `hanse doctor`.")
+        os.execv(command[0], command)  # noqa: S606
+    machine_joining.install(session, plan, timeout=timeout)
+    if form.is_document:
+        previous = plan.previous_version or None
+        output.show(
+            form, {"cluster": plan.invitation.cluster, "connected": True, "previousVersion": previous}
+        )
+    else:
+        session.reporter.progress(plan.outcome)
 
 
 def parsed_labels(texts: list[str]) -> Mapping[str, str]:

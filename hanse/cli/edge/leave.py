@@ -1,4 +1,4 @@
-"""`hanse leave`: removes an edge cluster from its federation."""
+"""`hanse leave`: removes a cluster or a machine from its federation."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from hanse.cli.common import options, output, times
-from hanse.edge import edge_manifests, leave_notice, leaving
+from hanse.edge import edge_manifests, leave_notice, leaving, machines
 
 
 def leave(
@@ -30,11 +30,15 @@ def leave(
     """Leave the federation: tell the hub, end the agent and its clients, and delete their credentials.
 
     Data sets and policies stay. --purge deletes them too, after it has listed them and asked. The namespace,
-    your own claims and the claim with the audit log always stay.
+    your own claims and the claim with the audit log always stay. On a machine, it removes the service;
+    the audit log, the budgets and your data always stay.
 
     Example: `hanse leave`
     """
     session = options.session()
+    if (machine := machines.find(session)) is not None:
+        _leave_machine(machine, purge=purge, yes=yes, timeout=timeout, form=form)
+        return
     plan = session.run(leaving.plan, namespace, purge=purge)
     for line in plan.lines(namespace):
         typer.echo(line, err=True)
@@ -54,6 +58,26 @@ def leave(
         return
     for line in _lines(namespace, deleted, purged, plan.remaining, notice):
         typer.echo(line)
+
+
+def _leave_machine(
+    machine: machines.Machine, *, purge: bool, yes: bool, timeout: float, form: output.Output
+) -> None:
+    from hanse.machine import leaving as machine_leaving
+
+    plan = machine_leaving.plan(machine, purge=purge)
+    deleted, remaining = [*map(str, (*plan.deleted, *plan.purged))], [*map(str, plan.remaining)]
+    if deleted:
+        typer.echo("\n  ".join(["This deletes:", *deleted]), err=True)
+    if plan.purged:
+        output.confirm("Delete all this?", yes=yes)
+    notice = machine_leaving.leave(plan, timeout=timeout)
+    lines = [notice.sentence() if notice.is_member else f"{notice.name} is no member of a federation"]
+    if remaining:
+        lines.append(f"still there: {', '.join(remaining)}; `hanse audit show` reads the audit log")
+    is_told = notice.is_delivered if notice.is_member else None
+    document = {"cluster": notice.cluster, "deleted": deleted, "hubTold": is_told, "remaining": remaining}
+    output.result(form, "\n".join(lines), document)
 
 
 def _lines(

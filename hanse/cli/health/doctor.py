@@ -9,7 +9,7 @@ import typer
 from rich.console import Console
 
 from hanse.cli.common import options, output, times
-from hanse.edge import edge_manifests
+from hanse.edge import edge_manifests, machines
 
 if TYPE_CHECKING:
     from hanse.lab import machine
@@ -41,7 +41,7 @@ def doctor(
     """Check this machine, or a running hub or edge, and name the next step for each fault.
 
     Without options, it checks whether simulations and clusters can run here, and changes nothing. Exit code 1
-    if `hanse simulate` cannot run.
+    if `hanse simulate` cannot run. If this machine has joined a federation, it checks that edge instead.
 
     With `--context`, `--kubeconfig` or `--cluster`, it checks that hub or edge. One short-lived pod tries the
     image of trainings and the NetworkPolicies. A check that you may not make is skipped. Exit code 1 if a
@@ -50,7 +50,13 @@ def doctor(
     Examples: `hanse doctor`, `hanse doctor --context hub`
     """
     session = options.session()
-    if not (cluster or namespace or hub or session.names_cluster):
+    means_cluster = cluster or namespace or hub or session.names_cluster
+    edge = None
+    try:
+        edge = None if means_cluster else machines.find(session)
+    except machines.NeedsRoot:
+        session.note("this machine is an edge; `sudo hanse doctor` checks it")
+    if not means_cluster and edge is None:
         _check_machine(form)
         return
     from hanse.cli.health import cluster_report
@@ -58,7 +64,10 @@ def doctor(
 
     if hub:
         edge_manifests.address(hub)  # refuses what is no address
-    results = session.run(cluster_report.show, namespace, hub, timeout or POD_SECONDS, form)
+    if edge is not None:
+        results = cluster_report.show_machine(session, edge, form)
+    else:
+        results = session.run(cluster_report.show, namespace, hub, timeout or POD_SECONDS, form)
     if findings.Result.FAILED in results or (strict and results != {findings.Result.OK}):
         raise typer.Exit(output.FAILED)
 

@@ -48,6 +48,9 @@ def create(
             help="The address at which edges reach the hub (default: that of its Service).",
         ),
     ] = "",
+    machine: Annotated[
+        bool, typer.Option("--machine", help="Print the command for a Linux machine without Kubernetes.")
+    ] = False,
     namespace: options.HubNamespace = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
@@ -63,10 +66,12 @@ def create(
     invitation = session.run(
         invitations.create, namespace, cluster=cluster, lifetime=lifetime, approves=approve, hub=hub
     )
+    if machine:
+        invitation = invitation.for_machine()
     if form.is_document:
         output.show(form, invitation.document())
         return
-    typer.echo(explanation(invitation.record, expires), err=True)
+    typer.echo(explanation(invitation.record, expires, for_machine=machine), err=True)
     typer.echo(invitation.command)
 
 
@@ -104,7 +109,7 @@ def revoke(
     output.result(form, f"token {bare_id} is revoked", {"id": bare_id, "revoked": True})
 
 
-def explanation(record: tokens.TokenRecord, expires: str) -> str:
+def explanation(record: tokens.TokenRecord, expires: str, *, for_machine: bool = False) -> str:
     """Return a description of a new token: who may use it, and until when."""
     usable_by = f"by {record.cluster}" if record.cluster else "by any one cluster; replace NAME by its name"
     then = (
@@ -114,7 +119,7 @@ def explanation(record: tokens.TokenRecord, expires: str) -> str:
     )
     return (
         f"Token {record.token_id} is valid for one join {usable_by}, within {expires}; {then}.\n"
-        "Run this with the kubeconfig of the edge:"
+        f"Run this {'on the machine' if for_machine else 'with the kubeconfig of the edge'}:"
     )
 
 

@@ -17,7 +17,7 @@ from federation.api import meta, sentences
 from federation.kube import errors
 from federation.system import operating_system
 from hanse.cli.common import options, output
-from hanse.edge import access, edge_manifests
+from hanse.edge import access, edge_manifests, machines
 from hanse.results import earlier_runs, edge_reports, outcomes, run_finder
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -150,11 +150,15 @@ async def _connect(
     *,
     needed: bool,
 ) -> None:
-    """Add the cluster of the kubeconfig to the page: a hub, an edge, or both.
+    """Add the cluster of the kubeconfig to the page: a hub, an edge, or both. Or add this machine's edge.
 
     needed: whether the command ends without it. Raises: Refused.
     """
     try:
+        if not needed and (machine := machines.find(session)) is not None:
+            page.owner.add_machine(machine)
+            page.owner.knows_cluster.set()
+            return
         connected = await connections.enter_async_context(session.connected())
     except (Refused, errors.NotConfigured) as error:
         if needed or session.names_cluster:

@@ -1,0 +1,197 @@
+"""Joins this machine to a federation, or upgrades its agent: plans what to create, does so, and waits."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import json
+import os
+import shutil
+import subprocess
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from edge_agent.agent import config as configs
+from edge_agent.agent.machine import places, situation
+from federation.runtime.sandboxes import bubblewrap, cgroups
+from federation.system import interpreter, version
+from federation.wire import proxies
+from hanse.edge import edge_manifests, installed, joining, machine_access, machines
+from hanse.machine import service
+from hanse.session.errors import Failed, Refused
+from hanse.session.session import Session
+
+POLL_SECONDS = 0.2
+_LONGEST_SOCKET_PATH = 107
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    """environment: the service's copy of Hanse; None for an agent in the foreground."""
+
+    machine: machines.Machine
+    invitation: edge_manifests.Invitation
+    environment: Path | None
+    previous_version: str
+
+    @property
+    def config_file(self) -> Path:
+        return self.machine.at.owner / places.CONFIG_NAME
+
+    @property
+    def replaced_environments(self) -> list[Path]:
+        return (
+            [path for path in service.environments() if path != self.environment] if self.environment else []
+        )
+
+    def lines(self) -> Iterator[str]:
+        """What the owner reads before anything changes."""
+        at, config = self.machine.at, self.machine.config
+        proxy = f" through the proxy {config.proxy}" if config.proxy else ""
+        yield f"{config.cluster} connects to {config.enrollment_address}{proxy}. This creates or updates:"
+        if self.environment is not None:
+            yield f"  the system user {service.USER}, as whom the agent and its sandboxes run"
+            yield f"  {self.environment}: the agent's own copy of Hanse"
+            yield f"  {machines.UNIT_FILE}: starts the agent with this machine"
+        yield f"  {at.owner}: settings, approvals, and your data sets and policies in {at.resources.name}/"
+        yield f"  {at.state}: keys, audit log, budgets and the clients' state"
+        for path in self.replaced_environments:
+            yield f"Once the agent is connected, this deletes the earlier copy {path}."
+
+    @property
+    def outcome(self) -> str:
+        name, before = self.invitation.cluster, self.previous_version
+        if not self.invitation.is_member:
+            return (
+                f"{name} is connected. If its token did not approve it, the hub's operator does that with "
+                f"`hanse clusters approve {name}`. Next: `sudo hanse datasets offer NAME DIRECTORY`."
+            )
+        change = "" if before in ("", version.VERSION) else f" instead of {before}"
+        return f"{name} is connected again, with Hanse {version.VERSION}{change}. Its trainings resume."
+
+
+def plan(request: joining.Request, *, in_foreground: bool) -> Plan:
+    """Check the request and this machine, and change nothing. Raises: Refused."""
+    if lacking := bubblewrap.lacking():
+        raise Refused(lacking)
+    if not in_foreground:
+        service.check_machine()
+        service.python()
+    elif os.geteuid() == 0:
+        raise Refused("a sandbox does not confine root; use --foreground as an ordinary user, without sudo")
+    directory = machines.foreground_directory() if in_foreground else machines.SERVICE_DIRECTORY
+    earlier = machines.in_directory(directory)
+    if earlier is not None and in_foreground and situation.is_running(earlier.at):
+        raise Refused(f"the agent of {directory} runs already; end it first, with Ctrl-C")
+    if earlier is None and (directory / places.CONFIG_NAME).exists():
+        raise Refused(f"{directory / places.CONFIG_NAME} is not that of a machine's agent; move it away")
+    kept = {} if earlier is None else earlier.config.model_dump(mode="json", exclude_unset=True)
+    installation = installed.Installed(kept, has_joined=earlier is not None and earlier.has_joined)
+    invitation = joining.invitation(request, installation)
+    if not invitation.proxy:  # a service does not inherit the variables of this shell
+        try:
+            invitation = dataclasses.replace(invitation, proxy=proxies.choose(invitation.hub, os.environ))
+        except proxies.ProxyUnusable as error:
+            raise Refused(f"HTTPS_PROXY: {error}") from error
+    sockets = {"owner_directory": directory, "socket_directory": directory / "run"} if in_foreground else {}
+    settings = {
+        "token_file": directory / "token",
+        "proxy_login_directory": directory / "proxy",
+        "resource_directory": directory / "resources",
+        "state_directory": directory / "state" if in_foreground else service.STATE,
+        "machine": sockets,
+        **kept,
+        "cluster": invitation.cluster,
+        "enrollment_address": invitation.hub,
+        "ca_pin": invitation.ca_hash,
+        "proxy": invitation.proxy_address and f"http://{invitation.proxy_address}",
+        **({} if invitation.labels is None else {"labels": invitation.labels}),
+    }
+    machine = machines.Machine(configs.AgentConfig.model_validate(settings))
+    if len(os.fsencode(machine.at.socket)) > _LONGEST_SOCKET_PATH or set("%?#") & set(str(machine.at.socket)):
+        raise Refused(f"{directory} is too long or unusual for a socket; name another in {machines.VARIABLE}")
+    previous_version = "" if earlier is None else earlier.situation().version
+    return Plan(machine, invitation, None if in_foreground else service.environment(), previous_version)
+
+
+def prepare_foreground(planned: Plan) -> tuple[str, ...]:
+    """Write the agent's files, and return its command. Raises: OSError."""
+    _write_settings(planned, group=-1)
+    return interpreter.command("edge_agent", "--config", str(planned.config_file))
+
+
+def install(session: Session, planned: Plan, *, timeout: float) -> None:
+    """Install and start the service, and wait until it is connected. Raises: Refused, Failed, OSError."""
+    assert planned.environment is not None
+    if lacking := cgroups.lacking():
+        session.note(
+            f"{lacking}. Until then, this edge refuses trainings with limits for memory or processors"
+        )
+    if not service.is_built(planned.environment):
+        if planned.invitation.proxy and session.owns_process:
+            os.environ.setdefault("HTTPS_PROXY", planned.invitation.proxy)
+        service.build(planned.environment, session.reporter.progress)
+    _write_settings(planned, group=service.add_account().pw_gid)
+    began_at = time.time()
+    service.start(planned.environment, planned.config_file)
+    session.reporter.progress(f"{machines.UNIT} is started")
+    current = _until_connected(session, planned.machine, began_at, timeout)
+    for path in planned.replaced_environments:
+        shutil.rmtree(path)
+    if problem := current.abilities.sandbox_problem:
+        raise Failed(f"{planned.invitation.cluster} is connected, but no client can start: {problem}")
+
+
+def _write_settings(planned: Plan, group: int) -> None:
+    config, at, invitation = planned.machine.config, planned.machine.at, planned.invitation
+    earlier = machines.in_directory(at.owner)
+    at.owner.parent.mkdir(parents=True, exist_ok=True)
+    for directory in (at.owner, at.resources, config.proxy_login_directory):
+        directory.mkdir(mode=0o700, exist_ok=True)
+        os.chown(directory, -1, group)
+        directory.chmod(0o700 if group < 0 else 0o2750)  # the owner's own files then get the agent's group
+    if earlier is not None and earlier.config.proxy != config.proxy:  # it must not get the other's password
+        for name in ("username", "password"):
+            (config.proxy_login_directory / name).unlink(missing_ok=True)
+    for name, text in invitation.proxy_login.items():
+        machine_access.write_for_agent(config.proxy_login_directory / name, text)
+    if invitation.token:
+        machine_access.write_for_agent(config.token_file, invitation.token)
+    machine_access.write_for_agent(planned.config_file, config.model_dump_json(indent=1, exclude_unset=True))
+    at.leaving.unlink(missing_ok=True)
+
+
+def _until_connected(
+    session: Session, machine: machines.Machine, began_at: float, timeout: float
+) -> situation.Situation:
+    deadline, shown = time.monotonic() + timeout, ""
+    while time.monotonic() < deadline:
+        has_failed = machines.systemctl("is-failed", "--quiet", machines.UNIT).returncode == 0
+        current = machine.situation()
+        if current.started_at < began_at:  # of the agent before
+            current = situation.Situation()
+        if current.is_connected:
+            return current
+        if current.end or has_failed:
+            raise Failed(f"{current.end or _last_error(began_at)}; correct that, and run this command again")
+        if (error := current.connection_error or _last_error(began_at)) not in ("", shown):
+            session.reporter.progress(f"not connected yet: {(shown := error)}")
+        time.sleep(POLL_SECONDS)
+    raise Failed(
+        f"the agent is not connected after {timeout:g} s; it keeps trying; see "
+        f"`sudo journalctl -u {machines.UNIT}`"
+    )
+
+
+def _last_error(since: float) -> str:
+    """Return the last one in the service's log. Before an agent has joined, only its log says why not."""
+    command = ("journalctl", "--unit", machines.UNIT, f"--since=@{since:.6f}", "--lines=20", "--output=cat")
+    for line in reversed(subprocess.run(command, capture_output=True, text=True).stdout.splitlines()):
+        with contextlib.suppress(
+            ValueError, LookupError, TypeError
+        ):  # a line of systemd, or without an error
+            entry = json.loads(line)
+            if entry["event"] == "join failed" or entry["level"] == "error":
+                return str(entry["error"])
+    return ""

@@ -1,0 +1,88 @@
+"""Removes this machine from its federation. The audit log and the budgets always stay."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import time
+from pathlib import Path
+
+from edge_agent.agent.machine import situation
+from edge_agent.gate import routes
+from federation.runtime import processes
+from hanse.edge import leave_notice, machine_access, machines
+from hanse.machine import service
+from hanse.session.errors import Failed
+
+POLL_SECONDS = 0.1
+START_SECONDS = 30.0
+"""How long a stopped service gets to start, so that it can tell the hub."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Plan:
+    """deleted: what Hanse has made. purged: the owner's manifests and decisions."""
+
+    machine: machines.Machine
+    deleted: tuple[Path, ...]
+    purged: tuple[Path, ...]
+    remaining: tuple[Path, ...]
+
+
+def plan(machine: machines.Machine, *, purge: bool) -> Plan:
+    at, paths, config = machine.at, machine.at.agent, machine.config
+    made = [
+        *([machines.UNIT_FILE, *service.environments()] if machine.is_service else []),
+        *(
+            config.token_file,
+            config.proxy_login_directory,
+            paths.identity,
+            paths.pass_authority,
+            paths.routes,
+        ),
+        *(paths.clients, paths.bundles, paths.data, paths.logs, at.reviews, at.packages, at.building),
+        routes.state_of(paths.gate_state),  # models and replies
+    ]
+    owned = [at.resources, at.decisions]
+
+    def existing(*candidates: Path) -> tuple[Path, ...]:
+        return tuple(filter(Path.exists, candidates))
+
+    kept = (paths.gate_state, at.witnessed_budgets, *([] if purge else owned))
+    return Plan(machine, existing(*made), existing(*owned) if purge else (), existing(*kept))
+
+
+def leave(planned: Plan, *, timeout: float) -> leave_notice.Notice:
+    """Let the agent tell the hub, and delete what the plan lists. Raises: Failed, OSError."""
+    machine, at = planned.machine, planned.machine.at
+    notice = leave_notice.Notice(machine.config.cluster, machine.has_joined)
+    began_at, deadline = time.time(), time.monotonic() + timeout
+    machine_access.write_for_agent(at.leaving, "")
+    has_unit = machine.is_service and machines.UNIT_FILE.exists()
+    if has_unit and notice.is_member and not situation.is_running(at):
+        machines.systemctl("start", machines.UNIT)
+        while machine.situation().started_at < began_at and time.time() < began_at + min(
+            timeout, START_SECONDS
+        ):
+            time.sleep(POLL_SECONDS)
+    if has_unit and not notice.is_member:
+        service.remove()
+    while situation.is_running(at) and not (has_unit and machine.situation().end):
+        if time.monotonic() > deadline:
+            raise Failed(f"the agent has not ended after {timeout:g} s, so nothing was deleted; try it again")
+        time.sleep(POLL_SECONDS)
+    notice.is_delivered = machine.situation().has_left
+    if has_unit:
+        service.remove()
+    # A new plan, because the agent may have made more until it ended.
+    for path in (*plan(machine, purge=False).deleted, *planned.purged):
+        if path.is_dir() and not path.is_symlink():
+            processes.remove_tree(path)
+        else:
+            path.unlink(missing_ok=True)
+    if machine.is_service:
+        with contextlib.suppress(OSError):  # it has something of the owner
+            service.ENVIRONMENTS.rmdir()
+    if planned.purged:
+        at.resources.mkdir(exist_ok=True)  # so that the budgets can still be read
+    return notice

@@ -1,0 +1,181 @@
+"""Installs the agent as a service of systemd: its user, its own copy of Hanse, and its unit."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+import pwd
+import re
+import shutil
+import stat
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from federation.apps import contents
+from federation.apps import environment as app_environment
+from federation.system import durable, version
+from hanse.edge import machines
+from hanse.lab.images import source, wheels
+from hanse.session import bundled
+from hanse.session.errors import Failed, Refused
+
+USER = "hanse"
+STATE = Path("/var/lib/hanse")
+ENVIRONMENTS = Path("/opt/hanse")
+
+_LOCK = bundled.REQUIREMENTS / "base.txt"
+_ENVIRONMENT_NAME = re.compile(r"[0-9][\w.]*-[0-9a-f]{8}")
+_UNIT = """\
+# Written by `hanse join --machine`, again at each upgrade. Put changes into `systemctl edit hanse-agent`.
+[Unit]
+Description=Hanse's edge agent
+Wants=network-online.target
+After=network-online.target remote-fs.target
+StartLimitIntervalSec=0
+
+[Service]
+User={user}
+ExecStart={environment}/bin/python -P -m edge_agent --config {config}
+Restart=always
+RestartSec=2
+# The configuration is invalid, or the hub does not admit this edge.
+RestartPreventExitStatus=2 3
+StateDirectory=hanse
+StateDirectoryMode=0700
+RuntimeDirectory=hanse
+RuntimeDirectoryMode=0700
+Environment=TMPDIR={state}
+# The agent gives each client a cgroup with its limits, and ends the clients itself.
+Delegate=yes
+TasksMax=infinity
+OOMPolicy=continue
+KillMode=mixed
+# Each of these would break the sandbox: ProtectKernelTunables, ProtectHostname, RestrictNamespaces,
+# RestrictSUIDSGID, ProcSubset, and leaving out AF_NETLINK.
+NoNewPrivileges=yes
+ProtectSystem=strict
+RestrictAddressFamilies=AF_UNIX AF_INET AF_INET6 AF_NETLINK
+
+[Install]
+WantedBy=multi-user.target
+"""
+
+
+def check_machine() -> None:
+    """Raises: Refused."""
+    foreground = "or run the agent as an ordinary user, with --foreground"
+    if not Path("/run/systemd/system").is_dir():
+        raise Refused(f"this machine does not run systemd; use one that does, {foreground}")
+    if os.geteuid() != 0:
+        raise Refused(f"only root installs a service; run this command with sudo, {foreground}")
+
+
+def environment() -> Path:
+    """Return the directory for this Hanse. Two builds of one version get different ones."""
+    if Path(sys.prefix).parent == ENVIRONMENTS and _ENVIRONMENT_NAME.fullmatch(Path(sys.prefix).name):
+        return Path(sys.prefix)
+    digest = hashlib.sha256(_LOCK.read_bytes())
+    for original in source.files().values():
+        digest.update(original.read_bytes())
+    return ENVIRONMENTS / f"{version.VERSION}-{digest.hexdigest()[:8]}"
+
+
+def environments() -> list[Path]:
+    """Return those that Hanse has made."""
+    return sorted(path for path in ENVIRONMENTS.glob("*") if _ENVIRONMENT_NAME.fullmatch(path.name))
+
+
+def is_built(directory: Path) -> bool:
+    return (directory / "complete").exists()
+
+
+def python() -> tuple[Path, str]:
+    """Return an interpreter that the service's user can run, and its version. Raises: Refused."""
+    own = (Path(sys.executable).resolve(), "{}.{}".format(*sys.version_info[:2]))
+    # Apps are locked for the Python of the images.
+    for path, number in (
+        *(
+            (Path(place, f"python{contents.IMAGE_PYTHON}"), contents.IMAGE_PYTHON)
+            for place in ("/usr/bin", "/usr/local/bin")
+        ),
+        own,
+    ):
+        if path.exists() and all(part.stat().st_mode & stat.S_IXOTH for part in path.resolve().parents):
+            return path, number
+    raise Refused(
+        f"the service's user cannot run {own[0]}; install Python {contents.IMAGE_PYTHON} for all users"
+    )
+
+
+def build(directory: Path, progress: Callable[[str], None]) -> None:
+    """Install the locked packages, checked by their hashes, and a copy of this Hanse. Raises: Failed."""
+    interpreter, number = python()
+    shutil.rmtree(directory, ignore_errors=True)  # of an interrupted command
+    packages, own_python = directory / app_environment.site_packages(number), directory / "bin" / "python"
+    mask = os.umask(0o022)
+    try:
+        _run(str(interpreter), "-m", "venv", "--without-pip", str(directory))
+        progress(f"installing Hanse's packages into {directory}")
+        wheels.install(_LOCK.read_text(), packages, number, progress)
+        source.install(packages, directory / "bin" / "hanse", str(own_python))
+        progress("compiling them, so that clients start quickly")
+        unused = "/(tests|kubernetes|matplotlib|fontTools|_bundled)/"
+        subprocess.run(
+            [own_python, "-m", "compileall", "-q", "-j0", "-x", unused, packages], capture_output=True
+        )
+        os.sync()
+        (directory / "complete").touch()
+    except wheels.WheelsMissing as error:
+        raise Failed(
+            f"Hanse's packages could not be installed into {directory}; pip's index must be reachable, "
+            "behind a proxy with --proxy"
+        ) from error
+    finally:
+        os.umask(mask)
+
+
+def account() -> pwd.struct_passwd | None:
+    with contextlib.suppress(KeyError):
+        return pwd.getpwnam(USER)
+    return None
+
+
+def add_account() -> pwd.struct_passwd:
+    """Also create its directory. Raises: Failed."""
+    if account() is None:
+        options = ("--system", "--user-group", "--no-create-home", "--shell", "/usr/sbin/nologin")
+        _run(shutil.which("useradd") or "/usr/sbin/useradd", *options, "--home-dir", str(STATE), USER)
+    user = pwd.getpwnam(USER)
+    STATE.mkdir(mode=0o700, exist_ok=True)
+    os.chown(STATE, user.pw_uid, user.pw_gid)
+    return user
+
+
+def unit(directory: Path, config: Path) -> str:
+    return _UNIT.format(user=USER, environment=directory, config=config, state=STATE)
+
+
+def start(directory: Path, config: Path) -> None:
+    """Start the agent now and with the machine. A running one ends first. Raises: Failed."""
+    durable.replace(machines.UNIT_FILE, unit(directory, config).encode())
+    machines.UNIT_FILE.chmod(0o644)
+    for words in (("daemon-reload",), ("enable", machines.UNIT), ("restart", machines.UNIT)):
+        _run("systemctl", *words)
+
+
+def remove() -> None:
+    """Raises: Failed."""
+    if machines.UNIT_FILE.exists():
+        _run("systemctl", "disable", "--now", machines.UNIT)
+        machines.UNIT_FILE.unlink()
+        _run("systemctl", "daemon-reload")
+        machines.systemctl("reset-failed", machines.UNIT)
+
+
+def _run(*command: str) -> None:
+    done = subprocess.run(command, capture_output=True, text=True, stdin=subprocess.DEVNULL)
+    if done.returncode:
+        raise Failed(f"`{' '.join(command)}` failed: {(done.stderr or done.stdout).strip()}")
