@@ -39,7 +39,7 @@ POLL_SECONDS = 0.5
 _UTC_NOW = functools.partial(dt.datetime.now, dt.UTC)
 
 
-def _handler_of(outlet: sessions.Outlet) -> sessions.RouteHandler:
+def handler_of(outlet: sessions.Outlet) -> sessions.RouteHandler:
     if outlet.route.release is None:
         return streaming.Streaming(outlet)
     from edge_agent.gate.filtering import session, steps  # only filters need numpy's memory
@@ -123,7 +123,7 @@ class Gate:
                     _log.info("route closed", name=name)
             for name in published.keys() - self._open.keys():
                 try:
-                    self._open[name] = _OpenRoute(published[name], _handler_of(self._outlet(published[name])))
+                    self._open[name] = _OpenRoute(published[name], handler_of(self._outlet(published[name])))
                 except Exception:  # one route must not end the others
                     _log.exception("route not opened", name=name)
                 else:

@@ -102,13 +102,18 @@ class Peer:
                 return getattr(frame, kind)
 
     async def receive(self) -> codec.OutgoingMessage:
-        while True:
-            frame = await self.frame()
-            if not isinstance(frame, frames.Chunk):
-                if frame.HasField("begin"):
-                    self.incoming.begin(frame.begin)
-            elif (events := self.incoming.chunk(frame)) and isinstance(events[-1], codec.MessageReceived):
-                return codec.OutgoingMessage(events[-1].header, dict(self._arrays))
+        while (received := self.take(await self.frame())) is None:
+            pass
+        return received
+
+    def take(self, frame: Any) -> codec.OutgoingMessage | None:
+        """Return the message that a frame completes."""
+        if not isinstance(frame, frames.Chunk):
+            if frame.HasField("begin"):
+                self.incoming.begin(frame.begin)
+        elif (events := self.incoming.chunk(frame)) and isinstance(events[-1], codec.MessageReceived):
+            return codec.OutgoingMessage(events[-1].header, dict(self._arrays))
+        return None
 
 
 class FilteredEdge:

@@ -39,6 +39,10 @@ GRACE_SECONDS = 1.0
 CHANGE_SECONDS = 1.0
 """From the end of a fixed turn to the start of the next copies, whether or not the earlier ones are gone."""
 LONGEST_DELAY_SECONDS = 30.0
+CLOSED_SECONDS = 3.0
+"""Between two groups of one client. The hub can have a group restarted. The gate must see the route close
+and begin its turn again, or the new copies would get only the rest of the turn.
+"""
 
 
 @dataclasses.dataclass(slots=True)
@@ -77,6 +81,8 @@ class Supervisor:
         self._problems: dict[str, str] = {}
         """Why the last division of a data set failed."""
         self._is_clean = asyncio.Event()
+        self._not_before: dict[str, float] = {}
+        """When a stopped group may start again, on the event loop's clock."""
 
     async def run(self) -> None:
         """Follow the runtime until it is closed."""
@@ -157,6 +163,9 @@ class Supervisor:
 
     async def _supervise(self, group: _Group) -> None:
         await self._is_clean.wait()
+        clock = asyncio.get_running_loop().time
+        if (remaining_seconds := self._not_before.get(group.client.name, 0.0) - clock()) > 0:
+            await tasks.at_most(remaining_seconds, group.stopping.wait())
         is_over = asyncio.Event()
         async with asyncio.TaskGroup() as reserving:
             if group.client.pod.queue_labels:
@@ -167,6 +176,8 @@ class Supervisor:
             outcome = await self._run_copies(group)
             is_over.set()
         del self._groups[group.client.name]
+        self._not_before = {name: moment for name, moment in self._not_before.items() if moment > clock()}
+        self._not_before[group.client.name] = clock() + CLOSED_SECONDS
         self._events.put_nowait(outcome)
         group.ended.set()
 

@@ -104,6 +104,10 @@ LATE_COPY = Findings(
     stopped_copies=1,
 )
 
+WITHDRAWN = Findings(
+    cause=replies.Cause.WITHDRAWN, sentence="the hub withdrew its message before a reply left"
+)
+
 
 def of_error(error: Exception) -> Findings:
     """The text of any other exception than `Stopped` could quote the app's reply, so it is left out."""

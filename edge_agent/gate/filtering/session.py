@@ -5,8 +5,13 @@
     3. The answers are combined and encoded (`steps`), and the reply is stored. Its bytes are now final.
     4. At the next tick of the time grid, the reply is counted, audited and sent.
 
-Hub and app may collude. So the hub must see no effect of steps 2 and 3 before the tick: no frame, no hold and
-no audit line. A restarted gate continues after the last stored step, and starts the message's clock again.
+Hub and app may collude. So the hub must see no effect of steps 2 and 3 before the tick: no frame and no hold.
+A stopped reply is audited at once, because the training may end before the tick. A restarted gate continues
+after the last stored step, and starts the message's clock again.
+
+On a private data set, the hub must not decide how long a copy may work: it would learn whether one person
+makes the copy late. So there, the time counts from the start of step 2, no goodbye reaches a copy, and a
+withdrawal takes effect only after step 3. Otherwise the next message would find the copy still busy.
 """
 
 from __future__ import annotations
@@ -16,6 +21,7 @@ import dataclasses
 import functools
 import hashlib
 import pathlib
+import threading
 from collections.abc import Sequence
 
 from edge_agent.gate import holds, routes, sessions
@@ -84,6 +90,12 @@ class Filtering:
         self._tasks = asyncio.TaskGroup()
         self._answering: dict[str, asyncio.Task[None]] = {}
         self._turn = asyncio.Lock()
+        self._in_turn: str | None = None
+        """The message on which the copies of a private data set work."""
+        self._withdrawn_in_turn: set[str] = set()
+        self._unaudited_stops: dict[str, findings.Findings] = {}
+        """By message: the stopped replies of a private data set's copies. They share the line of the sum."""
+        self._auditing = threading.Lock()
 
     async def run(self) -> None:
         source = f"{self._route.dataset} {self._route.app_digest} {len(self._copies)}"
@@ -115,26 +127,42 @@ class Filtering:
             await waiting.in_thread(self._spool.begin)
 
     def _end_clients(self, goodbye: pb.Goodbye) -> None:
-        for copy in self._copies:
+        for copy in () if self._is_private else self._copies:
             copy.end(goodbye)
 
     async def _close(self, message_id: str) -> None:
-        if (answering := self._answering.pop(message_id, None)) is not None:
+        if message_id == self._in_turn or message_id in self._withdrawn_in_turn:
+            self._withdrawn_in_turn.add(message_id)
+            return
+        if (answering := self._answering.get(message_id)) is not None:
             answering.cancel()
-        self._withdraw(message_id)
-        if (entry := self._spool.entries.get(message_id)) and entry.count and not entry.is_cleared:
-            await waiting.in_thread(self._audit_withdrawal, entry)
-        await waiting.in_thread(self._spool.close, message_id)
+        await self._remove(message_id)
 
-    def _audit_withdrawal(self, entry: spools.Entry) -> None:
-        """The app may have run, so the owner must see this too."""
+    async def _remove(self, message_id: str) -> None:
+        self._withdraw(message_id)
+        self._unaudited_stops.pop(message_id, None)
+
+        def close() -> None:
+            with self._auditing:
+                entry = self._spool.entries.get(message_id)
+                if (
+                    entry and entry.count and not (entry.is_audited or entry.is_cleared)
+                ):  # the app may have run
+                    self._audit_unsent(entry, entry.findings.merged(findings.WITHDRAWN))
+                self._spool.close(message_id)
+
+        await waiting.in_thread(close)
+        self._answering.pop(message_id, None)
+        self._withdrawn_in_turn.discard(message_id)
+
+    def _audit_unsent(self, entry: spools.Entry, for_audit: findings.Findings) -> None:
         header = message_files.read(self._spool.message_path(entry)).header
         self._outlet.audit.append(
             dataclasses.replace(
                 self._event_about(header, events.Kind.STOPPED),
-                reason=replies.Cause.WITHDRAWN,
-                message="the hub withdrew its message before a reply left",
-                details={"message_id": outbox.reply_id(entry.message_id)},
+                reason=for_audit.reason,
+                message=for_audit.message,
+                details={"message_id": outbox.reply_id(entry.message_id), **for_audit.details},
             )
         )
 
@@ -146,7 +174,7 @@ class Filtering:
 
     async def _take_new_messages(self) -> None:
         for message_id, entry in self._spool.entries.items():
-            if message_id not in self._answering:
+            if message_id not in self._answering and message_id in self._spool.entries:
                 began_at = asyncio.get_running_loop().time()
                 message = await waiting.in_thread(self._take, entry)
                 answering = self._answer(self._spool.entries[message_id], message, began_at)
@@ -174,8 +202,9 @@ class Filtering:
     async def _answer(self, entry: spools.Entry, message: codec.OutgoingMessage, began_at: float) -> None:
         try:
             if not self._spool.reply_path(entry).exists():
-                async with self._turn:
-                    await self._build(entry, message, began_at + self._release.reply_deadline_seconds)
+                await self._take_turn(entry, message, began_at)
+            if entry.message_id in self._withdrawn_in_turn:
+                return await self._remove(entry.message_id)
             self._withdraw(entry.message_id)
             await waiting.in_thread(self._spool.tidy, entry)
             reply = await waiting.in_thread(message_files.read, self._spool.reply_path(entry))
@@ -183,7 +212,20 @@ class Filtering:
                 await self._clear(entry, message, reply, began_at)
             self._hub.send(reply)
         finally:
+            if stops := self._unaudited_stops.pop(
+                entry.message_id, None
+            ):  # the route closes, perhaps for ever
+                self._audit_unsent(entry, stops)
             self._spool.tidy(entry)  # the hub may have withdrawn the message while its reply was written
+
+    async def _take_turn(self, entry: spools.Entry, message: codec.OutgoingMessage, began_at: float) -> None:
+        async with self._turn:
+            if self._is_private:
+                self._in_turn, began_at = entry.message_id, asyncio.get_running_loop().time()
+            try:
+                await self._build(entry, message, began_at + self._release.reply_deadline_seconds)
+            finally:
+                self._in_turn = None
 
     async def _build(self, entry: spools.Entry, message: codec.OutgoingMessage, deadline: float) -> None:
         of_copies = findings.Findings()
@@ -196,6 +238,8 @@ class Filtering:
                 of_copies = of_copies.merged(findings.LATE_COPY)
                 raise
             of_copies = of_copies.merged(of_copy)
+            if self._is_private and of_copies.cause:
+                self._unaudited_stops[entry.message_id] = of_copies
             return reply
 
         try:
@@ -266,7 +310,9 @@ class Filtering:
     def _store(self, entry: spools.Entry, draft: drafts.Draft, for_audit: findings.Findings) -> None:
         path = self._spool.reply_path(entry)
         path.unlink(missing_ok=True)  # a reply under earlier terms must never appear to have these
-        self._spool.mark(entry.message_id, self._terms, for_audit, is_cleared=False)
+        self._spool.mark(
+            entry.message_id, terms=self._terms, findings=for_audit, is_audited=False, is_cleared=False
+        )
         message_files.write(path, draft)
 
     def _store_stopped(
@@ -297,8 +343,19 @@ class Filtering:
         reply: codec.OutgoingMessage,
         began_at: float,
     ) -> None:
-        for_audit = self._spool.entries.get(entry.message_id, entry).findings
-        event = await waiting.in_thread(self._event, message, reply, for_audit)
+        event = await waiting.in_thread(
+            self._event, message, reply, self._spool.entries.get(entry.message_id, entry).findings
+        )
+
+        def audit(*, is_cleared: bool) -> None:
+            with self._auditing:
+                if (stored := self._spool.entries.get(entry.message_id)) and not stored.is_audited:
+                    self._outlet.audit.append(event)
+                self._unaudited_stops.pop(entry.message_id, None)
+                self._spool.mark(entry.message_id, is_audited=True, is_cleared=is_cleared)
+
+        if event.kind is events.Kind.STOPPED:
+            await waiting.in_thread(audit, is_cleared=False)
         if entry.count:
             await waiting.until_tick(began_at, self._release.reply_interval_seconds)
 
@@ -309,8 +366,7 @@ class Filtering:
             self._outlet.audit.append(stop_event)
 
         await self._outlet.egress.spend(reply.total_bytes(), audit_hold)
-        await waiting.in_thread(self._outlet.audit.append, event)
-        await waiting.in_thread(self._spool.mark, entry.message_id, self._terms, for_audit, is_cleared=True)
+        await waiting.in_thread(audit, is_cleared=True)
         self._outlet.holds.clear(_NO_DISK.reason)
 
     def _event(

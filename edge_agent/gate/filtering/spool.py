@@ -39,6 +39,7 @@ class Entry(pydantic.BaseModel, frozen=True):
     count: its place among the messages for the app, from 1; 0 until it is known to be one.
     terms: the digest of the rule under which its reply was built.
     findings: for the audit line of that reply.
+    is_audited: its reply has its audit line.
     is_cleared: its reply is audited and counted, and may leave.
     """
 
@@ -48,6 +49,7 @@ class Entry(pydantic.BaseModel, frozen=True):
     is_last_round: bool = False
     terms: str = ""
     findings: finding_types.Findings = finding_types.Findings()
+    is_audited: bool = False
     is_cleared: bool = False
 
 
@@ -182,15 +184,11 @@ class Spool:
         entry = self.entries.get(message_id)
         return not (entry is None or self.reply_path(entry).exists() or self.copy_path(entry, copy).exists())
 
-    def mark(
-        self, message_id: str, terms: str, findings: finding_types.Findings, *, is_cleared: bool
-    ) -> None:
+    def mark(self, message_id: str, **fields: object) -> None:
+        """Change fields of an `Entry`, if its message is still open."""
         with self._lock:
             if (entry := self.entries.get(message_id)) is not None:
-                entry = entry.model_copy(
-                    update={"terms": terms, "findings": findings, "is_cleared": is_cleared}
-                )
-                self._save(entries=self.entries | {message_id: entry})
+                self._save(entries=self.entries | {message_id: entry.model_copy(update=fields)})
 
     def tidy(self, entry: Entry) -> None:
         """Remove the files of a message that are no longer needed."""

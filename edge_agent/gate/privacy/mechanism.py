@@ -42,11 +42,15 @@ class Changes:
     """The question of a train message: how do the arrays change?
 
     Beside floats, arrays of integers do not change. BatchNorm's count of batches would use up the whole norm.
+
+    shares_noise: other gates rely on this one's noise. What gets noise then follows from the message alone,
+        which all members have signed. What a gate remembers of earlier messages is the hub's choice.
     """
 
     unchanged: replies.Reply
     clip_norm: float
     kind: budget.Kind = "arrays"
+    shares_noise: bool = False
 
     @property
     def reach(self) -> float:
@@ -65,11 +69,11 @@ class Changes:
     def reply(self, noisy: grid.Integers, divisor: int) -> replies.Reply:
         ends = np.cumsum([array.size for array in self.unchanged.arrays])
         changed = functools.partial(_changed, step_of(self.clip_norm, divisor))
-        steps = np.split(np.where(self._may_change(), noisy, 0), ends[:-1])
+        steps = np.split(np.where(self._may_change(by_message=self.shares_noise), noisy, 0), ends[:-1])
         return dataclasses.replace(self.unchanged, arrays=tuple(map(changed, self.unchanged.arrays, steps)))
 
-    def _may_change(self) -> npt.NDArray[np.bool_]:
-        arrays = self.unchanged.arrays
+    def _may_change(self, *, by_message: bool = False) -> npt.NDArray[np.bool_]:
+        arrays = (self.unchanged.with_earlier_integers(()) if by_message else self.unchanged).arrays
         has_floats = not all(array.is_counter for array in arrays)
         return np.repeat(
             [not (has_floats and array.is_counter) for array in arrays], [array.size for array in arrays]

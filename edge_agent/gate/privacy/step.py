@@ -88,7 +88,9 @@ class PrivacyStep:
             trainer.check(request)
         if reading.trains(header):
             changes_type = trainer.Changes if has_trainer else mechanism.Changes
-            changes = changes_type(request.unchanged, self._terms.clip_norm)
+            changes = changes_type(
+                request.unchanged, self._terms.clip_norm, shares_noise=request.shared_noise is not None
+            )
             if changes.size > MAXIMUM_VALUES:
                 raise replies.Refused(
                     f"a private data set trains at most {MAXIMUM_VALUES:,} values; use a smaller model"
