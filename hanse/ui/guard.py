@@ -1,7 +1,10 @@
 """Decides which requests the page's server answers: only those of the user's own browser. Without I/O.
 
-Other users of this machine can connect to the port, and any web site can send requests to it. So the data
-needs a cookie, which a browser gets for a one-time token, and the name of another host is refused.
+Other users of this machine can connect to the port, and any web site can send requests to it. So the name
+of another host is refused, and the data needs two secrets, which a browser gets for a one-time token:
+
+- A cookie, which no script reads. But the browser sends it to every port of this machine.
+- A pass, which the page keeps for its own port only. But it is in the addresses that the page asks for.
 """
 
 from __future__ import annotations
@@ -21,10 +24,12 @@ _OWN_SITES = frozenset({"", "same-origin", "none"})
 
 
 class Guard:
-    """The tokens and the cookie of one server."""
+    """The tokens, the cookie and the pass of one server."""
 
     def __init__(self) -> None:
         self._secret = secrets.token_urlsafe(SECRET_BYTES)
+        self.page_pass = secrets.token_urlsafe(SECRET_BYTES)
+        """Only for a browser that has just redeemed a token."""
         self._tokens: set[str] = set()
 
     def new_token(self) -> str:
@@ -41,9 +46,9 @@ class Guard:
         self._tokens.remove(matching)
         return self._secret
 
-    def accepts(self, cookie: str) -> bool:
-        """Whether a cookie is the one that `redeem` returned."""
-        return _same(cookie, self._secret)
+    def accepts(self, cookie: str, page_pass: str) -> bool:
+        """Whether a request has the cookie that `redeem` returned, and the pass."""
+        return _same(cookie, self._secret) and _same(page_pass, self.page_pass)
 
 
 def refusal(headers: Mapping[str, str]) -> str:
@@ -78,4 +83,4 @@ def _name(address: str) -> str:
 
 
 def _same(left: str, right: str) -> bool:
-    return hmac.compare_digest(left.encode(), right.encode())
+    return hmac.compare_digest(left.encode(errors="replace"), right.encode())

@@ -1,9 +1,9 @@
 """Serves the page on 127.0.0.1: its files, the data as JSON, and a stream that says what has changed.
 
-GET /?token=TOKEN      gives the browser its cookie, once
+GET /?token=TOKEN      gives the browser its cookie and its pass, once (see `guard`)
 GET /static/NAME       the page's files
-GET /api/NAME          data; needs the cookie
-POST /api/notes        changes name, note or tags of a simulation; needs the cookie and the page's origin
+GET /api/NAME          data; needs the cookie, and the pass as ?pass=
+POST /api/notes        changes name, note or tags of a simulation; also needs the page's origin
 /api/owner/NAME        the owner's page; see `owner_pages`
 GET /api/changes       server-sent events with version numbers. The page then asks for what it shows.
 """
@@ -137,7 +137,7 @@ class Server:
         if request.method not in ("GET", "HEAD") and (why := guard.refusal_to_change(request.headers)):
             return _refused(403, why)
         if request.path.startswith("/api/") and not self._guard.accepts(
-            request.cookies.get(self._cookie, "")
+            request.cookies.get(self._cookie, ""), request.query.get("pass", "")
         ):
             return _refused(
                 401, "this browser may not read the page yet; open the address that `hanse ui` prints, once"
@@ -165,6 +165,7 @@ class Server:
         answer = web.Response(status=303, headers={"Location": "/"})
         if cookie := self._guard.redeem(token):
             answer.set_cookie(self._cookie, cookie, httponly=True, samesite="Strict", path="/")
+            answer.headers["Location"] = f"/?pass={self._guard.page_pass}"
         return answer
 
     # -- what has changed ------------------------------------------------------------------------------

@@ -62,6 +62,7 @@ async def tab() -> AsyncIterator[async_api.Page]:
     assert errors == []
 
 
+@pytest.mark.promise("The cookie, which every port of the machine gets, does not open the page")
 async def test_other_hosts_and_browsers_get_no_data(tmp_path: Path) -> None:
     """The address works in one browser. A request for another host is refused even with the cookie."""
     histories.end(tmp_path / "run", 3)
@@ -72,7 +73,13 @@ async def test_other_hosts_and_browsers_get_no_data(tmp_path: Path) -> None:
         data = f"{address.partition('?')[0]}api/trainings"
         async with mine.get(address) as answer:
             assert "script-src 'self';" in answer.headers["Content-Security-Policy"]
-            assert answer.url.query_string == ""
+            assert list(answer.url.query) == ["pass"]
+            page_pass = answer.url.query["pass"]
+        for place in (data, address, address.partition("?")[0]):  # as a program that was sent the cookie
+            async with mine.get(place) as answer:
+                assert answer.status == (401 if place == data else 200)
+                assert page_pass not in f"{answer.url} {answer.headers} {await answer.text()}"
+        data += f"?pass={page_pass}"
         async with mine.get(data) as answer:
             assert [training["phase"] for training in (await answer.json())["trainings"]] == ["Completed"]
         async with stranger.get(address):
@@ -337,7 +344,9 @@ async def test_only_the_page_changes_notes_and_only_saved_files_are_served(tmp_p
                 return answer.status
 
         assert await post('{"name": "a"}', own) == 401
-        (await session.get(page.address())).close()
+        async with session.get(page.address()) as opened:
+            assert await post('{"name": "a"}', own) == 401
+            key |= opened.url.query
         assert await post('{"name": "b"}', own) == 200
         for change in ({"Origin": "http://other.example"}, {"Origin": ""}, {"Content-Type": "text/plain"}):
             assert await post('{"name": "c"}', own | change) == 403

@@ -7,11 +7,24 @@ export class Refused extends Error {
   }
 }
 
-/** Return the server's JSON. Keys with several values are repeated. Throws Refused with one sentence. */
-export async function ask(name, query = {}, request = {}) {
+// The pass comes once, in the address. Unlike a cookie, localStorage belongs to this port alone.
+const newPass = new URLSearchParams(location.search).get("pass");
+if (newPass) {
+  localStorage.setItem("pass", newPass);
+  history.replaceState(null, "", `/${location.hash}`);
+}
+
+/** Return the address of data. Keys with several values are repeated. */
+export function apiAddress(name, query = {}) {
   const words = new URLSearchParams();
   for (const [key, value] of Object.entries(query)) for (const item of [value].flat()) words.append(key, item);
-  const answer = await fetch(`/api/${name}?${words}`, request);
+  words.append("pass", localStorage.getItem("pass") ?? "");
+  return `/api/${name}?${words}`;
+}
+
+/** Return the server's JSON. Throws Refused with one sentence. */
+export async function ask(name, query = {}, request = {}) {
+  const answer = await fetch(apiAddress(name, query), request);
   const body = await answer.json();
   if (!answer.ok) throw new Refused(answer.status, body.error ?? `the server answered ${answer.status}`);
   return body;
@@ -35,8 +48,7 @@ export class Changes {
     this.source?.close();
     clearTimeout(this.again);
     if (document.hidden) return;
-    const words = new URLSearchParams(keys.map((key) => ["key", key]));
-    this.source = new EventSource(`/api/changes?${words}`);
+    this.source = new EventSource(apiAddress("changes", { key: keys }));
     this.source.onmessage = () => {
       this.linked(true);
       this.happened();

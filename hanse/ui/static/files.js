@@ -1,5 +1,6 @@
 // The files that a ServerApp has saved. A browser runs no script of an <img>, and all other content is text.
 
+import { apiAddress } from "./data.js";
 import { el } from "./dom.js";
 import * as words from "./words.js";
 
@@ -17,7 +18,7 @@ export function filesCard({ key, place, model }, saved) {
 }
 
 function figure(key, { name, bytes, image, rows, text, partial }) {
-  const address = `/api/app-file?${new URLSearchParams({ key, name })}`;
+  const address = apiAddress("app-file", { key, name });
   const row = (cells, index) => el("tr", {}, cells.map((cell) => el(index ? "td" : "th", {}, cell)));
   return el(
     "figure",

@@ -1,10 +1,10 @@
 // What the owner's pages share: addresses, sentences, and the dialog that confirms a decision.
 
-import { send } from "./data.js";
+import { apiAddress, send } from "./data.js";
 import { el } from "./dom.js";
 
 export const addressOf = (...keys) => `#/owner/${keys.map(encodeURIComponent).join(",")}`;
-export const download = (name, query, text) => el("a", { class: "button", href: `/api/owner/${name}?${new URLSearchParams(query)}`, download: true }, text);
+export const download = (name, query, text) => el("a", { class: "button", href: apiAddress(`owner/${name}`, query), download: true }, text);
 export const bullets = (sentences) => el("ul", { class: "sentences" }, sentences.map((sentence) => el("li", {}, sentence)));
 export const faint = (text) => el("span", { class: "why" }, text);
 export const USES = { Training: "train on", Evaluation: "evaluate its model on", Service: "let its model answer requests for" };

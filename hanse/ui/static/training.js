@@ -2,7 +2,7 @@
 
 import { classesCard } from "./classes.js";
 import { Curves, colour } from "./curves.js";
-import { Outcomes, Series, ask } from "./data.js";
+import { Outcomes, Series, apiAddress, ask } from "./data.js";
 import { el, show } from "./dom.js";
 import { failureCards } from "./failures.js";
 import { filesCard } from "./files.js";
@@ -137,7 +137,7 @@ export class TrainingPage {
     try {
       await ask("model", { key: this.key });
       this.fetching = "";
-      const link = el("a", { href: `/api/file?${new URLSearchParams({ key: this.key, name })}`, download: "" });
+      const link = el("a", { href: apiAddress("file", { key: this.key, name }), download: "" });
       document.body.append(link);
       link.click();
       link.remove();

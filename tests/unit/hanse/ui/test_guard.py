@@ -13,11 +13,12 @@ def test_a_token_gives_the_cookie_once() -> None:
     access = guard.Guard()
     token, second_token = access.new_token(), access.new_token()
     cookie = access.redeem(token)
-    assert access.accepts(cookie)
+    assert access.accepts(cookie, access.page_pass)
     assert access.redeem(token) == ""
     assert access.redeem(second_token) == cookie
-    assert not access.accepts("")
-    assert not access.accepts(guard.Guard().redeem("é"))
+    assert not access.accepts("", access.page_pass)
+    assert not access.accepts(cookie, "") and not access.accepts(cookie, cookie)
+    assert not access.accepts(guard.Guard().redeem("é"), access.page_pass)
 
 
 @pytest.mark.parametrize(
