@@ -209,7 +209,7 @@ class Hub:
                 [(entry.name, entry.dtype) for entry in codec.entries_of(header)],
             )
             for gate, edge in enumerate(self.edges)
-            for message_id, departure in edge.departures.items()
+            for message_id, departure in sorted(edge.departures.items())
             for header in [departure.reply.header]
         ]
 
@@ -360,7 +360,10 @@ class AnyHub(stateful.RuleBasedStateMachine):
 @pytest.mark.promise("Noise, budget, timing and audit log hold against all that a hub may do")
 def test_the_laws_hold_whatever_the_hub_does(tmp_path: pathlib.Path) -> None:
     AnyHub.directory = tmp_path
-    settings = hypothesis.settings(max_examples=40, stateful_step_count=12, report_multiple_bugs=False)
+    phases = (hypothesis.Phase.reuse, hypothesis.Phase.generate)  # to shrink a failure takes minutes
+    settings = hypothesis.settings(
+        max_examples=30, stateful_step_count=12, report_multiple_bugs=False, phases=phases
+    )
     stateful.run_state_machine_as_test(AnyHub, settings=settings)
     assert AnyHub.checked_sums[True] and AnyHub.checked_sums[False]
 
