@@ -7,4 +7,15 @@
 digests and sign with its own key, so `read` does that for the changed input too.
 """
 
-NAMES = ("gate_replies", "differences", "masks", "audit_lines", "exports", "signatures", "attestation")
+NAMES = (
+    "gate_replies",
+    "differences",
+    "masks",
+    "audit_lines",
+    "exports",
+    "signatures",
+    "attestation",
+    "locks",
+    "wheels",
+    "ca_rotation",
+)
