@@ -85,6 +85,8 @@ class Backend(abc.ABC):
     """Runs model servers; None where there can be none."""
     reviewed_apps: owner_apps.ReviewedApps | owner_report.Writer | None = None
     """Keeps apps for the owner's review; None where no one reviews them."""
+    mirror: approvals.Mirror | None = None
+    """How wheels come from the owner's mirror; None without one."""
     is_simulated = False
     """Whether the user of the hub also owns the data."""
     has_audit_log = True

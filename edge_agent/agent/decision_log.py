@@ -53,7 +53,12 @@ class DecisionLog:
                 assignment.training, assignment.dataset, assignment.proven_digest, details, decided
             )
         for model, decided in services:
-            details = {"service": model.name, "version": model.version, "image": model.image}
+            details = {
+                "service": model.name,
+                "version": model.version,
+                "image": model.image,
+                "predictor": model.predictor,
+            }
             current[model.key] = _event(
                 f"{model.namespace}/{model.training}", model.dataset, model.app_digest, details, decided
             )
@@ -87,11 +92,18 @@ def _event(
     training: str, dataset: str, app_digest: str, details: dict[str, str | None], decided: decision.Decision
 ) -> events.Event:
     if isinstance(decided, decision.Allowed):
-        kind, reason, message = events.Kind.ALLOWED, "", f"may send {summaries.of_release(decided.release)}"
+        kind, reason = events.Kind.ALLOWED, ""
+        message = f"may send {summaries.of_release(decided.owners_release)}"
+        if decided.masks is not None and decided.owners_release is None:
+            message = "may send arrays and metrics of any name and size"
         if (terms := decided.privacy) is not None:
             epsilon = accountant.spent_text(terms.allowance, terms.delta)
             message = f"may send {summaries.of_privacy(terms, epsilon, has_trainer=terms.has_trainer)}"
             details["trainer_persons"] = str(terms.trainer_persons or "")
+        if decided.approved_replies:
+            message += f"; at most {decided.approved_replies:,} replies"
+        if decided.masks is not None:
+            message += f". {decided.masks.description.removesuffix('.')}"
         if decided.attestation is not None:
             message += "; only to an attested aggregator"
         if "service" in details:

@@ -236,6 +236,8 @@ class Agent:
                     self._settings.now(),
                     protection=protection,
                     available=available,
+                    dataset_bytes=offers.size_of(offer),
+                    mirror=self._backend.mirror,
                 )
             except Exception:  # an invalid assignment must not end the agent
                 _log.debug("assignment not understood", uid=assignment.uid, exc_info=True)
@@ -244,7 +246,9 @@ class Agent:
         for _, decided in self._backend.servers.decisions() if self._backend.servers else ():
             if isinstance(decided, decision.Waiting) and decided.terms is not None:
                 leaves = ("The model answers requests at this edge; the hub learns its state.",)
-                request = approvals.ApprovalRequest(terms=decided.terms, rule=decided.rule, leaves=leaves)
+                request = approvals.ApprovalRequest(
+                    terms=decided.terms, rule=decided.rule, leaves=leaves, mirror=self._backend.mirror
+                )
                 waiting.setdefault(decided.policy, []).append(request)
         return waiting
 

@@ -63,6 +63,7 @@ class GateAccess:
             egress_rule=allowed.egress_rule,
             higher_limits=allowed.higher_limits,
             release=allowed.release,
+            approved_replies=allowed.approved_replies,
             masks=allowed.masks,
             attestation=allowed.attestation,
             run_config=assignment.run_config if allowed.masks or allowed.attestation else None,

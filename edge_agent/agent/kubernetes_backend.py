@@ -73,6 +73,10 @@ class KubernetesBackend(backends.Backend):
         self.servers = servers
         self.reviewed_apps = owner_apps.ReviewedApps(api, settings.namespace)
         self.default_image = settings.default_image
+        if settings.package_mirrors:
+            self.mirror = (
+                approvals.Mirror.FIRST if settings.package_mirror_fallback else approvals.Mirror.ONLY
+            )
         self.processor = _PROCESSORS.get(settings.node_selector.get(_ARCHITECTURE_LABEL, ""), self.processor)
         self._stop_grace_seconds = stop_grace_seconds
         self.bundle_store: app_bundles.Archives = app_bundles.Archives(

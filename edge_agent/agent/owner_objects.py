@@ -35,6 +35,7 @@ class Volume:
 
     fetch: the name of the bucket fetch when the volume was checked; empty for other volumes.
     one_node: the volume is a claim that only pods on one node can mount at a time.
+    size_bytes: of the data; None if the agent cannot see them.
     """
 
     exists: bool | None = None
@@ -42,6 +43,7 @@ class Volume:
     reason: Reason = Reason.VOLUME_NOT_FOUND
     fetch: str = ""
     one_node: bool = False
+    size_bytes: int | None = None
 
 
 def fetching(message: str) -> Volume:
@@ -250,6 +252,7 @@ def _offer(dataset: datasets.EdgeDataset, volume_state: Volume) -> offers.Offer:
     return dataclasses.replace(
         offer,
         mount=dataclasses.replace(volumes.mount(dataset), one_node=volume_state.one_node),
+        mounted_bytes=volume_state.size_bytes,
         results_mount=volumes.results_mount(dataset),
     )
 

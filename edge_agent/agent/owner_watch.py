@@ -7,6 +7,7 @@ While the API server is unreachable, the last known resources stay in force.
 from __future__ import annotations
 
 import asyncio
+import base64
 import dataclasses
 import datetime as dt
 import pathlib
@@ -229,7 +230,11 @@ class Owner:
                 exists=False, message=f"{title}, which has lost its volume; ask its owner to repair it"
             )
         return owner_objects.Volume(
-            exists=True, one_node=kind == "PersistentVolumeClaim" and pods.is_for_one_node(resource)
+            exists=True,
+            one_node=kind == "PersistentVolumeClaim" and pods.is_for_one_node(resource),
+            size_bytes=sum(len(text.encode()) for text in (resource.get("data") or {}).values())
+            + sum(len(base64.b64decode(text)) for text in (resource.get("binaryData") or {}).values())
+            or None,
         )
 
     async def _bucket(self, dataset: datasets.EdgeDataset) -> owner_objects.Volume:

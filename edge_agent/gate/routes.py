@@ -59,6 +59,8 @@ class Route(pydantic.BaseModel):
     higher_limits: tuple[tuple[str, str, int], ...] = ()
     release: Release | None = None
     """None: all that the client sends leaves."""
+    approved_replies: int | None = None
+    """Bounds the replies of a route that filters, beside `release`."""
     privacy: budget.Terms | None = None
     """Set for a private data set, always together with `release`."""
     examples: int | None = None

@@ -24,7 +24,7 @@ import decimal
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from edge_agent.policy import rules
+from edge_agent.policy import behaviour, rules
 from edge_agent.policy.privacy import budget
 from federation.api import app_packages, approvals, globs, images, meta, queues, reasons, sentences
 from federation.api import policy as api
@@ -89,24 +89,16 @@ class Request:
     @property
     def terms(self) -> approvals.Terms:
         """What an approval of this request covers. An upgrade of the edge's own image does not change it."""
-        texts = {
+        values = {part.term: getattr(self, part.term) for part in behaviour.PARTS} | {
             "training": f"{self.namespace}/{self.training}",
-            "dataset": self.dataset,
-            "app_digest": self.app_digest,
-            "client_app": self.client_app,
             "image": "" if self.image == self.own_image else self.image,
-            "strategy": self.strategy,
+            "predictor": self.predictor or None,  # so earlier approvals keep their ids
             "privacy": json.dumps(self.privacy, sort_keys=True),
-            "purpose": self.purpose,
-            "creator": self.creator,
         }
+        values |= {name: approvals.bounded(text) for name, text in values.items() if isinstance(text, str)}
         run_config = json.dumps(json.loads(self.run_config), sort_keys=True)
-        return approvals.Terms(
-            run_config=approvals.bounded(run_config, approvals.MAXIMUM_RUN_CONFIG_CHARACTERS),
-            rounds=self.rounds,
-            use=self.use,
-            **{name: approvals.bounded(text) for name, text in texts.items()},
-        )
+        values["run_config"] = approvals.bounded(run_config, approvals.MAXIMUM_RUN_CONFIG_CHARACTERS)
+        return approvals.Terms(use=self.use, **values)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -122,6 +114,7 @@ class Allowed:
     other_rules: those that select the training too, so that their protections hold.
     verdict, is_approved_by_name: the owner's approval, if the rule needs one.
     hub_wheels: the hashes of the wheels that need come from neither image nor mirror; None: all.
+    approved_replies: how many messages the app may answer in the rounds that the owner has approved.
     """
 
     rule: str
@@ -141,6 +134,12 @@ class Allowed:
     is_approved_by_name: bool = False
     trusts_trainer: bool = False
     hub_wheels: tuple[str, ...] | None = None
+    approved_replies: int | None = None
+
+    @property
+    def owners_release(self) -> release_api.Release | None:
+        """Masks need a release, and get one without limits if no rule has any."""
+        return None if self.masks is not None and self.masks.has_all_metrics else self.release
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -231,8 +230,9 @@ def decide(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetim
 
 def after_waiting(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetime) -> Decision:
     """Return the decision once the owner has approved the training, at the next time at which it may run."""
+    names = frozenset({f"{request.namespace}/{request.training}"})
     approved = [
-        dataclasses.replace(rule, manual_approval=False) for policy in policies for rule in rules.read(policy)
+        dataclasses.replace(rule, approved=names) for policy in policies for rule in rules.read(policy)
     ]
     return _at_next_opening(request, approved, now, len(policies))
 
@@ -356,6 +356,7 @@ def _by_strictest(
         return Refused(finding.reason, strictest.name, message)
     limiting = rule if by_egress[0].egress_bytes_per_day is None else by_egress[0]
     verdict = _valid_approval(request, rule, now) if rule.manual_approval else None
+    is_approved = request.use is Use.TRAINING and all(candidate.manual_approval for candidate in allowing)
     return Allowed(
         rule.name,
         _granted(request, rule),
@@ -365,6 +366,9 @@ def _by_strictest(
         is_approved_by_name=rule.manual_approval and verdict is None,
         trusts_trainer=rule.trusts_trainer,
         hub_wheels=rule.hub_wheels,
+        approved_replies=release.replies_in(request.rounds)
+        if release and is_approved and request.rounds
+        else None,
         egress_bytes_per_day=limiting.egress_bytes_per_day,
         egress_rule=None if limiting is rule else (limiting.policy, limiting.name),
         higher_limits=tuple(
@@ -576,6 +580,12 @@ def _app(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | Non
             _Reason.APP_NOT_ALLOWED,
             f"allows apps with digest {_one_of(rule.digests)} only, and this one is "
             f"{request.app_digest or 'without a digest'}; ask its owner to review and add it",
+        )
+    if request.predictor and rule.digests is not None and not _denies(request, rule):
+        return _Finding(
+            _Reason.APP_NOT_ALLOWED,
+            "allows apps by digest, which covers only the predictor that the app names; "
+            "leave out spec.predictor",
         )
     if rule.signers is not None and (problem := _signature_problem(request, rule)):
         return _Finding(

@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime as dt
 from collections.abc import Iterable, Sequence
 
-from edge_agent.policy import decision, private_data
+from edge_agent.policy import answers, decision, private_data
 from edge_agent.policy.privacy import budget
 from federation.api import approvals, release_words, sentences
 from federation.api import policy as api
@@ -15,7 +15,7 @@ from federation.policy import members
 
 def what_leaves(allowed: decision.Allowed, *, states_rounds: bool) -> list[str]:
     release = allowed.release
-    leaves = release_words.describe(release, states_rounds=states_rounds)
+    leaves = release_words.describe(release, states_rounds=states_rounds, replies=allowed.approved_replies)
     if allowed.masks is not None and allowed.masks.has_all_metrics and release is not None:
         leaves = members.describe_without_release(release)
         release = None  # the owner has set none
@@ -40,6 +40,8 @@ def approval_request(
     *,
     protection: budget.Protection | None = None,
     available: float = 0.0,
+    dataset_bytes: int | None = None,
+    mirror: approvals.Mirror | None = None,
 ) -> approvals.ApprovalRequest:
     """Describe a training that waits for the approval which `rule` asks for.
 
@@ -48,11 +50,11 @@ def approval_request(
     eventual = decision.after_waiting(request, policies, now)
     if isinstance(eventual, decision.Allowed):
         eventual = private_data.restrict(request, eventual, protection, available)
-    leaves = (
-        what_leaves(eventual, states_rounds=request.rounds > 0)
-        if isinstance(eventual, decision.Allowed)
-        else [f"Nothing for now, even with an approval: {eventual.message}."]
-    )
+    if isinstance(eventual, decision.Allowed):
+        answer = answers.of(eventual, dataset_bytes=dataset_bytes, examples=request.declared_examples)
+        leaves = what_leaves(eventual, states_rounds=request.rounds > 0)
+    else:
+        answer, leaves = [], [f"Nothing for now, even with an approval: {eventual.message}."]
     keys = request.config_maps.get(api.SIGNING_KEYS, {})
     verified = signatures.verify(request.app_digest, request.signatures or (), keys)
     rejections_first = sorted(verified, key=lambda signature: signature.approves)
@@ -60,6 +62,8 @@ def approval_request(
     return approvals.ApprovalRequest(
         terms=request.terms,
         rule=rule,
+        answer=_bounded(answer),
+        mirror=mirror,
         signatures=_bounded(signature.description for signature in rejections_first),
         leaves=_bounded(leaves),
         automatic_rule=automatic.rule if isinstance(automatic, decision.Allowed) else "",

@@ -64,6 +64,9 @@ class Terms(Model):
     dataset: Annotated[_Text, Doc("is the data set, by spec.name.", _AGENT)]
     app_digest: Annotated[_Text, Doc("is the app's digest; empty for an app in an image.", _AGENT)] = ""
     client_app: Annotated[_Text, Doc("is module:attribute of an app in an image.", _AGENT)] = ""
+    predictor: Annotated[
+        _Text | None, Doc("is the function that a service calls in place of the app's own.", _AGENT)
+    ] = None
     image: Annotated[_Text, Doc("is the client's image; empty for the edge's own.", _AGENT)] = ""
     run_config: Annotated[
         str,
@@ -83,11 +86,25 @@ class Terms(Model):
         return hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
+class Mirror(StrEnum):
+    """How an edge uses its owner's package mirror."""
+
+    ONLY = "Only"
+    FIRST = "First"
+
+
 class ApprovalRequest(Model):
     """A training that waits for the owner's approval."""
 
     terms: Annotated[Terms, Doc("are what an approval would cover.", _AGENT)]
     rule: Annotated[_Text, Doc("is the rule that asks for the approval.", _AGENT)]
+    answer: Annotated[
+        _Sentences, meta.atomic("says whether rows of persons can leave, and what the owner trusts.", _AGENT)
+    ] = ()
+    mirror: Annotated[
+        Mirror | None,
+        Doc("says whether wheels come only or first from the edge's mirror, if it has one.", _AGENT),
+    ] = None
     signatures: Annotated[
         _Sentences, meta.atomic("are the signatures and reviews that the owner's keys confirm.", _AGENT)
     ] = ()

@@ -20,6 +20,9 @@ _Positive = Annotated[str, Field(max_length=42, pattern=POSITIVE_PATTERN)]
 EXAMPLES_METRIC = "num-examples"
 """The metric by which Flower's strategies weight replies. The gate sets it to the owner's declared count."""
 
+REPLIES_PER_ROUND = 2
+SPARE_REPLIES = 10
+"""For questions before the first round and after the last, and for repeated rounds."""
 
 STOPPED_CODE = 0x47415445
 """The code of each error reply of a gate: GATE in ASCII, because apps choose small codes themselves."""
@@ -88,6 +91,14 @@ class Release(Model):
         Field(ge=1, le=10_000_000),
         Doc("is how many messages of one training the app may answer; a round usually has two.", _ANY),
     ] = 1000
+    replies_per_round: Annotated[
+        Annotated[int, Field(ge=1, le=10_000)] | None,
+        Doc(
+            "bounds a training that needs an approval: the app may answer this many messages for each round "
+            f"that the owner saw, and {SPARE_REPLIES} more. Without it, {REPLIES_PER_ROUND}.",
+            _ANY,
+        ),
+    ] = None
     metrics: Annotated[
         MetricRounds,
         Doc(
@@ -174,6 +185,12 @@ class Release(Model):
             _ANY,
         ),
     ] = ()
+
+    def replies_in(self, rounds: int) -> int:
+        """Return how many messages the app may answer if the owner has approved this many rounds."""
+        return min(
+            self.maximum_replies, rounds * (self.replies_per_round or REPLIES_PER_ROUND) + SPARE_REPLIES
+        )
 
     @property
     def array_bytes(self) -> int:

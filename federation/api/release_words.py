@@ -9,7 +9,6 @@ from federation.api import release as api
 from federation.api import sentences
 
 _METRIC_BYTES = 8
-_REPLIES_PER_ROUND = 2
 
 NOTICES: Mapping[str, str] = {
     api.Notice.ARRAYS_WITHHELD: "release.arrays leaves out arrays of the model, which come back unchanged",
@@ -74,19 +73,24 @@ def signal_bits(release: api.Release) -> int | None:
 
 def bytes_per_round(release: api.Release) -> int:
     """Return the most bytes that the app chooses in one train reply and one evaluate reply."""
-    return release.array_bytes + _REPLIES_PER_ROUND * _METRIC_BYTES * len(release.app_metrics)
+    return release.array_bytes + api.REPLIES_PER_ROUND * _METRIC_BYTES * len(release.app_metrics)
 
 
-def bytes_per_training(release: api.Release) -> int:
-    """Return the most bytes that the app chooses in all replies, if the hub sends only train messages."""
-    with_metrics = release.maximum_replies
+def bytes_per_training(release: api.Release, replies: int | None = None) -> int:
+    """Return the most bytes that the app chooses in all replies, if the hub sends only train messages.
+
+    replies: the bound of an approval, if there is one.
+    """
+    with_metrics = replies = replies or release.maximum_replies
     if release.metrics is api.MetricRounds.LAST_ROUND:
-        with_metrics = min(with_metrics, _REPLIES_PER_ROUND)
+        with_metrics = min(with_metrics, api.REPLIES_PER_ROUND)
     metric_bytes = with_metrics * _METRIC_BYTES * len(release.app_metrics)
-    return release.maximum_replies * release.array_bytes + metric_bytes
+    return replies * release.array_bytes + metric_bytes
 
 
-def describe(release: api.Release | None, *, states_rounds: bool = True) -> list[str]:
+def describe(
+    release: api.Release | None, *, states_rounds: bool = True, replies: int | None = None
+) -> list[str]:
     """Return sentences about what leaves the edge. None is a rule without `release`."""
     if release is None:
         return ["Everything that the app sends leaves: arrays, metrics, error texts and log lines."]
@@ -100,7 +104,8 @@ def describe(release: api.Release | None, *, states_rounds: bool = True) -> list
         *lines,
         "Other values, names, error texts and log lines stay at the edge.",
         f"Up to {bytes_per_round(release):,} bytes per round can carry data, and "
-        f"{bytes_per_training(release):,} bytes in the {release.maximum_replies:,} replies of a training.",
+        f"{bytes_per_training(release, replies):,} bytes in the {replies or release.maximum_replies:,} "
+        "replies of a training.",
         _timing(release),
     ]
 

@@ -7,18 +7,20 @@ training while its owner reads it.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import datetime as dt
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from edge_agent.policy import behaviour, rules
 from federation.api import approvals, sentences
-from federation.api.policy import APPROVAL_ANNOTATION
-from federation.apps import bundle
+from federation.api.policy import APPROVAL_ANNOTATION, EdgePolicy
+from federation.apps import bundle, lock
 from federation.apps import errors as app_errors
 from federation.kube import client, errors
-from hanse.edge import access, app_reviews
+from hanse.edge import access, app_reviews, hidden_text, wheel_origins
 from hanse.session.errors import Refused
 
 MAXIMUM_VALID_SECONDS = 3650 * 86_400
@@ -35,6 +37,8 @@ class Review:
     last_approved: the latest approval under this name, even if it has expired.
     approved_app, difference: that approval's app, and a unified diff from it; None if an app is missing.
     gaps: sentences about what cannot be shown.
+    origins: sentences about who supplies the app's packages.
+    unusual_lines: see `hidden_text.lines_to_look_at`.
     """
 
     training: str
@@ -45,13 +49,20 @@ class Review:
     approved_app: app_reviews.App | None = None
     difference: tuple[str, ...] | None = None
     gaps: tuple[str, ...] = ()
+    origins: tuple[str, ...] = ()
+    unusual_lines: tuple[str, ...] = ()
+
+    def parts(self) -> list[tuple[behaviour.Part, str]]:
+        """Return what an approval would cover."""
+        return [] if self.request is None else behaviour.shown(self.request.terms)
 
     def changed_terms(self) -> dict[str, tuple[Any, Any]]:
         """Return the approved and the asked value of each term that has changed, by its name in JSON."""
         if self.request is None or self.last_approved is None:
             return {}
         before, after = self.last_approved.terms.manifest(), self.request.terms.manifest()
-        return {name: (before[name], value) for name, value in after.items() if before[name] != value}
+        values = {name: (before.get(name, ""), after.get(name, "")) for name in after | before}
+        return {name: (old, new) for name, (old, new) in values.items() if old != new}
 
     def document(self) -> dict[str, Any]:
         document: dict[str, Any] = {"training": self.training, "policy": self.policy}
@@ -60,6 +71,7 @@ class Review:
         if self.app is not None:
             sizes = {path: len(content) for path, content in self.app.files.items()}
             document |= {"files": sizes, "packages": self.app.packages()}
+            document |= {"origins": list(self.origins), "unusualLines": list(self.unusual_lines)}
         if self.last_approved is not None:
             difference = None if self.difference is None else list(self.difference)
             document |= {"lastApproved": self.last_approved.manifest(), "difference": difference}
@@ -135,7 +147,9 @@ async def reviews(edge: access.Edge, training: str, request_id: str = "") -> lis
     ]
     last_approved = max(reversed(earlier), key=lambda verdict: verdict.at, default=None)
     return [
-        await _with_apps(edge, Review(training, policy["metadata"]["name"], request, None, last_approved))
+        await _with_apps(
+            edge, Review(training, policy["metadata"]["name"], request, None, last_approved), policy
+        )
         for policy, request in asking
     ]
 
@@ -156,14 +170,14 @@ def save_app(asked: Sequence[Review], directory: Path) -> None:
         raise Refused(f"the app cannot be saved in {directory}: {error}") from error
 
 
-async def _with_apps(edge: access.Edge, review: Review) -> Review:
+async def _with_apps(edge: access.Edge, review: Review, policy: client.Object) -> Review:
     if review.request is None:
         gap = (
             "this edge's agent reports only names, so an approval covers any app under this name and "
             "does not expire; `hanse join --apply` upgrades the agent"
         )
         return dataclasses.replace(review, gaps=(gap,))
-    terms = review.request.terms
+    request, terms = review.request, review.request.terms
     app, gap = await _app(edge, terms.app_digest)
     gaps, before, difference = [gap] if gap else [], None, None
     if app is not None and review.last_approved is not None:
@@ -177,11 +191,28 @@ async def _with_apps(edge: access.Edge, review: Review) -> Review:
             f"{sentences.listed(paths)} declares an encoding other than UTF-8, so Python may run other code "
             "than an editor shows"
         )
+    if app is not None:
+        unusual_lines = await asyncio.to_thread(hidden_text.lines_to_look_at, app.files)
+        origins = await asyncio.to_thread(_origins, app, request, policy)
+        review = dataclasses.replace(review, origins=origins, unusual_lines=tuple(unusual_lines))
     if terms.image and "@sha256:" not in terms.image:
         gaps.append("the image is not named by digest, so its code can change after an approval")
     if cut := [name for name, value in terms.manifest().items() if approvals.is_cut(str(value))]:
         gaps.append(f"only the beginning of {sentences.listed(cut)} is shown; an approval covers all of it")
     return dataclasses.replace(review, app=app, approved_app=before, difference=difference, gaps=tuple(gaps))
+
+
+def _origins(
+    app: app_reviews.App, request: approvals.ApprovalRequest, policy: client.Object
+) -> tuple[str, ...]:
+    hub_wheels = None  # if this `hanse` cannot read the rule, it promises nothing
+    with contextlib.suppress(ValueError, KeyError):
+        owners = EdgePolicy.model_validate({"metadata": {"name": "owner"}, "spec": policy["spec"]})
+        hub_wheels = {rule.name: rule.hub_wheels for rule in rules.read(owners)}[request.rule]
+    try:
+        return tuple(wheel_origins.describe(lock.parse(app.files.get(lock.FILE, b"")), request, hub_wheels))
+    except app_errors.AppError:  # `App.packages` says so
+        return ()
 
 
 async def _app(edge: access.Edge, digest: str) -> tuple[app_reviews.App | None, str]:

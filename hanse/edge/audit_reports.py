@@ -16,6 +16,7 @@ from xml.etree import ElementTree as ET
 
 from federation.api import sentences
 from federation.audit import events, verification
+from federation.masks import messages as mask_messages
 from federation.system import durable
 from hanse.display.html_elements import definitions, document, element, table_of
 from hanse.edge import audit_logs, audit_sources
@@ -27,14 +28,45 @@ _Section = Iterator[ET.Element]
 
 
 @dataclasses.dataclass
+class Sent:
+    """What has left.
+
+    replies: of the app. The gate's own steps for masks are none, and count only in `all_bytes`.
+    content_bytes: the values that come from the app; all bytes of a reply whose line does not tell them.
+    kinds: how many replies were masked, had noise, were only filtered, or none of that.
+    """
+
+    replies: int = 0
+    all_bytes: int = 0
+    content_bytes: int = 0
+    kinds: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
+
+    def add(self, event: events.Event, allowance: events.Event | None) -> None:
+        self.all_bytes += event.size_bytes or 0
+        # Without a release, the app itself answers a message of this type. Earlier gates state no content.
+        has_release = "content_bytes" in event.details or (
+            allowance and "send anything" not in allowance.message
+        )
+        if event.message_type == mask_messages.MESSAGE_TYPE and has_release and not event.filters:
+            return
+        stated = event.details.get("content_bytes", "")
+        self.content_bytes += (
+            int(stated) if stated.isdecimal() and len(stated) < 20 else event.size_bytes or 0
+        )
+        self.replies += 1
+        self.kinds.update(
+            {"masks", "privacy"}.intersection(event.filters) or ["arrays" if event.filters else ""]
+        )
+
+
+@dataclasses.dataclass
 class Use:
     """A training on one data set, under one decision. allowance: None if the log no longer has that line."""
 
     first: events.Entry
     last: events.Entry
     allowance: events.Event | None
-    sent_count: int = 0
-    sent_bytes: int = 0
+    sent: Sent = dataclasses.field(default_factory=Sent)
     stops: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
 
 
@@ -44,14 +76,14 @@ class Summary:
 
     oldest: the first line of each edge's log, also if it is before the period.
     refusals: the last line of each different refusal or wait.
-    days: messages and bytes that left, by day (UTC), edge, training and data set.
+    days: what left, by day (UTC), edge, training and data set.
     stops: how many replies were stopped and the last line, by edge, training, data set and cause.
     """
 
     oldest: dict[str, events.Entry] = dataclasses.field(default_factory=dict)
     uses: dict[object, Use] = dataclasses.field(default_factory=dict)
     refusals: dict[object, events.Entry] = dataclasses.field(default_factory=dict)
-    days: dict[tuple[str, str, str, str], tuple[int, int]] = dataclasses.field(default_factory=dict)
+    days: dict[tuple[str, str, str, str], Sent] = dataclasses.field(default_factory=dict)
     stops: dict[tuple[str, str, str, str], tuple[int, events.Entry]] = dataclasses.field(default_factory=dict)
 
 
@@ -93,11 +125,9 @@ def summarise(entries: Iterable[events.Entry], since_milliseconds: float = 0) ->
             cause = (entry.cluster, event.training, event.dataset, event.reason)
             summary.stops[cause] = summary.stops.get(cause, (0, entry))[0] + 1, entry
         elif event.kind is events.Kind.SENT:
-            use.sent_count += 1
-            use.sent_bytes += event.size_bytes or 0
+            use.sent.add(event, allowance)
             day = (_time(entry.time_milliseconds)[:10], entry.cluster, event.training, event.dataset)
-            count, size = summary.days.get(day, (0, 0))
-            summary.days[day] = count + 1, size + (event.size_bytes or 0)
+            summary.days.setdefault(day, Sent()).add(event, allowance)
     return summary
 
 
@@ -191,8 +221,9 @@ def _totals(summary: Summary) -> ET.Element:
     uses = summary.uses.values()
     totals = {
         "allowed trainings": f"{len({use.first.event.training for use in uses}):,}",
-        "messages sent": f"{sum(use.sent_count for use in uses):,}",
-        "sent in total": sentences.size(sum(use.sent_bytes for use in uses)),
+        "messages sent": f"{sum(use.sent.replies for use in uses):,}",
+        "sent in total": sentences.size(sum(use.sent.all_bytes for use in uses)),
+        "of it from apps": sentences.size(sum(use.sent.content_bytes for use in uses)),
         "replies stopped": f"{sum(use.stops.total() for use in uses):,}",
     }
     tiles = (element("div", element("b", total), element("p", label)) for label, total in totals.items())
@@ -218,16 +249,40 @@ def _uses(summary: Summary) -> _Section:
                 "When": f"{_time(use.first.time_milliseconds)} to {_time(use.last.time_milliseconds)}",
                 "App": event.app_digest or details.get("client_app", "installed in an image"),
                 "Image": details.get("image"),
+                "Predictor": details.get("predictor"),
                 "Run config": details.get("run_config"),
                 "Signatures": details.get("signatures"),
                 "Rule": f"{event.rule} of the policy {policy}" if policy else event.rule,
                 "Approval": _approval(use.allowance),
                 "What was allowed": use.allowance and use.allowance.message,
-                "What left": f"{use.sent_bytes:,} bytes in {use.sent_count:,} "
-                + ("message" if use.sent_count == 1 else "messages"),
+                "What left": _amount(use.sent),
+                "What the hub could read": _readable(use),
                 "Stopped replies": stops,
             }
         )
+
+
+def _amount(sent: Sent) -> str:
+    amount = f"{sent.all_bytes:,} bytes in {sent.replies:,} {'message' if sent.replies == 1 else 'messages'}"
+    if sent.content_bytes == sent.all_bytes:
+        return amount
+    return f"{amount}. {sent.content_bytes:,} bytes are from the app, and the rest is overhead."
+
+
+def _readable(use: Use) -> str:
+    """The gate's own lines say what it has done to each reply."""
+    meanings = {
+        "masks": "The model's numbers left masked in {}. The hub could read only their sum with those "
+        "of other edges. Metrics and the declared number of examples were not masked.",
+        "privacy": "The gate added noise to {}, which limits what the hub can learn about one person.",
+        "arrays": "The hub could read the numbers that the rule allows in {}.",
+        "": "The hub could read all that the app sent in {}.",
+    }
+    return " ".join(
+        meaning.format(f"{count:,} {'message' if count == 1 else 'messages'}")
+        for kind, meaning in meanings.items()
+        if (count := use.sent.kinds[kind])
+    )
 
 
 def _approval(allowance: events.Event | None) -> str:
@@ -241,9 +296,14 @@ def _approval(allowance: events.Event | None) -> str:
 
 
 def _days(summary: Summary) -> _Section:
-    rows = [[*day, f"{count:,}", f"{size:,}"] for day, (count, size) in sorted(summary.days.items())]
+    rows = [
+        [*day, f"{sent.replies:,}", f"{sent.all_bytes:,}", f"{sent.content_bytes:,}"]
+        for day, sent in sorted(summary.days.items())
+    ]
     if rows:
-        yield table_of(["day", "edge", "training", "data set", "messages", "bytes"], rows)
+        yield table_of(
+            ["day", "edge", "training", "data set", "messages", "bytes", "of them from the app"], rows
+        )
 
 
 def _refusals(summary: Summary) -> _Section:

@@ -82,6 +82,10 @@ def _conditions(rule: api.PolicyRule) -> Iterator[str]:
     if rule.privacy and (promise := rule.privacy.differential_privacy):
         yield f"A training must promise an epsilon of at most {promise.maximum_epsilon}. Nothing checks that."
     yield from _packages(rule)
+    if rule.packages and (hashes := rule.packages.from_hub):
+        yield f"Packages come from your image or mirror, except {len(hashes):,} wheels named by hash."
+    elif (rule.packages and rule.packages.from_hub == ()) or (rule.privacy and rule.privacy.trainer):
+        yield "Packages come only from your image or mirror."
     if rule.queue:
         yield f"Clients wait for quota in Kueue's queue {rule.queue.name}."
     if rule.serve is api.Effect.ALLOW:

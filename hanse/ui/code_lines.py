@@ -11,7 +11,7 @@ import tokenize
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from hanse.edge import app_reviews
+from hanse.edge import app_reviews, hidden_text
 
 MAXIMUM_LINES = 5000
 MAXIMUM_CHARACTERS = 500_000
@@ -26,7 +26,7 @@ _TOKEN_CLASSES = {tokenize.COMMENT: "comment", tokenize.STRING: "string", tokeni
 def of_file(path: str, content: bytes) -> dict[str, Any]:
     """Return `lines`, each a list of pieces [class, text], and the number of lines that are `leftOut`."""
     everything = app_reviews.lines(content)
-    lines = [app_reviews.visible(line) for line in _first(everything)]
+    lines = [hidden_text.visible(line) for line in _first(everything)]
     marks = _python_marks(lines) if path.endswith(".py") else {}
     pieces = [_pieces(line, marks.get(number, [])) for number, line in enumerate(lines, 1)]
     return {"lines": pieces, "leftOut": len(everything) - len(lines)}
@@ -43,7 +43,7 @@ def _changes(before: app_reviews.App, after: app_reviews.App) -> Iterator[tuple[
     """A number is 0 if the line is not in that version."""
     for path, hunks in app_reviews.changed_files(before, after):
         remark = " (new)" if path not in before.files else "" if path in after.files else " (removed)"
-        yield "file", 0, 0, app_reviews.visible(path) + remark
+        yield "file", 0, 0, hidden_text.visible(path) + remark
         old = new = 0
         for line in hunks:
             if line.startswith("@@"):

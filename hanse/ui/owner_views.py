@@ -6,10 +6,22 @@ import dataclasses
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from pydantic import alias_generators
+
+from edge_agent.policy import behaviour
 from federation.api import conditions, sentences
 from federation.api import policy as policy_api
 from federation.kube import client
-from hanse.edge import app_reviews, approvals, audit_reports, budgets, rule_words, stop_causes, stops
+from hanse.edge import (
+    app_reviews,
+    approvals,
+    audit_reports,
+    budgets,
+    hidden_text,
+    rule_words,
+    stop_causes,
+    stops,
+)
 from hanse.ui import code_lines
 
 MOST_ROWS = 500
@@ -19,7 +31,7 @@ MOST_ROWS = 500
 def visible(document: Any) -> Any:
     """Return a document with an escape for each invisible character, so that none reorders a line."""
     if isinstance(document, str):
-        return document if document.isprintable() else app_reviews.visible(document)
+        return hidden_text.visible(document)
     if isinstance(document, dict):
         return {name: visible(value) for name, value in document.items()}
     return [visible(item) for item in document] if isinstance(document, list | tuple) else document
@@ -92,6 +104,12 @@ def review(asked: approvals.Review) -> dict[str, Any]:
         **asked.request.manifest(),
         "files": None if app is None else [_file(path, app, before) for path in app.files],
         "packages": None if app is None else app.packages(),
+        "parts": {
+            alias_generators.to_camel(part.term): [part.label, part.if_empty, part.is_verbatim]
+            for part in behaviour.PARTS
+        },
+        "origins": asked.origins,
+        "unusualLines": asked.unusual_lines,
         "lastApproved": asked.last_approved and asked.last_approved.manifest(),
         "changedTerms": asked.changed_terms(),
         "difference": code_lines.of_changes(before, app) if app and before else None,
@@ -108,8 +126,15 @@ def _file(path: str, app: app_reviews.App, before: app_reviews.App | None) -> di
 def audit(reading: audit_reports.Reading) -> dict[str, Any]:
     summary, (check,) = reading.summary, reading.checks
     days = [
-        {"day": day, "training": training, "dataset": name, "messages": count, "bytes": size}
-        for (day, _, training, name), (count, size) in sorted(summary.days.items(), reverse=True)
+        {
+            "day": day,
+            "training": training,
+            "dataset": name,
+            "messages": sent.replies,
+            "bytes": sent.all_bytes,
+            "contentBytes": sent.content_bytes,
+        }
+        for (day, _, training, name), sent in sorted(summary.days.items(), reverse=True)
     ]
     stopped = [
         {
@@ -142,8 +167,9 @@ def audit(reading: audit_reports.Reading) -> dict[str, Any]:
         "readAt": reading.now,
         **{name: check[name] for name in ("firstLine", "lastLine", "head")},
         "findings": [finding["message"] for finding in check["findings"]],
-        "messages": sum(count for count, _ in summary.days.values()),
-        "bytes": sum(size for _, size in summary.days.values()),
+        "messages": sum(sent.replies for sent in summary.days.values()),
+        "bytes": sum(sent.all_bytes for sent in summary.days.values()),
+        "contentBytes": sum(sent.content_bytes for sent in summary.days.values()),
         "stoppedCount": sum(count for count, _ in summary.stops.values()),
         "days": days[:MOST_ROWS],
         "stopped": stopped[:MOST_ROWS],

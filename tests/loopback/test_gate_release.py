@@ -439,3 +439,39 @@ async def test_an_unfiltered_reply_is_kept_only_for_its_data_set(
         released = [await edge.hub.receive(), await edge.hub.receive()]
         (second,) = (answer for answer in released if answer.header.reply_to_message_id == "m2")
         assert content_of(second)["arrays"]["bias"].numpy().tolist() == bias
+
+
+@pytest.mark.promise(
+    "A reply that the gate has stopped is in the audit log, even if the training ends at once"
+)
+async def test_a_stopped_reply_is_audited_before_its_tick_and_only_once(tmp_path: pathlib.Path) -> None:
+    async with running(tmp_path) as edge:
+        await edge.stop()
+        edge.publish(reply_interval_seconds=3600)  # the first connection would wait for a tick, too
+        await edge.start()
+        await edge.hub.send(message("m", MODEL))
+        await edge.client.send(
+            reply((await edge.client.receive()).header.message_id, with_weights(np.ones(7)))
+        )
+        await waiting.until_async(
+            lambda: any(b"WrongShape" in path.read_bytes() for path in edge.state.glob("audit/*.jsonl"))
+        )
+        await edge.restart()
+        await edge.hub.say(withdrawn=pb.MessageWithdrawn(message_id="m"))
+        await waiting.until_async(lambda: not list(edge.spool.glob("*.message")))
+    assert [(line.kind, line.reason) for line in audited(edge)] == [("Stopped", "WrongShape")]
+
+
+async def test_an_approval_bounds_the_replies_and_a_line_tells_content_from_overhead(
+    tmp_path: pathlib.Path,
+) -> None:
+    async with running(tmp_path) as edge:
+        published = routes.RouteDirectory(tmp_path / "routes")
+        await edge.stop()
+        published.publish(published.read()[filtered_edge.NAME].model_copy(update={"approved_replies": 1}))
+        await edge.start()
+        await edge.exchange(message("m", MODEL, round_=3), records(MODEL, loss=0.5))
+        await edge.hub.send(message("n", MODEL))
+        assert "approval of 3 rounds covers 1 replies" in (await edge.hub.receive()).header.error.reason
+    values = sum(MODEL[name].nbytes for name in ("weights", "bias"))
+    assert audited(edge)[0].details["content_bytes"] == str(values + 8)

@@ -4,13 +4,14 @@ import contextlib
 
 import numpy as np
 import pytest
+import structlog.testing
 
 from edge_agent.gate import routes
 from edge_agent.policy.privacy import budget, grid
 from federation.audit import events, files
 from federation.wire import frames
 from federation.wire import hanse_pb2 as pb
-from tests.fakes import filtered_edge, trainers
+from tests.fakes import filtered_edge, trainers, waiting
 from tests.fakes.filtered_edge import content_of, message, reply
 
 MODEL = {"weights": np.ones(1000)}
@@ -68,3 +69,14 @@ async def test_only_the_owner_reads_that_the_trainer_has_failed(tmp_path, cause)
     line = last_line(edge)
     assert (line.reason, line.details["stopped_copies"]) == (cause, "1")
     assert cause.encode() not in edge.hub.heard
+
+
+async def test_a_stopped_reply_of_the_trainer_is_audited_if_the_route_closes_in_mid_turn(tmp_path):
+    async with running(tmp_path, turnSeconds=600, replyTime="Fixed") as edge:
+        with structlog.testing.capture_logs() as logged:
+            await edge.hub.send(message("m", MODEL))
+            await edge.client.send(reply((await edge.client.receive()).header.message_id, trainers.sums({})))
+            await waiting.until_async(
+                lambda: any(line["event"] == "copy counts as no change" for line in logged)
+            )
+    assert (last_line(edge).kind, last_line(edge).reason) == ("Stopped", "ArrayMissing")

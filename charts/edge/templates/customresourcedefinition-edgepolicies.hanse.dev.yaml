@@ -479,6 +479,15 @@ spec:
                           type: integer
                           format: int32
                           nullable: true
+                        repliesPerRound:
+                          description: 'repliesPerRound bounds a training that needs an approval: the app may answer
+                            this many messages for each round that the owner saw, and 10 more. Without it, 2. No
+                            default. Range 1 to 10000. May change at any time.'
+                          maximum: 10000
+                          minimum: 1
+                          type: integer
+                          format: int32
+                          nullable: true
                         metrics:
                           description: 'metrics specifies when metrics leave. LastRound: in one train reply and
                             one other reply per training, the first whose round has reached the number of rounds
@@ -720,6 +729,11 @@ spec:
                             Set by the edge agent.
                           maxLength: 400
                           type: string
+                        predictor:
+                          description: predictor is the function that a service calls in place of the app's own.
+                            At most 400 characters. Set by the edge agent.
+                          maxLength: 400
+                          type: string
                         image:
                           description: image is the client's image; empty for the edge's own. At most 400 characters.
                             Set by the edge agent.
@@ -764,6 +778,22 @@ spec:
                       description: rule is the rule that asks for the approval. At most 400 characters. Set by the
                         edge agent.
                       maxLength: 400
+                      type: string
+                    answer:
+                      description: answer says whether rows of persons can leave, and what the owner trusts. At
+                        most 16 items. Set by the edge agent.
+                      items:
+                        maxLength: 400
+                        type: string
+                      maxItems: 16
+                      type: array
+                      x-kubernetes-list-type: atomic
+                    mirror:
+                      description: mirror says whether wheels come only or first from the edge's mirror, if it has
+                        one. One of Only, First. Set by the edge agent.
+                      enum:
+                      - Only
+                      - First
                       type: string
                     signatures:
                       description: signatures are the signatures and reviews that the owner's keys confirm. At most

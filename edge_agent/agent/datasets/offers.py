@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
+import itertools
 import json
 import pathlib
 import tempfile
@@ -20,6 +21,8 @@ from federation.api import dataset_privacy, manifests, meta
 from federation.runtime import port
 
 Scalar = bool | int | float | str
+
+_MOST_COUNTED_FILES = 200
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -35,6 +38,7 @@ class Offer:
     pending: the data is being fetched, and trainings wait for it.
     results, results_mount: where results stay at the edge, for a process and for a pod; None: nowhere.
     protection: set if the data set is private.
+    mounted_bytes: the size of the data behind `mount`, if the agent knows it. Only the owner learns it.
     """
 
     name: str
@@ -50,6 +54,7 @@ class Offer:
     results_mount: port.Mount | None = None
     schema_digest: str | None = None
     protection: budget.Protection | None = None
+    mounted_bytes: int | None = None
 
 
 def read(
@@ -85,6 +90,23 @@ def under(offer: Offer, terms: budget.Terms | None) -> Offer:
         dataset_privacy.TRAINER_METRICS: json.dumps(ranges),
     }
     return dataclasses.replace(offer, protection=terms, node_config={**offer.node_config, **for_trainer})
+
+
+def size_of(offer: Offer) -> int | None:
+    """Return the bytes of a data set; None if the agent cannot see them, or would need long to count."""
+    if offer.files is not None:
+        return sum(map(len, offer.files.values()))
+    if offer.directory is None:
+        return offer.mounted_bytes
+    try:
+        paths = list(itertools.islice(offer.directory.rglob("*"), _MOST_COUNTED_FILES + 1))
+        return (
+            None
+            if len(paths) > _MOST_COUNTED_FILES
+            else sum(path.stat().st_size for path in paths if path.is_file())
+        )
+    except OSError:
+        return None
 
 
 def labels_left_out(spec: api.EdgeDatasetSpec) -> str:

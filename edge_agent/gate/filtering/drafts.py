@@ -13,6 +13,7 @@ import numpy.typing as npt
 
 from edge_agent.gate.filtering import notices, reading
 from edge_agent.gate.filters import replies
+from federation.api import globs
 from federation.api import release as api
 from federation.wire import codec, limits, outbox
 from federation.wire import hanse_pb2 as pb
@@ -92,6 +93,21 @@ def plain(request: reading.Request, reply: replies.Reply) -> Draft:
     status = header.records.add(name=f"{method}res.status", config=_values({"code": 0}))
     status.config.entries.add(name="message", value=pb.Value(text="Success"))
     return Draft(header, contents)
+
+
+def content_bytes(reply: codec.OutgoingMessage, release: api.Release) -> int:
+    """Return the bytes of a reply's values that come from the app. The rest is overhead, such as names."""
+    arrays = (
+        entry.length_bytes - reading.open_array(reply, entry)[0].start
+        for entry in codec.entries_of(reply.header)
+        if any(globs.matches(pattern, entry.name) for pattern in release.arrays)
+    )
+    entries = (
+        entry
+        for record in reply.header.records
+        for entry in (*record.metrics.entries, *record.config.entries)
+    )
+    return sum(arrays) + 8 * sum(entry.value.HasField("real") for entry in entries)
 
 
 def _values(numbers: Mapping[str, float]) -> pb.Values:

@@ -50,6 +50,7 @@ _UNRELATED_TO_CONTENT = {
     "aggregator_address",
     "aggregator_server_name",
     "rounds",
+    "approved_replies",
     "egress_bytes_per_day",
     "egress_rule",
     "higher_limits",
@@ -260,6 +261,11 @@ class Filtering:
             raise replies.Refused(
                 f"release.maximumReplies allows {release.maximum_replies:,} replies; ask the edge's owner"
             )
+        if entry.count > (approved := self._route.approved_replies or entry.count):
+            raise replies.Refused(
+                f"the owner's approval of {self._route.rounds:,} rounds covers {approved:,} replies; ask the "
+                "edge's owner to raise release.repliesPerRound"
+            )
         if examples < (release.minimum_examples or 0):
             raise replies.Refused(
                 "the data set has fewer than release.minimumExamples; ask the edge's owner",
@@ -384,7 +390,8 @@ class Filtering:
             filters=tuple(reply.header.filters),
             reason=for_audit.reason,
             message=for_audit.message or reply.header.error.reason,
-            details={"message_id": reply.header.message_id, **for_audit.details},
+            details={"message_id": reply.header.message_id, **for_audit.details}
+            | ({} if is_stopped else {"content_bytes": str(drafts.content_bytes(reply, self._release))}),
         )
 
     def _event_about(self, message: pb.MessageHeader, kind: events.Kind) -> events.Event:

@@ -12,12 +12,10 @@ import typer
 
 from federation.api import sentences
 from hanse.cli.common import options, output, times
-from hanse.edge import access, app_reviews, approvals, edge_manifests
+from hanse.edge import access, approvals, edge_manifests, hidden_text
 from hanse.session import kube_api
 from hanse.session.errors import Refused
 from hanse.session.session import Session
-
-_NOT_STATED = "(not stated)"
 
 
 def approve(
@@ -153,34 +151,27 @@ def _columns(item: dict[str, Any]) -> dict[str, Any]:
 
 
 def _text(asked: Sequence[approvals.Review]) -> str:
-    return "\n".join(app_reviews.visible(line) for review in asked for line in _lines(review))
+    return "\n".join(hidden_text.visible(line) for review in asked for line in _lines(review))
 
 
 def _lines(review: approvals.Review) -> Iterator[str]:
     yield f"{review.training} waits for an approval in EdgePolicy {review.policy}"
     if (request := review.request) is not None:
-        terms = request.terms
-        facts = {
-            "Request": terms.id,
-            "Use": terms.use,
-            "Creator": f"{terms.creator} (as the hub says)" if terms.creator else "(not recorded)",
-            "Purpose": terms.purpose or _NOT_STATED,
-            "Data set": terms.dataset,
-            "Rule": request.rule,
-            "App": terms.app_digest or f"{terms.client_app} in the image",
-            "Image": terms.image or "the edge's own",
-            "Run config": "the app's defaults" if terms.run_config == "{}" else terms.run_config,
-            "Strategy": terms.strategy or "the app's own ServerApp",
-            "Rounds": terms.rounds or _NOT_STATED,
-            "Promises": "no privacy" if terms.privacy == "{}" else terms.privacy,
-        }
+        yield from _section("In short", request.answer)
+        yield "What it asks for:"
+        facts = {"Request": request.terms.id, "Use": request.terms.use, "Rule": request.rule}
+        facts |= {part.label: value or f"({part.if_empty})" for part, value in review.parts()}
+        if request.terms.creator:
+            facts["Creator"] += " (as the hub says)"
         yield from (f"  {label + ':':<12}{value}" for label, value in facts.items())
         yield from _section("Signatures and reviews", request.signatures or ["none that your keys confirm"])
-        yield from _section("What can leave", request.leaves)
+        yield from _section("What can leave, in figures", request.leaves)
     if (app := review.app) is not None:
         sizes = [f"{path} ({sentences.size(len(content))})" for path, content in app.files.items()]
         yield from _section("Files (--save DIR writes them)", sizes)
         yield from _section("Packages and files that it brings", app.packages() or ["none"])
+        yield from _section("Who supplies the packages", review.origins)
+        yield from _section("Lines that may not look like what they are", review.unusual_lines)
     if (last := review.last_approved) is not None:
         changes = [f"{name}: {old!r} is now {new!r}" for name, (old, new) in review.changed_terms().items()]
         title = f"Changes since the approval by {last.by or 'an unknown user'} at {last.at:%Y-%m-%d %H:%M %Z}"

@@ -88,7 +88,7 @@ export class EdgeView {
       { class: "tiles" },
       tile("Waiting for you", String(waiting.length), waiting.length === 1 ? "training" : "trainings", waiting.length ? "asks" : ""),
       tile("Running", datasets.some((dataset) => dataset.unnamedUse) ? "?" : String(running.length), running.length === 1 ? "client" : "clients"),
-      tile("Has left", isRead ? words.bytes(audit.bytes) : audit.isEmpty ? "0 B" : "?", isRead ? `${words.count(audit.messages, "message")}, ${audit.stoppedCount.toLocaleString("en")} stopped` : unread),
+      tile("Has left", isRead ? words.bytes(audit.bytes) : audit.isEmpty ? "0 B" : "?", isRead ? `${words.bytes(audit.contentBytes)} of it from apps; ${words.count(audit.messages, "message")}, ${audit.stoppedCount.toLocaleString("en")} stopped` : unread),
       tile("Audit log", isDamaged ? "Damaged" : isRead ? "Intact" : audit.isEmpty ? "Empty" : "?", isRead ? `checked ${words.ago(audit.readAt)}` : unread, isDamaged ? "damaged" : isRead ? "intact" : ""),
     );
   }
@@ -141,8 +141,8 @@ export class EdgeView {
   }
 
   left(audit) {
-    const row = ({ day, training, dataset, messages, bytes }) => [el("td", { class: "figure" }, day), el("th", { scope: "row" }, training), el("td", { class: "name" }, dataset), cell(messages.toLocaleString("en")), el("td", { class: "figure" }, words.bytes(bytes))];
-    const table = (rows) => list(["Day (UTC)", "Training", "Data set", "Messages", "Size"], rows.map(row));
+    const row = ({ day, training, dataset, messages, bytes, contentBytes }) => [el("td", { class: "figure" }, day), el("th", { scope: "row" }, training), el("td", { class: "name" }, dataset), cell(messages.toLocaleString("en")), el("td", { class: "figure" }, words.bytes(contentBytes)), el("td", { class: "figure" }, words.bytes(bytes - contentBytes))];
+    const table = (rows) => list(["Day (UTC)", "Training", "Data set", "Messages", "From the app", "Overhead"], rows.map(row));
     return card("left", "What has left", audit.days?.length ? this.folded("days", audit.days, table) : this.unread(audit, "No message of an app has left."), audit.isCut === true && note("The page shows the latest 500 rows. The report has all."));
   }
 

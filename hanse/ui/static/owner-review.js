@@ -10,30 +10,16 @@ const DIFFERENCE = "difference";
 const REASON_CHARACTERS = 300;
 const SPANS = [["30", "30 days"], ["1", "1 day"], ["7", "7 days"], ["90", "90 days"], ["365", "1 year"], ["", "until I withdraw it"]];
 
-/** Each term's label, and the words for an empty one. */
-const TERMS = {
-  purpose: ["Purpose", "not stated"],
-  creator: ["Creator", "not recorded"],
-  dataset: ["Data set"],
-  use: ["Use"],
-  runConfig: ["Run config", "the app's defaults, in pyproject.toml"],
-  rounds: ["Rounds", "not stated"],
-  strategy: ["Strategy", "the app's own ServerApp"],
-  privacy: ["Promises", "no privacy"],
-  image: ["Image", "your edge's own"],
-  appDigest: ["App", "installed in the image"],
-  clientApp: ["ClientApp", "the app's own"],
-};
-const AS_CODE = ["runConfig", "privacy", "image", "appDigest", "clientApp"];
-
-function term(name, value) {
-  if (!value || value === "{}") return faint(TERMS[name]?.[1] ?? "none");
-  return AS_CODE.includes(name) ? el("code", {}, value) : String(value);
-}
-
 export class ReviewView {
   constructor(page, key, request) {
     Object.assign(this, { page, key, request, contents: new Map() });
+  }
+
+  /** `parts` has each term's label, the words for an empty one, and whether it is code. */
+  term(name, value) {
+    const [, ifEmpty, isCode] = this.review.parts[name] ?? [];
+    if (!value || value === "{}") return faint(ifEmpty || "none");
+    return isCode ? el("code", {}, value) : String(value);
   }
 
   async load() {
@@ -64,7 +50,7 @@ export class ReviewView {
     const { key, request } = this;
     const { terms, files } = this.review;
     const done = () => location.replace(addressOf(key));
-    const subject = el("p", { class: "why" }, "App: ", term("appDigest", terms.appDigest));
+    const subject = el("p", { class: "why" }, "App: ", this.term("appDigest", terms.appDigest));
     if (action === "approve") {
       const span = el("select", {}, SPANS.map(([days, text]) => el("option", { value: days }, text)));
       const content = [
@@ -90,13 +76,15 @@ export class ReviewView {
     );
     document.title = `Review ${this.review?.terms.training ?? ""}`;
     if (!this.review) return [back, gone];
-    const { terms, rule, policy, gaps, leaves, signatures, packages, forbidden } = this.review;
-    const shown = Object.keys(TERMS).filter((name) => name !== "use" && (name !== "clientApp" || terms.clientApp));
+    const { terms, rule, policy, parts, answer, gaps, leaves, signatures, packages, origins, unusualLines, forbidden } = this.review;
+    const shown = Object.keys(parts).filter((name) => terms[name] || parts[name][1]);
     const isCompared = this.review.difference?.lines.length > 0;
     const isClosed = !waits || Boolean(forbidden);
     return [
       el("div", { class: "heading" }, back, el("h1", {}, terms.training), el("p", { class: "facts" }, `It wants to ${USES[terms.use]} ${terms.dataset}. The rule ${rule} of your policy ${policy} asks for your approval.`)),
+      answer.length > 0 && el("section", { class: "card", id: "answer" }, el("h2", {}, "In short"), el("p", {}, el("b", {}, prose(answer[0]))), bullets(answer.slice(1).map(prose))),
       el("div", { class: "stack", hidden: !gaps.length }, gaps.map((gap) => el("p", { class: "box" }, prose(gap)))),
+      unusualLines.length > 0 && el("section", { class: "card", id: "unusual" }, el("h2", {}, "Lines that may not look like what they are"), bullets(unusualLines.map((line) => el("code", {}, line)))),
       this.changes(),
       isCompared && this.code(),
       el(
@@ -109,15 +97,15 @@ export class ReviewView {
           el(
             "dl",
             {},
-            shown.map((name) => [el("dt", {}, TERMS[name][0]), el("dd", {}, term(name, terms[name]))]),
+            shown.map((name) => [el("dt", {}, parts[name][0]), el("dd", {}, this.term(name, terms[name]))]),
             el("dt", {}, "Packages"),
-            el("dd", {}, packages?.length ? packages.join(", ") : faint(packages ? "it brings none" : "not known")),
+            el("dd", {}, packages?.length ? packages.join(", ") : faint(packages ? "it brings none" : "not known"), origins.map((origin) => el("p", { class: "why" }, origin))),
             el("dt", {}, "Signatures"),
             el("dd", {}, signatures.length ? signatures.map((text) => el("p", {}, text)) : faint("none that your keys confirm")),
           ),
           el("p", { class: "note" }, "You have only the hub's word for the purpose and the creator."),
         ),
-        el("section", { class: "card", id: "leaves" }, el("h2", {}, "What can leave"), bullets(leaves.map(prose))),
+        el("section", { class: "card", id: "leaves" }, el("h2", {}, "What can leave, in figures"), bullets(leaves.map(prose))),
       ),
       !isCompared && this.code(),
       el(
@@ -133,7 +121,7 @@ export class ReviewView {
   changes() {
     const { lastApproved, changedTerms } = this.review;
     if (!lastApproved) return null;
-    const rows = Object.entries(changedTerms).map(([name, values]) => [el("th", { scope: "row" }, TERMS[name]?.[0] ?? name), ...values.map((value) => el("td", { class: "name" }, term(name, value)))]);
+    const rows = Object.entries(changedTerms).map(([name, values]) => [el("th", { scope: "row" }, this.review.parts[name]?.[0] ?? name), ...values.map((value) => el("td", { class: "name" }, this.term(name, value)))]);
     return el(
       "section",
       { class: "card", id: "changes" },

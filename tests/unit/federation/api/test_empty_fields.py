@@ -54,6 +54,7 @@ RULE = {
         "arrays": ["w"],
         "maximumArrayBytes": "8",
         "maximumReplies": 9,
+        "repliesPerRound": 3,
         "metrics": "Never",
         "metricNames": ["f1"],
         "metricDecimals": 1,

@@ -168,3 +168,44 @@ def test_a_report_joins_what_left_with_an_older_approval_and_keeps_texts_as_text
     audit("report run --to damaged.html", 1)
     assert "is damaged, so this report may be wrong" in pathlib.Path("damaged.html").read_text()
     assert "is the log itself" in audit(f"report run --to {LINES}", 2).stderr
+
+
+@pytest.mark.parametrize("details", [{"content_bytes": "0"}, {}], ids=["this release", "0.3.0"])
+def test_a_report_says_what_the_hub_could_read_and_counts_no_step_of_masks_as_a_message(details):
+    about, log = (
+        {"training": "lab/risk", "dataset": "heart", "rule": "masked"},
+        writer.AuditLog(STATE, "zurich"),
+    )
+    log.append(events.Event(events.Kind.ALLOWED, **about, message="may send all arrays"))
+    for _ in range(3):
+        log.append(
+            events.Event(
+                events.Kind.SENT, **about, message_type="query.hanse_masks", size_bytes=900, details=details
+            )
+        )
+    filters, content = ("arrays", "privacy", "masks"), {"content_bytes": "248"}
+    log.append(
+        events.Event(
+            events.Kind.SENT, **about, message_type="train", size_bytes=1000, filters=filters, details=content
+        )
+    )
+    audit(f"report {STATE}")
+    page = pathlib.Path("audit-report.html").read_text()
+    for text in (
+        "3,700 bytes in 1 message. 248 bytes are from the app",
+        "left masked in 1 message",
+        "added noise to 1",
+    ):
+        assert text in page
+    assert "could read all" not in page
+
+
+def test_without_a_release_a_report_counts_all_that_the_app_has_answered():
+    about, log = (
+        {"training": "lab/risk", "dataset": "heart", "rule": "open"},
+        writer.AuditLog(STATE, "zurich"),
+    )
+    log.append(events.Event(events.Kind.ALLOWED, **about, message="may send anything"))
+    log.append(events.Event(events.Kind.SENT, **about, message_type="query.hanse_masks", size_bytes=900))
+    audit(f"report {STATE}")
+    assert "could read all that the app sent in 1 message" in pathlib.Path("audit-report.html").read_text()

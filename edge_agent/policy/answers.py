@@ -1,0 +1,74 @@
+"""Answers an owner's questions: can rows of persons leave, what prevents it, and what must I trust? Pure."""
+
+from __future__ import annotations
+
+from edge_agent.policy import decision
+from edge_agent.policy.privacy import accountant, budget
+from federation.api import release_words, sentences
+
+_MODEL = "Even an honest model can reveal something about a person. Only a private data set limits that."
+_CODE = "the app's code and its packages"
+
+
+def of(allowed: decision.Allowed, *, dataset_bytes: int | None, examples: int | None) -> list[str]:
+    """Return a few plain sentences. dataset_bytes, examples: None if the edge does not know them."""
+    if allowed.privacy is not None:
+        return _with_noise(allowed, allowed.privacy)
+    release, masks = allowed.owners_release, allowed.masks
+    if release is None and masks is None:
+        return [
+            "Rows of persons can leave: your rule does not filter what this app sends.",
+            "Only the app's own code decides what leaves. A `release` in the rule would limit it.",
+            f"You have to trust {_CODE}.",
+        ]
+    answer = ["Rows of persons can leave if the app hides them in the numbers that it may send."]
+    if release is not None:
+        most_bytes = release_words.bytes_per_training(release, allowed.approved_replies)
+        answer.append(
+            "Your gate lets out only the model's numbers and the metrics that your rule names: at most "
+            f"{sentences.size(most_bytes)} in this training{_compared(most_bytes, dataset_bytes, examples)}."
+        )
+    if masks is not None and masks.known_keys is None:
+        answer.append("Masks hide your numbers in a sum, but the hub could invent the other edges in it.")
+    elif masks is not None:
+        answer.append(
+            "Masks let the hub read your model's numbers only in a sum with those of "
+            f"{masks.known_members - 1} or more edges that you know. It reads your metrics as they are."
+        )
+    partners = "" if masks is None else ", and that the other edges do not all help the hub"
+    return [*answer, f"You have to trust that {_CODE} hide no rows{partners}.", _MODEL]
+
+
+def _with_noise(allowed: decision.Allowed, terms: budget.Terms) -> list[str]:
+    effect = (
+        "Your gate adds noise to all that leaves. Whoever tries to tell two versions of one person apart is "
+        f"right at most {accountant.best_guess(terms.allowance):.0%} of the time; a coin is right 50%."
+    )
+    if terms.has_trainer:
+        answer = [
+            "No row of a person can leave, as long as the app limits each person's influence.",
+            effect,
+            f"You have to trust that {_CODE} apply this limit. The gate cannot check it.",
+        ]
+    else:
+        answer = [
+            "No row of a person can leave in the replies, whatever the app computes.",
+            effect,
+            "You have to trust that the app does not signal in other ways, such as by the machine's load.",
+        ]
+    if allowed.masks is not None and allowed.masks.known_keys is not None:
+        answer.append("The edges that you know may add a part of the noise, so you have to trust them too.")
+    return answer
+
+
+def _compared(most_bytes: int, dataset_bytes: int | None, examples: int | None) -> str:
+    if dataset_bytes:
+        whole = f"the whole data set ({sentences.size(dataset_bytes)})"
+        if most_bytes >= dataset_bytes:
+            return f". That is room for {whole}"
+        return f". That is {max(most_bytes / dataset_bytes, 0.001):.1%} of {whole}, or less"
+    if examples:
+        return (
+            f". That is {sentences.size(-(-most_bytes // examples))} for each of your {examples:,} examples"
+        )
+    return ""

@@ -1,0 +1,77 @@
+"""Defines what decides the behaviour of a client or a model server. Pure.
+
+An approval covers all `PARTS`. Terminal, page and `hanse policy test` show them from this table.
+
+The app's digest, and so a signature, covers the app's source and its lock. The lock names each package and
+declared file by hash. `federation.apps.hidden_code` refuses other code in an app, and `packages.fromHub`
+limits the packages that nobody vouches for. A rule with digests or signers also refuses each other part that
+names code, unless the rule names that too. It leaves the settings to the hub.
+
+Each other field that the hub sends is in `HARMLESS`. A test fails for a field that is in neither.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping
+
+from federation.api import approvals
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Part:
+    """term: the field of `approvals.Terms`. if_empty: what to show then; empty: nothing.
+
+    is_verbatim: it is shown as code.
+    """
+
+    term: str
+    label: str
+    if_empty: str = ""
+    is_verbatim: bool = False
+
+
+PARTS = (
+    Part("purpose", "Purpose", "not stated"),
+    Part("creator", "Creator", "not recorded"),
+    Part("dataset", "Data set"),
+    Part("app_digest", "App", "installed in the image", is_verbatim=True),
+    Part("client_app", "ClientApp", is_verbatim=True),
+    Part("predictor", "Predictor", is_verbatim=True),
+    Part("image", "Image", "your edge's own", is_verbatim=True),
+    Part("run_config", "Run config", "the app's defaults, in pyproject.toml", is_verbatim=True),
+    Part("strategy", "Strategy", "the app's own ServerApp"),
+    Part("rounds", "Rounds", "not stated"),
+    Part("privacy", "Asks for", "neither masks nor noise; your own rules hold anyway", is_verbatim=True),
+)
+
+_PLACE = "The gate connects only to the host with which the edge joined."
+_RESOURCES = "The rule's limits bound it. Of a trainer's limits, only the devices count."
+_SCALE = "It changes how many pods answer, and not their code."
+
+HARMLESS: Mapping[str, str] = {
+    "uid": "It names files and objects. The budget belongs to the data set, whatever the training's uid.",
+    "aggregator_address": _PLACE,
+    "aggregator_server_name": _PLACE,
+    "limits": _RESOURCES,
+    "requests": _RESOURCES,
+    "maximum_restarts": "It only repeats the same client. A private data set's copies ignore it.",
+    "on_hold": "It stops the client. A turn that it interrupts begins again.",
+    "generation": "It only tells a resumed training from a suspended one.",
+    "signatures": "The edge verifies them against the digest and the owner's keys.",
+    "confidential": "It only makes the gate verify more.",
+    "packages": "The edge compares it with the lock, which the digest covers.",
+    "name": "A model service's own name selects no code. That of a training is a term.",
+    "version": "It selects weights, which are input like the ServerApp's messages.",
+    "rollout": "It selects which stored version answers.",
+    "minimum_replicas": _SCALE,
+    "maximum_replicas": _SCALE,
+    "cpu_utilization": _SCALE,
+}
+"""Why a field of an assignment or a served model needs no approval."""
+
+
+def shown(terms: approvals.Terms) -> list[tuple[Part, str]]:
+    """Return the parts that a review shows, each with its value. An empty value stands for `if_empty`."""
+    values = ((part, str(getattr(terms, part.term) or "")) for part in PARTS)
+    return [(part, "" if value == "{}" else value) for part, value in values if value or part.if_empty]

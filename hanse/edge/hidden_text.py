@@ -1,0 +1,89 @@
+"""Shows text that an editor or a terminal would hide, reorder or disguise. Pure."""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import re
+import tokenize
+import unicodedata
+from collections.abc import Iterator, Mapping
+
+LONG_LINE_CHARACTERS = 200
+MOST_LINES = 40
+MOST_CHARACTERS = 2000
+"""Of one line in `lines_to_look_at`."""
+
+# Unicode's Default_Ignorable_Code_Point as far as Python calls it printable, and four blank symbols.
+_BLANK = re.compile(
+    "[\u034f\u115f\u1160\u17b4\u17b5\u180b-\u180f\u3164\ufe00-\ufe0f\uffa0\U000e0100-\U000e01ef"
+    "\u2800\ufffc\U00016fe4\U0001d159]"
+)
+_RIGHT_TO_LEFT = ("R", "AL", "AN")
+_PADDING = re.compile(r"(?<=\S)[ \t]{40,}|[ \t]{100,}")
+
+
+def visible(text: str, *, is_code: bool = False) -> str:
+    """Return one line in which each control or invisible character is written as an escape.
+
+    Replacing such a character by a space would hide it from a reviewer.
+
+    is_code: also escape right-to-left letters, around which a terminal turns names and operators.
+    """
+    if text.isascii() and text.isprintable():
+        return text
+    return "".join(ascii(character)[1:-1] if _hides(character, is_code) else character for character in text)
+
+
+def _hides(character: str, is_code: bool) -> bool:
+    if not character.isprintable():
+        return character != "\t"
+    return bool(_BLANK.match(character)) or (
+        is_code and unicodedata.bidirectional(character) in _RIGHT_TO_LEFT
+    )
+
+
+def lines_to_look_at(files: Mapping[str, bytes]) -> list[str]:
+    """Return the lines of an app's code that may not look like what they are, each with its place and why."""
+    lines = [line for path, code in files.items() if _is_code(path) for line in _unusual_lines(path, code)]
+    if len(lines) > MOST_LINES:
+        lines[MOST_LINES:] = [
+            f"{len(lines) - MOST_LINES:,} more such lines are not shown; reject an app that needs them"
+        ]
+    return lines
+
+
+def _is_code(path: str) -> bool:
+    return path.endswith(".py") or path == "pyproject.toml"
+
+
+def _unusual_lines(path: str, code: bytes) -> Iterator[str]:
+    lines = [
+        line.decode(errors="backslashreplace") for line in code.removeprefix(b"\xef\xbb\xbf").splitlines()
+    ]
+    foreign_names = set() if code.isascii() else _lines_with_foreign_names(lines)
+    for number, line in enumerate(lines, 1):
+        shown, width = visible(line, is_code=True), len(line.expandtabs())
+        if number in foreign_names:  # a Cyrillic letter can look like a Latin one
+            why, shown = (
+                "has a name with characters outside ASCII",
+                shown.encode("ascii", "backslashreplace").decode(),
+            )
+        elif shown != line:
+            why = "has characters that hide or reorder text"
+        elif width > LONG_LINE_CHARACTERS or _PADDING.search(line.rstrip()):
+            why = f"is {width:,} characters wide"
+        else:
+            continue
+        shown = _PADDING.sub(lambda padding: f"[{len(padding[0]):,} blanks]", shown)
+        rest = f" [and {len(shown) - MOST_CHARACTERS:,} more characters]" if shown[MOST_CHARACTERS:] else ""
+        yield f"{visible(path, is_code=True)}, line {number}, {why}: {shown[:MOST_CHARACTERS].strip()}{rest}"
+
+
+def _lines_with_foreign_names(lines: list[str]) -> set[int]:
+    numbers = set()
+    with contextlib.suppress(tokenize.TokenError, SyntaxError, ValueError):
+        for token in tokenize.generate_tokens(io.StringIO("\n".join(lines)).readline):
+            if token.type == tokenize.NAME and not token.string.isascii():
+                numbers.add(token.start[0])
+    return numbers

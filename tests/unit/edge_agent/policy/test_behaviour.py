@@ -1,0 +1,150 @@
+"""An approval covers all that decides what runs, and its review begins with the owner's question."""
+
+import dataclasses
+from typing import Any
+
+import pytest
+
+from edge_agent.policy import behaviour, decision, reviews
+from federation.api import approvals, policy
+from federation.wire import assignments, served_models
+from tests.fakes import trainers
+
+ASSIGNMENT = assignments.Assignment("u", "lab", "study", "rows", trainers.DIGEST, rounds=5)
+OTHER_VALUES = {
+    "client_app": "other:app",
+    "app_digest": "sha256:" + "5c" * 32,
+    "run_config": '{"lr": 1}',
+    "privacy": '{"secureAggregation": "Required"}',
+    "rounds": 6,
+    "evaluates": assignments.EvaluatedModel("service", "study", "5"),
+}
+SERVICE = dataclasses.replace(trainers.REQUEST, use=decision.Use.SERVICE, rounds=0)
+TUTORIAL = {
+    "name": "after-review",
+    "approval": "Manual",
+    "release": {"arrays": ["weights", "bias"], "maximumArrayBytes": "248"},
+}
+
+
+def request_of(assignment: assignments.Assignment, **more: Any) -> decision.Request:
+    more = {"declared_examples": 123, "config_maps": {}} | more
+    return decision.request_of(assignment, hub="hub", cluster="north", own_image="client:1", **more)
+
+
+def approving(request: decision.Request, *rules: dict[str, Any]) -> Any:
+    verdict = approvals.Verdict(result=approvals.Result.APPROVED, terms=request.terms, at=trainers.NOW)
+    owners = trainers.policy_of(*rules)
+    annotations = {approvals.ANNOTATION: approvals.annotation_of([verdict])}
+    return owners.model_copy(
+        update={"metadata": owners.metadata.model_copy(update={"annotations": annotations})}
+    )
+
+
+@pytest.mark.promise("An approval covers all that the hub can change about a client or a model server")
+@pytest.mark.parametrize("field", [field.name for field in dataclasses.fields(assignments.Assignment)])
+def test_each_field_of_an_assignment_changes_the_terms_or_is_harmless(field: str) -> None:
+    if field not in behaviour.HARMLESS or field == "name":
+        changed = dataclasses.replace(ASSIGNMENT, **{field: OTHER_VALUES.get(field, "other")})
+        assert request_of(changed).terms != request_of(ASSIGNMENT).terms
+
+
+def test_each_field_of_a_served_model_is_a_term_or_harmless_and_each_term_is_shown() -> None:
+    served = {field.name for field in dataclasses.fields(served_models.ServedModel)}
+    parts = {part.term for part in behaviour.PARTS}
+    assert served - behaviour.HARMLESS.keys() <= parts | {"namespace", "training"}
+    assert parts | {"training", "use"} == approvals.Terms.model_fields.keys()
+    assert behaviour.HARMLESS.keys() <= served | {field.name for field in dataclasses.fields(ASSIGNMENT)}
+
+
+@pytest.mark.parametrize(
+    ("fields", "with_predictor"),
+    [
+        ({"approval": "Manual"}, decision.Waiting),
+        ({"apps": {"digests": [trainers.DIGEST]}}, decision.Refused),
+        ({}, decision.Allowed),
+    ],
+)
+def test_neither_an_approval_nor_a_digest_covers_a_predictor_of_the_hubs_choice(
+    fields: dict[str, Any], with_predictor: type
+) -> None:
+    owners = [approving(trainers.REQUEST, {"name": "read", "serve": "Allow", **fields})]
+    assert isinstance(decision.decide(SERVICE, owners, trainers.NOW), decision.Allowed)
+    chosen = dataclasses.replace(SERVICE, predictor="os:system")
+    assert isinstance(decision.decide(chosen, owners, trainers.NOW), with_predictor)
+
+
+def test_an_owner_can_approve_one_predictor_and_a_predictor_lifts_no_denial() -> None:
+    chosen, rule = (
+        dataclasses.replace(SERVICE, predictor="study.serve:other"),
+        {"name": "read", "serve": "Allow"},
+    )
+    assert ("Predictor", "study.serve:other") in [
+        (p.label, text) for p, text in behaviour.shown(chosen.terms)
+    ]
+    owners = [approving(chosen, rule | {"approval": "Manual"})]
+    assert isinstance(decision.decide(chosen, owners, trainers.NOW), decision.Allowed)
+    denial = {"name": "no", "effect": "Deny", "apps": {"digests": [trainers.DIGEST]}}
+    assert isinstance(
+        decision.decide(chosen, [trainers.policy_of(rule, denial)], trainers.NOW), decision.Refused
+    )
+
+
+def test_the_terms_of_earlier_approvals_keep_their_fields() -> None:
+    assert "predictor" not in trainers.REQUEST.terms.manifest()  # the id is a hash of them
+
+
+@pytest.mark.parametrize(
+    ("change", "rounds", "replies"),
+    [
+        ({}, 5, 20),
+        ({}, 5000, 1000),
+        ({"release": TUTORIAL["release"] | {"repliesPerRound": 3}}, 5, 25),
+        ({}, 0, None),
+        ({"approval": "Automatic"}, 5, None),
+    ],
+)
+def test_an_approval_bounds_the_replies_by_its_rounds(
+    change: dict[str, Any], rounds: int, replies: int
+) -> None:
+    request = request_of(dataclasses.replace(ASSIGNMENT, rounds=rounds))
+    allowed = decision.decide(request, [approving(request, TUTORIAL | change)], trainers.NOW)
+    assert allowed.approved_replies == replies
+
+
+def answer(rule: dict[str, Any], request: decision.Request, **known: Any) -> str:
+    owners = [trainers.policy_of({"name": "read", "approval": "Manual"} | rule)]
+    return " ".join(reviews.approval_request(request, "read", owners, trainers.NOW, **known).answer)
+
+
+def test_the_answer_compares_what_can_leave_with_the_data_set() -> None:
+    request = request_of(ASSIGNMENT)
+    assert "at most 5.0 kB in this training. That is room for the whole data set (3.9 kB)." in answer(
+        TUTORIAL, request, dataset_bytes=3935
+    )
+    assert "That is 1.0% of the whole data set (500.0 kB)" in answer(TUTORIAL, request, dataset_bytes=500_000)
+    assert "That is 41 B for each of your 123 examples." in answer(TUTORIAL, request)
+
+
+def test_the_answer_says_whether_rows_can_leave_and_what_the_owner_trusts() -> None:
+    data = trainers.protection()
+    private = {"protection": data, "available": data.limit}
+    keys = {policy.KNOWN_MEMBERS: {name: "sha256:" + name * 64 for name in "ab"}}
+    masked = request_of(dataclasses.replace(ASSIGNMENT, privacy=OTHER_VALUES["privacy"]), config_maps=keys)
+    for text, beginning, trust in (
+        (answer({}, trainers.REQUEST), "Rows of persons can leave: ", "trust the app's code"),
+        (answer(TUTORIAL, trainers.REQUEST), "Rows of persons can leave if", "hide no rows"),
+        (answer({}, masked), "Rows of persons can leave if", "could invent the other edges"),
+        (
+            answer({"privacy": {"secureAggregation": {}}}, masked),
+            "Rows of persons",
+            "2 or more edges that you know",
+        ),
+        (answer({}, trainers.REQUEST, **private), "No row of a person can leave in", "does not signal"),
+        (
+            answer(trainers.RULE, trainers.REQUEST, **private),
+            "No row of a person can leave, as long",
+            "cannot check",
+        ),
+    ):
+        assert text.startswith(beginning) and trust in text
