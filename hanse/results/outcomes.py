@@ -14,6 +14,7 @@ import contextlib
 import fcntl
 import json
 import os
+import re
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
@@ -268,6 +269,17 @@ def last_client_line(directory: Path) -> str:
             printable = "".join(character for character in own[-1] if character.isprintable())
             return f"{log.name.removesuffix('.client.log')}: {printable[:200]}"
     return ""
+
+
+def printed_by_server(directory: Path, most: int) -> list[str]:
+    """Return the last lines that the ServerApp has written, without Hanse's own, which are JSON."""
+    lines = processes.read_tail(directory / LOGS / "aggregator.log", 1000)
+    plain = (re.sub(r"\x1b\[[0-9;]*m", "", line).expandtabs() for line in lines if not _is_logged(line))
+    return ["".join(filter(str.isprintable, line))[:500] for line in plain if line.strip()][-most:]
+
+
+def _is_logged(line: str) -> bool:
+    return line.startswith("{") and '"event"' in line and '"level"' in line
 
 
 def removed_at_edges(directory: Path) -> list[str]:

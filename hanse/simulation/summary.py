@@ -20,6 +20,7 @@ from hanse.simulation.local import gate_findings, scenario
 
 _LABEL_WIDTH = 13
 _DRILL_ROUND = 3
+_MOST_PRINTED_LINES = 40
 _MOST_SENTENCES = 8
 
 
@@ -167,6 +168,11 @@ def _lines(
         if outcome.is_unfinished:
             yield "of round", str(outcome.model["round"])
         yield "sha256", outcome.model["sha256"]
+    if outcome.state == "Completed" and not (outcome.model or {}).get("round"):
+        printed = outcomes.printed_by_server(Path(outcome.results), _MOST_PRINTED_LINES + 1)
+        if len(printed) > _MOST_PRINTED_LINES:
+            printed[0] = f"… {outcomes.LOGS}/aggregator.log has the earlier lines"
+        yield from (("" if number else "printed", line) for number, line in enumerate(printed))
     files = [outcomes.CARD_FILE, outcomes.CURVE_FILE] if outcome.model else []
     files.append(outcomes.REPORT_FILE)
     if (Path(outcome.results) / round_history.FILE).exists():

@@ -9,8 +9,10 @@ from __future__ import annotations
 import dataclasses
 import itertools
 import secrets
+import sys
 import threading
 import time
+import traceback
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import NoReturn, TypeVar
 
@@ -131,8 +133,9 @@ class History:
             if node_entries is None:
                 self._go_live()
         if node_entries is None:
+            aside = not main and not _waits_for_clients(self._main)
             node_entries = tuple(
-                entries.Node(node=node, cluster=name) for node, name in self._driver.nodes(aside=not main)
+                entries.Node(node=node, cluster=name) for node, name in self._driver.nodes(aside=aside)
             )
             self._write_nodes(node_entries, main)
             self._admit()
@@ -508,3 +511,10 @@ def fingerprint(header: pb.MessageHeader) -> str:
         has_content=header.has_content,
     )
     return digests.digest(stable_header.SerializeToString(deterministic=True)).hex()
+
+
+def _waits_for_clients(thread: int) -> bool:
+    """Whether a strategy of Flower's older API waits in this thread. Another thread then asks for it."""
+    frame = sys._current_frames().get(thread)
+    codes = (caller.f_code for caller, _ in (traceback.walk_stack(frame) if frame else ()))
+    return any(code.co_qualname == "SimpleClientManager.wait_for" for code in codes)

@@ -105,7 +105,10 @@ class ModelSaver:
             finished = _more(finished, left_out)
         if not arrays:
             if not self._has_files():
-                return _more(finished, "The ServerApp made no arrays, so there is no model.")
+                return _more(
+                    finished,
+                    "The ServerApp made no arrays, so there is no model. `hanse logs` shows what it printed.",
+                )
             finished = _more(finished, "The ServerApp made no arrays, so the model has only its files.")
             arrays = ArrayRecord()
         self._progress.model_kept(number)

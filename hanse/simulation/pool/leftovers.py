@@ -14,7 +14,7 @@ import sys
 import threading
 import time
 import weakref
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Final
 
 from federation.system import operating_system
@@ -70,10 +70,20 @@ class Leftovers:
     def _running(self) -> str:
         if operating_system.running_children() - _tracker_pids():
             return "the app keeps a worker process between messages"
-        if names := [thread.name for thread in threading.enumerate() if thread in self._threads]:
+        kept = set(self._threads).difference(_telemetry_threads())
+        if names := [thread.name for thread in threading.enumerate() if thread in kept]:
             name = re.sub(r"[-_]\d+", "", names[0])  # the same sentence for all edges
             return f"the app keeps the thread {name!r} between messages"
         return ""
+
+
+def _telemetry_threads() -> Collection[threading.Thread]:
+    """Return the thread that flwr_datasets keeps even if its telemetry is off. It runs no code of the app.
+
+    Another executor's idle thread could keep an edge's data in its thread-local variables.
+    """
+    state = getattr(sys.modules.get("flwr_datasets.common.telemetry"), "state", {})
+    return getattr(state.get("executor"), "_threads", ())
 
 
 def end_idle_joblib_workers() -> bool:
