@@ -100,6 +100,10 @@ def generate(where: Path) -> None:
     for command in GENERATORS:
         if subprocess.run(command, cwd=where, env=environment).returncode != 0:
             sys.exit(f"generating failed: {' '.join(command[1:])}")
+    # An app may bring any protobuf that Flower allows. The stubs use only what all of these have.
+    stubs = where / STUBS.replace(".proto", "_pb2.py")
+    check = r"(?m)^from google.protobuf import runtime_version .*\n|^_runtime_version.Validate[^)]*\)\n"
+    stubs.write_text(re.sub(check, "", stubs.read_text("utf-8")), "utf-8")
     for file, words in PRINTED.items():
         command = [sys.executable, "-m", "hanse.cli.main", *words.split()]
         done = subprocess.run(command, cwd=where, env=environment, stdout=subprocess.PIPE, encoding="utf-8")

@@ -14,6 +14,7 @@ import contextlib
 import json
 import random
 import secrets
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 
 import grpc
@@ -291,6 +292,7 @@ class Link:
                     verifies_aggregators=True,
                     installs_packages=True,
                     processor=self._processor,
+                    python="{}.{}".format(*sys.version_info[:2]),  # one builder makes all images of an edge
                     returns_when_told=True,
                     bundle_sha256=self._follower.held,
                     instance=self._instance,

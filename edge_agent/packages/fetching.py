@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import BinaryIO
 
 from edge_agent.packages import order as orders
-from federation.api import reasons, sentences
+from federation.api import reasons
 from federation.apps import bundle, contents, errors, fetch_progress, image_probe, package_store
 from federation.apps import lock as locks
 from federation.system import durable
@@ -46,7 +46,8 @@ def build(order: orders.Order) -> str:
     try:
         lock, image = locks.parse(order.lock.read_bytes()), image_probe.Image.read(order.image)
         assert lock is not None  # the agent has read it
-        needed = contents.choose(lock, image.target, {} if order.is_complete else image.packages)
+        present = {} if order.is_complete else image.packages
+        needed = contents.choose(lock, image.target, present, has_gpu=order.has_gpu)
         kept = {*order.needed, needed.key, *(blob.sha256 for blob in needed.blobs)}
         with store.locked():
             for key, used_at in order.last_uses.items():
@@ -96,9 +97,16 @@ def _fill(order: orders.Order, store: package_store.Store, needed: contents.Cont
     unvouched, hashes = _unvouched(order, store, needed), {blob.sha256 for blob in lacking}
     mirrored = [wheel for wheel in wheels if order.mirrors and (wheel in unvouched or wheel.sha256 in hashes)]
     store.make_room(lacking, order.limit_bytes, kept)
-    asyncio.run(_fetch(order, store, lacking, mirrored))
-    fetch_progress.show(f"unpacking the app's packages and files ({sentences.size(needed.size)})")
-    store.build(needed)
+
+    def fetch(on_arrival: Callable[[locks.Blob], None]) -> None:
+        for wheel in wheels:
+            if wheel not in mirrored and wheel.sha256 not in hashes:
+                on_arrival(wheel)
+        asyncio.run(_fetch(order, store, lacking, mirrored, on_arrival))
+
+    if store.has_environment(needed.key):  # only the mirror's word was missing
+        fetch(lambda _: None)
+    store.build(needed, fetch)
     store.shrink(order.limit_bytes, kept)
 
 
@@ -107,6 +115,7 @@ async def _fetch(
     store: package_store.Store,
     blobs: Sequence[locks.Blob],
     mirrored: Sequence[locks.Blob],
+    on_arrival: Callable[[locks.Blob], None],
 ) -> None:
     counter = fetch_progress.Counter(
         "fetching the app's packages and files",
@@ -118,10 +127,13 @@ async def _fetch(
     try:
         for wheel in mirrored:
             await _from_mirrors(order, store, wheel, counter.advance)
+            if store.has(wheel):
+                on_arrival(wheel)
         for blob in blobs:
             if not store.has(blob):
                 with store.receiving(blob) as target:
                     await _fetch_blob(channel, blob, target, counter.advance)
+            on_arrival(blob)
     except errors.InvalidBlob as error:
         raise NotBuilt(Reason.DIGEST_MISMATCH, f"{error}; {_APPLY_AGAIN}") from error
     finally:
@@ -163,7 +175,7 @@ async def _fetch_blob(
             name = bundle.shown(blob.name)
             if denial is not None and denial.reason is denials.Reason.UNKNOWN_BLOB:
                 is_compiled = blob.name.endswith(".whl") and not blob.name.endswith("-any.whl")
-                step = f"{_APPLY_AGAIN}, with --all-processors" if is_compiled else _APPLY_AGAIN
+                step = f"{_APPLY_AGAIN}, with --all-wheels" if is_compiled else _APPLY_AGAIN
                 raise NotBuilt(Reason.FETCHING_PACKAGES, f"the hub lacks {name}; {step}") from error
             failures = 1 if target.tell() > offset else failures + 1
             if failures >= TRIES:

@@ -26,6 +26,7 @@ class Order(pydantic.BaseModel):
     address, server_name: of the training's aggregator. proxy: the HTTP proxy to it, with its login.
     is_complete: the environment also gets the packages that the image has. That of a model must still be
         right after the edge's image has changed.
+    has_gpu: the client asks for a GPU.
     mirrors, mirror_secrets: see `index_downloads.Indexes`. falls_back: the hub gives what they do not.
     hub_wheels: see `decision.Allowed`.
     """
@@ -43,6 +44,7 @@ class Order(pydantic.BaseModel):
     server_name: str
     proxy: str = pydantic.Field(default="", repr=False)
     is_complete: bool = False
+    has_gpu: bool = False
     mirrors: package_indexes.Indexes = ()
     mirror_secrets: pathlib.Path = pathlib.Path()
     falls_back: bool = False

@@ -7,7 +7,7 @@ compares it with the lock in the app. `federation.apps.lock_summary` derives it.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from packaging import utils as package_names
 
@@ -16,14 +16,25 @@ from federation.api import globs
 MAXIMUM_PACKAGES = 500
 
 
+def asks_for_gpu(*resources: Mapping[str, object]) -> bool:
+    """Whether a pod's requests or limits name a GPU, such as `nvidia.com/gpu` or `nvidia.com/mig-1g.5gb`."""
+    return any(
+        ("gpu" in name or name.startswith("nvidia.com/")) and str(amount) != "0"
+        for amounts in resources
+        for name, amount in amounts.items()
+    )
+
+
 @dataclasses.dataclass(frozen=True, slots=True)
 class Summary:
     """names: of the packages, normalised and sorted.
     size: the bytes of the wheels and files for one processor, the one that needs most.
+    without_variants: the summary of the lock's first edition, which is all that older agents read.
     """
 
     names: tuple[str, ...] = ()
     size: int = 0
+    without_variants: Summary | None = dataclasses.field(default=None, compare=False, repr=False)
 
     def not_among(self, patterns: Sequence[str] | None) -> list[str]:
         """Return the names that match no pattern. None allows all."""

@@ -118,6 +118,10 @@ class AgentStatus(Model):
         meta.Word | None,
         Doc("is that of its clients, such as x86_64; absent if it cannot install packages.", Change.BY_HUB),
     ] = None
+    python: Annotated[
+        meta.ShortText | None,
+        Doc("is that of its images, such as 3.11; absent for older agents.", Change.BY_HUB),
+    ] = None
 
 
 class CertificateStatus(Model):

@@ -1123,6 +1123,11 @@ class PackageStoreStatus(Model):
         Field(max_length=8),
         meta.atomic("are those of the hub, which comes first, and of the selected clusters.", Change.BY_HUB),
     ] = ()
+    pythons: Annotated[
+        tuple[meta.ShortText, ...],
+        Field(max_length=8),
+        meta.atomic("are those of the images of the hub and of the selected clusters.", Change.BY_HUB),
+    ] = ()
 
 
 class AppStatus(Model):

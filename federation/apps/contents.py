@@ -14,16 +14,23 @@ import platform
 import re
 import sys
 from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
 
 from packaging import tags as wheel_tags
 from packaging import utils as package_names
+from packaging.version import Version
 
+from federation.api import app_packages
 from federation.apps import errors
 from federation.apps import lock as locks
 
-IMAGE_PYTHON = "3.11"
-IMAGE_GLIBC_MINOR = 31
-"""Wheels for glibc 2.31 run in the images of both builders."""
+IMAGE_PYTHONS = ("3.11", "3.12", "3.13")
+"""The builders make images with these. Released images have the first."""
+IMAGE_PYTHON = IMAGE_PYTHONS[0]
+IMAGE_GLIBC_MINOR = 36
+"""That of Debian 12, the oldest system on which the builders make images."""
+PORTABLE_GLIBC_MINOR = 31
+"""A lock prefers wheels for this glibc, which also run on older laptops and in older images."""
 
 _OLD_NAMES = {17: "manylinux2014", 12: "manylinux2010", 5: "manylinux1"}
 
@@ -43,11 +50,13 @@ class Target:
         return cls(python, platform.machine(), sys.platform, tuple(wheel_tags.sys_tags()))
 
     @classmethod
-    def of_image(cls, machine: str, python: str = IMAGE_PYTHON) -> Target:
+    def of_image(
+        cls, machine: str, python: str = IMAGE_PYTHON, glibc_minor: int = IMAGE_GLIBC_MINOR
+    ) -> Target:
         """machine: one of `lock.MACHINES`."""
         platforms = [
             f"{name}_{machine}"
-            for minor in range(IMAGE_GLIBC_MINOR, 4, -1)
+            for minor in range(glibc_minor, 4, -1)
             for name in (f"manylinux_2_{minor}", _OLD_NAMES.get(minor))
             if name
         ] + [f"linux_{machine}"]
@@ -98,13 +107,20 @@ class Contents:
         return sum(blob.size for blob in self.blobs)
 
     @property
+    def file_bytes(self) -> int:
+        """The bytes of the declared files and of the models."""
+        return sum(file.size for files in (self.files, *(m.files for m in self.models)) for file in files)
+
+    @property
     def key(self) -> str:
         """64 hexadecimal digits that name the environment in a cache. The app's code does not change them."""
         described = json.dumps(dataclasses.asdict(self), sort_keys=True)
         return hashlib.sha256(described.encode()).hexdigest()
 
 
-def choose(lock: locks.Lock, target: Target, present: Mapping[str, str]) -> Contents:
+def choose(
+    lock: locks.Lock, target: Target, present: Mapping[str, str], *, has_gpu: bool = False
+) -> Contents:
     """Return what the target needs of a lock.
 
     present: the versions of the packages that the target has, by normalised name. A package with exactly the
@@ -112,32 +128,62 @@ def choose(lock: locks.Lock, target: Target, present: Mapping[str, str]) -> Cont
 
     Raises: UnfitLock.
     """
-    if lock.packages and not fits(lock, target):
+    edition = lock.edition(target.python, has_gpu=has_gpu)
+    packages = [package for package in edition.packages if target.machine in package.machines]
+    if lock.packages and not runs_on(lock, target):
         raise errors.UnfitLock(
-            f"the app's packages are locked for Python {lock.python} on linux {' and '.join(lock.machines)}, "
-            f"not for {target}; run the app on such a machine, or in an image that has its packages"
+            f"the app's packages are locked for Python {' and '.join(lock.pythons)} on linux "
+            f"{' and '.join(edition.machines)}, not for {target}; `hanse app lock` says why, or adds it"
         )
-    packages = [package for package in lock.packages if target.machine in package.machines]
     return Contents(target.python, lacking(packages, target, present), lock.files, lock.models)
 
 
-def blobs_for(lock: locks.Lock, machines: Iterable[str]) -> tuple[locks.Blob, ...]:
-    """Return the files of a lock, and its wheels for these processors, whatever an image already has."""
-    targets = [Target.of_image(machine, lock.python) for machine in machines if machine in lock.machines]
+def blobs_for(
+    lock: locks.Lock, machines: Iterable[str], pythons: Sequence[str] = (), gpus: Iterable[bool] = (False,)
+) -> tuple[locks.Blob, ...]:
+    """Return the files of a lock, and its wheels for these processors, whatever an image already has.
+
+    pythons: by default the lock's first. gpus: whether the machines have a GPU; both values for both kinds.
+    """
+    editions = [lock.edition(python, has_gpu=gpu) for gpu in gpus for python in pythons or [lock.python]]
     wheels = [
         wheel
-        for target in targets
-        for package in lock.packages
-        if target.machine in package.machines
+        for machine in machines
+        for edition in editions
+        for target in [Target.of_image(machine, edition.python)]
+        for package in edition.packages
+        if machine in package.machines
         for wheel in package.wheels
         if target.best([wheel.name])
     ]
-    return locks.distinct([*wheels, *dataclasses.replace(lock, packages=()).blobs])
+    return locks.distinct([*wheels, *lock.data_blobs])
 
 
 def fits(lock: locks.Lock, target: Target) -> bool:
     """Whether the lock's packages were resolved for this target."""
-    return (target.python, target.system) == (lock.python, "linux") and target.machine in lock.machines
+    edition = lock.edition(target.python, has_gpu=True)
+    return (target.python, target.system) == (edition.python, "linux") and target.machine in edition.machines
+
+
+def runs_on(lock: locks.Lock, target: Target) -> bool:
+    """`fits`, or the lock has only one Python, as those of older releases do, and a later one can load it."""
+    needed = (package for package in lock.packages if target.machine in package.machines)
+    return fits(lock, target) or (
+        not lock.variants
+        and Version(target.python) > Version(lock.python)
+        and fits(lock, dataclasses.replace(target, python=lock.python))
+        and all(target.best(wheel.name for wheel in package.wheels) for package in needed)
+    )
+
+
+def gpu_kinds(spec: Mapping[str, Any], *, has_older_agent: bool = False) -> tuple[bool, ...]:
+    """Return `gpus` for `blobs_for`. A model server usually has no GPU, so False is always among them.
+
+    has_older_agent: such an agent takes the libraries for GPUs in any case.
+    """
+    resources = [(spec.get(part) or {}).get("resources") or {} for part in ("client", "server")]
+    amounts = (each.get(kind) or {} for each in resources for kind in ("requests", "limits"))
+    return (False, True) if has_older_agent or app_packages.asks_for_gpu(*amounts) else (False,)
 
 
 def lacking(

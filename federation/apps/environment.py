@@ -21,6 +21,7 @@ import sys
 from federation.apps import errors, layout
 
 VARIABLE = layout.ENVIRONMENT_VARIABLE
+OFFLINE_VARIABLE = "HF_HUB_OFFLINE"
 PREFIX, FILES, MODELS = "python", "files", "huggingface"
 
 
@@ -53,7 +54,7 @@ def activate() -> None:
         raise errors.UnfitLock(
             f"the app's environment {directory} is missing, or was not built for Python {python}"
         )
-    if (directory / MODELS).is_dir():
+    if (directory / MODELS).is_dir() and not _is_online():
         os.environ.update(HF_HUB_CACHE=str(directory / MODELS), HF_HUB_OFFLINE="1")
         os.environ.pop("TRANSFORMERS_CACHE", None)  # it would take precedence
     if str(packages) not in os.environ.get("PYTHONPATH", "").split(os.pathsep):
@@ -75,6 +76,11 @@ def activate_or_exit() -> None:
         activate()
     except errors.UnfitLock as error:
         sys.exit(str(error))
+
+
+def _is_online() -> bool:
+    """A simulation says so for an app that downloads a data set. The environment cannot be its cache then."""
+    return os.environ.get(OFFLINE_VARIABLE) == "0"
 
 
 def _is_imported(entry: pathlib.Path) -> bool:
@@ -105,6 +111,12 @@ def link_files(app: pathlib.Path) -> None:
         return
     for packages in (directory / PREFIX).glob(str(site_packages("*"))):
         _refuse_replaced_modules(app, packages)
+    # `from_pretrained` looks for a directory of the model's name first.
+    for snapshot in (directory / MODELS).glob("models--*/snapshots/*") if _is_online() else ():
+        link = app.joinpath(*snapshot.parents[1].name.split("--")[1:])
+        link.parent.mkdir(exist_ok=True)
+        if not os.path.lexists(link):
+            link.symlink_to(snapshot)
     for parent, _, names in os.walk(directory / FILES):
         for name in names:
             file = pathlib.Path(parent, name)

@@ -4,6 +4,11 @@ The lock is the file `pylock.toml` (PEP 751) in the app. It is packed like any o
 covers every byte that it lists. Files and models are in its table `[tool.hanse]`. A lock names no index and
 no path of a machine, so the digest does not depend on a mirror.
 
+An *edition* has the packages for one Python, with or without the libraries for GPUs. The first is in
+`packages`, where other tools and older releases read it. Each other is a *variant* in `[tool.hanse]`, and
+lists how it differs from the last edition for GPUs before it. A data set's files are declared files below its
+name, which is where `load_dataset` looks first.
+
 A *blob* is one wheel or file, stored under its SHA-256. Hubs and edges read locks of all users, so `parse`
 trusts nothing. A `pylock.toml` that another tool wrote is no lock for Hanse: it stays an ordinary file.
 """
@@ -14,7 +19,7 @@ import dataclasses
 import pathlib
 import re
 import tomllib
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import tomli_w
@@ -34,6 +39,7 @@ MAXIMUM_PACKAGES = 500
 MAXIMUM_WHEELS = 4  # of one package
 MAXIMUM_FILES = 2000  # declared files and the files of all models
 MAXIMUM_MODELS = 32
+MAXIMUM_VARIANTS = 11
 MAXIMUM_BLOB_BYTES = 32 * 10**9
 MAXIMUM_TOTAL_BYTES = 128 * 10**9
 
@@ -83,8 +89,21 @@ class Model:
 
 
 @dataclasses.dataclass(frozen=True)
+class Edition:
+    """is_for_cpus: it lacks what only a GPU needs, and follows an edition of its Python that has all."""
+
+    python: str
+    machines: tuple[str, ...]
+    packages: tuple[Package, ...]
+    is_for_cpus: bool = False
+
+
+@dataclasses.dataclass(frozen=True)
 class Lock:
-    """python: as `3.11`. inputs: a hash of what `pyproject.toml` asked for; it shows a stale lock."""
+    """python: as `3.11`. inputs: a hash of what `pyproject.toml` asked for; it shows a stale lock.
+
+    python, machines, packages: of the first edition. files: also those of the data sets.
+    """
 
     python: str
     machines: tuple[str, ...]
@@ -92,16 +111,58 @@ class Lock:
     files: tuple[Blob, ...] = ()
     models: tuple[Model, ...] = ()
     inputs: str = ""
+    variants: tuple[Edition, ...] = ()
+    datasets: tuple[Model, ...] = ()
+
+    @property
+    def editions(self) -> tuple[Edition, ...]:
+        return (Edition(self.python, self.machines, self.packages), *self.variants)
+
+    def edition(self, python: str, *, has_gpu: bool) -> Edition:
+        """Return the edition for a machine; the first if there is none for its Python."""
+        fitting = [e for e in self.editions if e.python == python and not (has_gpu and e.is_for_cpus)]
+        return fitting[-1] if fitting else self.editions[0]
+
+    @property
+    def pythons(self) -> tuple[str, ...]:
+        return tuple(dict.fromkeys(edition.python for edition in self.editions))
+
+    @property
+    def every_package(self) -> tuple[Package, ...]:
+        """Each version that some machine may get, with its wheels of all editions. Owners see these."""
+        merged: dict[tuple[str, str], Package] = {}
+        for package in (package for edition in self.editions for package in edition.packages):
+            known = merged.setdefault((package.name, package.version), package)
+            wheels = tuple(dict.fromkeys(known.wheels + package.wheels))
+            merged[package.name, package.version] = dataclasses.replace(known, wheels=wheels)
+        return tuple(merged[key] for key in sorted(merged))
+
+    @property
+    def declared_files(self) -> tuple[Blob, ...]:
+        """The files that come from the app's directory."""
+        prefixes = tuple(f"{dataset.name}/" for dataset in self.datasets)
+        return tuple(file for file in self.files if not file.name.startswith(prefixes))
+
+    def with_datasets(self, datasets: Sequence[Model]) -> Lock:
+        files = (
+            dataclasses.replace(f, name=f"{each.name}/{f.name}") for each in datasets for f in each.files
+        )
+        return dataclasses.replace(self, files=(*self.files, *files), datasets=tuple(datasets))
+
+    @property
+    def data_blobs(self) -> tuple[Blob, ...]:
+        """The blobs that are no wheels. Each hash occurs once."""
+        return distinct([*self.files, *(file for model in self.models for file in model.files)])
 
     @property
     def blobs(self) -> tuple[Blob, ...]:
-        """The wheels for all processors, and all files. Each hash occurs once."""
-        wheels = [wheel for package in self.packages for wheel in package.wheels]
-        return distinct([*wheels, *self.files, *(file for model in self.models for file in model.files)])
+        """The wheels for all machines, and all files. Each hash occurs once."""
+        packages = (package for edition in self.editions for package in edition.packages)
+        return distinct([*(wheel for package in packages for wheel in package.wheels), *self.data_blobs])
 
     @property
     def versions(self) -> dict[str, str]:
-        """The version of each package by its name, or `1.0, 1.1` if the processors have different ones."""
+        """The first edition's versions by name, as `1.0, 1.1` if the processors have different ones."""
         names = sorted({package.name for package in self.packages})
         return {name: ", ".join(p.version for p in self.packages if p.name == name) for name in names}
 
@@ -152,6 +213,12 @@ def dump(lock: Lock) -> bytes:
             dataclasses.asdict(model) | {"files": [_file_table(file) for file in model.files]}
             for model in lock.models
         ]
+    if lock.datasets:
+        own["datasets"] = [
+            {"name": d.name, "revision": d.revision, "commit": d.commit} for d in lock.datasets
+        ]
+    if lock.variants:
+        own["variants"] = list(_variant_tables(lock))
     document = {
         "lock-version": "1.0",
         "created-by": "hanse",
@@ -161,6 +228,20 @@ def dump(lock: Lock) -> bytes:
         "tool": {"hanse": own},
     }
     return f"# `hanse app lock` writes this file. Do not edit it.\n{tomli_w.dumps(document)}".encode()
+
+
+def _variant_tables(lock: Lock) -> Iterator[dict[str, Any]]:
+    earlier = lock.packages
+    for edition in lock.variants:
+        changed = {package.name for package in set(earlier) ^ set(edition.packages)}
+        yield {
+            "requires-python": f"=={edition.python}.*",
+            "environments": [_environment(machine) for machine in edition.machines],
+            "for-cpus": edition.is_for_cpus,
+            "without": sorted(changed & {package.name for package in earlier}),
+            "packages": [_package_table(p, edition.machines) for p in edition.packages if p.name in changed],
+        }
+        earlier = earlier if edition.is_for_cpus else edition.packages
 
 
 def _environment(machine: str) -> str:
@@ -191,20 +272,51 @@ def _lock(document: Mapping[str, Any]) -> Lock:
     own = _table(_table(document, "tool"), "hanse")
     if own.get("format") != FORMAT or document.get("lock-version") != "1.0":
         raise ValueError("another version of Hanse wrote it, in a format that this version does not read")
-    environments = document.get("environments")
+    first, files = _edition(document), _files(own)
+    return Lock(
+        python=first.python,
+        machines=first.machines,
+        packages=first.packages,
+        files=files,
+        models=tuple(_model(row) for row in _rows(own, "models", MAXIMUM_MODELS)),
+        inputs=_text(own, "inputs", re.compile(r"[0-9a-f]{0,64}")),
+        variants=tuple(_variants(own, first.packages)),
+        datasets=tuple(_dataset(_model(row), files) for row in _rows(own, "datasets", MAXIMUM_MODELS)),
+    )
+
+
+def _edition(table: Mapping[str, Any]) -> Edition:
+    environments = table.get("environments")
     machines = tuple(
         m for m in MACHINES if isinstance(environments, list) and _environment(m) in environments
     )
     if not machines:
         raise ValueError(f"its environments name neither {' nor '.join(MACHINES)} on Linux")
-    return Lock(
-        python=_text(document, "requires-python", _PYTHON).removeprefix("==").removesuffix(".*"),
-        machines=machines,
-        packages=tuple(_package(row, machines) for row in _rows(document, "packages", MAXIMUM_PACKAGES)),
-        files=_files(own),
-        models=tuple(_model(row) for row in _rows(own, "models", MAXIMUM_MODELS)),
-        inputs=_text(own, "inputs", re.compile(r"[0-9a-f]{0,64}")),
+    python = _text(table, "requires-python", _PYTHON).removeprefix("==").removesuffix(".*")
+    return Edition(
+        python, machines, tuple(_package(row, machines) for row in _rows(table, "packages", MAXIMUM_PACKAGES))
     )
+
+
+def _variants(own: Mapping[str, Any], earlier: tuple[Package, ...]) -> Iterator[Edition]:
+    for row in _rows(own, "variants", MAXIMUM_VARIANTS):
+        added, without, is_for_cpus = _edition(row), row.get("without"), row.get("for-cpus")
+        if not isinstance(without, list) or not isinstance(is_for_cpus, bool):
+            raise ValueError("a variant lacks the list without, or for-cpus")
+        kept = (package for package in earlier if package.name not in without)
+        packages = tuple(
+            sorted((*kept, *added.packages), key=lambda package: (package.name, package.version))
+        )
+        yield dataclasses.replace(added, packages=packages, is_for_cpus=is_for_cpus)
+        earlier = earlier if is_for_cpus else packages
+
+
+def _dataset(named: Model, files: Sequence[Blob]) -> Model:
+    prefix = f"{named.name}/"
+    own = (
+        dataclasses.replace(f, name=f.name.removeprefix(prefix)) for f in files if f.name.startswith(prefix)
+    )
+    return dataclasses.replace(named, files=tuple(own))
 
 
 def _package(row: Mapping[str, Any], machines: tuple[str, ...]) -> Package:
@@ -261,13 +373,18 @@ def _check_whole(lock: Lock) -> None:
     for file in lock.files:
         if why := hidden_code.why(file.name, is_declared=True):
             raise ValueError(f"its file {bundle.shown(file.name)} {why}")
-    needs = [(package.name, machine) for package in lock.packages for machine in package.machines]
+    editions = lock.editions
+    needs = [
+        (n, p.name, machine) for n, e in enumerate(editions) for p in e.packages for machine in p.machines
+    ]
+    if len({name for _, name, _ in needs}) > MAXIMUM_PACKAGES:
+        raise ValueError(f"it lists more than {MAXIMUM_PACKAGES} packages")
     if len(set(needs)) < len(needs) or len({model.name for model in lock.models}) < len(lock.models):
         raise ValueError("it lists a package or a model twice")
     files = [*lock.files, *(file for model in lock.models for file in model.files)]
     if len(files) > MAXIMUM_FILES:
         raise ValueError(f"it lists more than {MAXIMUM_FILES} files")
-    blobs = [*files, *(wheel for package in lock.packages for wheel in package.wheels)]
+    blobs = [*files, *(wheel for package in lock.every_package for wheel in package.wheels)]
     if len({(blob.sha256, blob.size) for blob in blobs}) > len(lock.blobs):
         raise ValueError("it lists one hash with two sizes")
     if sum(blob.size for blob in blobs) > MAXIMUM_TOTAL_BYTES:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Sequence
 
 from federation.api import app_packages
 from federation.apps import lock as locks
@@ -12,13 +13,18 @@ def of(lock: locks.Lock | None) -> app_packages.Summary | None:
     """Return None if the app brings neither packages nor files."""
     if lock is None or not lock.blobs:
         return None
-    files = dataclasses.replace(lock, packages=()).blobs
+    plain = _of_editions(lock, lock.editions[:1])
+    return dataclasses.replace(_of_editions(lock, lock.editions), without_variants=plain)
+
+
+def _of_editions(lock: locks.Lock, editions: Sequence[locks.Edition]) -> app_packages.Summary:
     wheels = max(
-        sum(_largest_wheel(package) for package in lock.packages if machine in package.machines)
-        for machine in lock.machines
+        sum(_largest_wheel(package) for package in edition.packages if machine in package.machines)
+        for edition in editions
+        for machine in edition.machines
     )
-    names = tuple(sorted({package.name for package in lock.packages}))
-    return app_packages.Summary(names, wheels + sum(file.size for file in files))
+    names = tuple(sorted({package.name for edition in editions for package in edition.packages}))
+    return app_packages.Summary(names, wheels + sum(file.size for file in lock.data_blobs))
 
 
 def _largest_wheel(package: locks.Package) -> int:

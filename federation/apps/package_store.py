@@ -26,7 +26,7 @@ import shutil
 from collections.abc import Collection, Iterator, Sequence
 from typing import BinaryIO
 
-from federation.apps import bundle, errors, installing, layout
+from federation.apps import bundle, errors, fetch_progress, installing, layout
 from federation.apps import contents as app_contents
 from federation.apps import lock as locks
 from federation.system import durable
@@ -133,12 +133,12 @@ class Store:
         if self.has_environment(key) and record.stat().st_mtime < used_at:
             os.utime(record, (used_at, used_at))
 
-    def build(self, contents: app_contents.Contents) -> pathlib.Path:
+    def build(self, contents: app_contents.Contents, fetch: installing.Fetch | None = None) -> pathlib.Path:
         """Return the environment, which is built if it is missing. Raises: InvalidBlob."""
         if (built := self.environment(contents.key)) is not None:
             return built
         directory = self._environments / contents.key
-        installing.build(contents, self._blobs, directory)
+        installing.build(contents, self._blobs, directory, fetch=fetch, show=fetch_progress.show)
         size = sum(
             os.lstat(pathlib.Path(parent, name)).st_size
             for parent, _, names in os.walk(directory)

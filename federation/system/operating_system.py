@@ -73,6 +73,25 @@ def sync(descriptor: int) -> None:
     os.fsync(descriptor)
 
 
+def sync_tree(directory: Path) -> None:
+    """Like `sync` for a directory and all below it, but the drive is flushed only once. Raises: OSError."""
+    if not _is_syncing:
+        return
+    descriptor = os.open(directory, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        syncfs = c_function("syncfs")
+        if syncfs is None or syncfs(descriptor) != 0:
+            for path in directory.rglob("*"):
+                each = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+                try:
+                    os.fsync(each)
+                finally:
+                    os.close(each)
+        sync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
 def sync_data(descriptor: int) -> None:
     """Like `sync`, but the time of the file's last change may be lost. Raises: OSError."""
     if _is_syncing:

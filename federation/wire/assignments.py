@@ -81,6 +81,10 @@ class Assignment:
     creator: str = ""
 
     @property
+    def has_gpu(self) -> bool:
+        return app_packages.asks_for_gpu(self.requests, self.limits)
+
+    @property
     def from_bundle(self) -> bool:
         """Whether the app must be fetched from the hub."""
         return self.client_app is None

@@ -6,21 +6,30 @@ each download is compared with the lock's hash.
 
 from __future__ import annotations
 
+import concurrent.futures
+import dataclasses
+import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 from federation.api import sentences
-from federation.apps import bundle
+from federation.apps import bundle, contents, fetch_progress
 from federation.apps import lock as locks
 from hanse.apps import cache, hugging_face, needs, resolver, source_packages
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 
 PROGRESS_SECONDS = 5.0
+DOWNLOADS_AT_ONCE = 4
 
 
-def fetch(session: Session, app: Path, blobs: Sequence[locks.Blob]) -> Path:
+OnArrival = Callable[[locks.Blob], None]
+
+
+def fetch(
+    session: Session, app: Path, blobs: Sequence[locks.Blob], on_arrival: OnArrival = lambda _: None
+) -> Path:
     """Make sure that the cache has these blobs of the app's lock. Return its directory of blobs.
 
     Code of a package runs only if a wheel that Hanse builds is among the blobs (`resolver.is_built`).
@@ -31,12 +40,15 @@ def fetch(session: Session, app: Path, blobs: Sequence[locks.Blob]) -> Path:
         lock = locks.of_directory(app)
         missing = {blob.sha256: blob for blob in blobs if not cache.has(blob)}
         if missing and lock is not None:
-            for file in (file for file in lock.files if file.sha256 in missing):
+            for file in (file for file in lock.declared_files if file.sha256 in missing):
                 _copy_declared(app, file)
-            for model in lock.models:
-                _fetch_model(session, model, [file for file in model.files if file.sha256 in missing])
+            for kind, listed in ((hugging_face.MODEL, lock.models), (hugging_face.DATASET, lock.datasets)):
+                for repository in listed:
+                    _fetch_files(
+                        session, kind, repository, [f for f in repository.files if f.sha256 in missing]
+                    )
             wheels = [blob for blob in missing.values() if not cache.has(blob)]
-            _fetch_wheels(session, resolver.Resolver(app, needs.read(app)), lock, wheels)
+            _fetch_wheels(session, resolver.Resolver(app, needs.read(app)), lock, wheels, on_arrival)
         return cache.directory("blobs")
 
 
@@ -50,11 +62,11 @@ def _copy_declared(app: Path, file: locks.Blob) -> None:
         ) from error
 
 
-def _fetch_model(session: Session, model: locks.Model, files: Sequence[locks.Blob]) -> None:
+def _fetch_files(session: Session, kind: str, model: locks.Model, files: Sequence[locks.Blob]) -> None:
     if not files:
         return
-    session.note(f"fetching the model {model.name}, {sentences.size(sum(file.size for file in files))}")
-    paths = hugging_face.download(model.name, model.commit, [file.name for file in files])
+    session.note(f"fetching the {kind} {model.name}, {sentences.size(sum(file.size for file in files))}")
+    paths = hugging_face.download(session, kind, model, [file.name for file in files])
     for file, path in zip(files, paths, strict=True):
         try:
             cache.store(file.name, cache.chunks_of(path), file)
@@ -63,29 +75,41 @@ def _fetch_model(session: Session, model: locks.Model, files: Sequence[locks.Blo
 
 
 def _fetch_wheels(
-    session: Session, source: resolver.Resolver, lock: locks.Lock, wheels: Sequence[locks.Blob]
+    session: Session,
+    source: resolver.Resolver,
+    lock: locks.Lock,
+    wheels: Sequence[locks.Blob],
+    on_arrival: OnArrival,
 ) -> None:
     offered: dict[str, resolver.Wheel] = {}
     built = resolver.built_packages(lock)
-    wanted = {package.name for package in lock.packages if set(package.wheels) & set(wheels)}
-    source.from_source.update(built & wanted)
+    source.from_source.update(
+        p.name for p in lock.every_package if p.name in built and set(p.wheels) & set(wheels)
+    )
     if source.from_source:
         session.note(about_building(sorted(source.from_source)))
     without = built - source.from_source
-    for machine in lock.machines:
-        packages = [package for package in lock.packages if machine in package.machines]
-        locked = {wheel.name for package in packages for wheel in package.wheels}
-        if any(wheel.name in locked and wheel.name not in offered for wheel in wheels):
+    # An edition for CPUs comes after the one that it changes, so only its own builds are left for it.
+    for edition, machine in [(each, machine) for each in lock.editions for machine in each.machines]:
+        packages = [package for package in edition.packages if machine in package.machines]
+        target = contents.Target.of_image(machine, edition.python)
+        names = {wheel.name for wheel in wheels if wheel.name not in offered and target.best([wheel.name])}
+        if not (lacking := [p for p in packages if names & {wheel.name for wheel in p.wheels}]):
+            continue
+        of_python = dataclasses.replace(source, python=edition.python)
+        if edition.is_for_cpus:
+            resolved = of_python.find(machine, [f"{package.name}=={package.version}" for package in lacking])
+        else:
             pinned = [(package.name, package.version) for package in packages]
-            also = [pin for pin in pinned if pin[0] not in without] if without else []
-            resolved = source.resolve(machine, pinned=pinned, without=without, also=also)
-            offered |= {wheel.name: wheel for wheel in resolved}
+            also = [f"{name}=={version}" for name, version in pinned if without and name not in without]
+            resolved = of_python.resolve(machine, pinned=pinned, without=without, also=also)
+        offered = {wheel.name: wheel for wheel in resolved} | offered
     if absent := [wheel.name for wheel in wheels if wheel.name not in offered]:
         raise Refused(
             f"the index lacks {sentences.listed(absent, 3)} of the app's lock; name the index that has it in "
             "pyproject.toml, or run `hanse app lock`"
         )
-    download(session, source, [(offered[wheel.name], wheel) for wheel in wheels])
+    download(session, source, [(offered[wheel.name], wheel) for wheel in wheels], on_arrival)
 
 
 def about_building(packages: Sequence[str]) -> str:
@@ -96,28 +120,30 @@ def about_building(packages: Sequence[str]) -> str:
 
 
 def download(
-    session: Session, source: resolver.Resolver, wheels: Sequence[tuple[resolver.Wheel, locks.Blob]]
+    session: Session,
+    source: resolver.Resolver,
+    wheels: Sequence[tuple[resolver.Wheel, locks.Blob]],
+    on_arrival: OnArrival = lambda _: None,
 ) -> None:
     """Store each offered wheel as its blob. Raises: Refused, Failed, OSError."""
     if not wheels:
         return
-    total, done, shown_at = sum(blob.size for _, blob in wheels), 0, time.monotonic()
+    total, has_ended = sum(blob.size for _, blob in wheels), threading.Event()
+    counter = fetch_progress.Counter("fetching the app's packages", 0, total, progress(session))
     session.note(
         f"fetching {sentences.listed([wheel.package for wheel, _ in wheels], 3)}: {sentences.size(total)}"
     )
 
     def counted(chunks: Iterator[bytes]) -> Iterator[bytes]:
-        nonlocal done, shown_at
         for chunk in chunks:
-            done += len(chunk)
-            if time.monotonic() - shown_at >= PROGRESS_SECONDS:
-                shown_at = time.monotonic()
-                session.reporter.progress(f"fetched {sentences.size(done)} of {sentences.size(total)}")
+            if has_ended.is_set():
+                raise concurrent.futures.CancelledError
+            counter.advance(len(chunk))
             yield chunk
 
-    for wheel, blob in wheels:
+    def store(wheel: resolver.Wheel, blob: locks.Blob) -> locks.Blob:
         try:
-            cache.store(blob.name, counted(_chunks(source, wheel)), blob)
+            return cache.store(blob.name, counted(_chunks(source, wheel)), blob)
         except cache.OtherContent as error:
             if wheel.archive:
                 raise Refused(
@@ -125,6 +151,27 @@ def download(
                     "trust the archive, run `hanse app lock`"
                 ) from error
             raise Refused(f"{error}; if you trust the index's new file, run `hanse app lock`") from error
+
+    threads = concurrent.futures.ThreadPoolExecutor(DOWNLOADS_AT_ONCE)
+    try:
+        for stored in concurrent.futures.as_completed([threads.submit(store, *pair) for pair in wheels]):
+            on_arrival(stored.result())
+    finally:
+        has_ended.set()
+        threads.shutdown(cancel_futures=True)
+
+
+def progress(session: Session) -> Callable[[str], None]:
+    """Return a function that shows a line of progress, but not in the first seconds and not too often."""
+    due_at = time.monotonic() + PROGRESS_SECONDS
+
+    def show(text: str) -> None:
+        nonlocal due_at
+        if time.monotonic() >= due_at:
+            due_at = time.monotonic() + PROGRESS_SECONDS
+            session.reporter.progress(text)
+
+    return show
 
 
 def describe(source: resolver.Resolver, wheel: resolver.Wheel) -> locks.Blob:

@@ -21,12 +21,27 @@ from hanse.session.errors import Refused
 from hanse.session.session import Session
 
 _PACKAGES = pydantic.TypeAdapter(tuple[locks.Package, ...])
+_GPU_DEVICES = ("/dev/nvidiactl", "/dev/dxg", "/dev/kfd")  # NVIDIA, WSL, AMD
 
 
 def this_machine() -> locking.Place:
     """Return the packages beside Hanse. Those of an app's environment do not count."""
     path = [entry for entry in sys.path if not Path(entry).is_relative_to(cache.root())]
     return locking.Place("on this machine", contents.installed(path))
+
+
+def for_this_machine(lock: locks.Lock) -> contents.Contents | None:
+    """Return what this machine needs of a lock; None if it cannot use the lock's wheels."""
+    target = contents.Target.here()
+    if contents.fits(lock, target) or not lock.packages:
+        with contextlib.suppress(errors.UnfitLock):  # its glibc is older than that of the images
+            return contents.choose(lock, target, this_machine().packages, has_gpu=_has_gpu())
+    return None
+
+
+def _has_gpu() -> bool:
+    is_hidden = os.environ.get("CUDA_VISIBLE_DEVICES") in ("", "-1")
+    return not is_hidden and any(Path(device).exists() for device in _GPU_DEVICES)
 
 
 @contextlib.contextmanager
@@ -40,12 +55,12 @@ def of_app(session: Session, app: Path | None) -> Iterator[Path | None]:
         yield None
         return
     target, present = contents.Target.here(), this_machine().packages
-    if lock.packages and not contents.fits(lock, target):
+    if (chosen := for_this_machine(lock)) is None:
         source = resolver.Resolver(app, needs.read(app), resolver.built_packages(lock))
         other = _OtherMachine(session, source, lock, target)
         packages, fetch_wheels = contents.lacking(other.packages(), target, present), other.fetch
     else:
-        packages, fetch_wheels = contents.choose(lock, target, present).packages, None
+        packages, fetch_wheels = chosen.packages, None
     whole = contents.Contents(target.python, packages, lock.files, lock.models)
     # Packages and files are cached apart, so that a changed table does not unpack gigabytes again.
     of_packages, of_files = (
@@ -88,15 +103,21 @@ def entered(session: Session, app: Path) -> Iterator[None]:
 def _cached(
     session: Session, key: str, build: Callable[[Path], None]
 ) -> contextlib.AbstractContextManager[Path]:
+    # The scripts of an environment name the Python that has built it.
+    key = hashlib.sha256(f"{key} {sys.prefix}".encode()).hexdigest()
     return cache.environment(key, build, lambda: session.note("another process builds the app's environment"))
 
 
 def _build(session: Session, app: Path, chosen: contents.Contents, directory: Path) -> None:
-    source = blobs.fetch(session, app, chosen.blobs)
-    if chosen.packages:
-        session.note(f"unpacking the app's packages into {cache.root()}; later runs use them again")
+    def fetch(on_arrival: blobs.OnArrival) -> None:
+        blobs.fetch(session, app, chosen.blobs, on_arrival)
+        if chosen.packages:
+            session.note(f"unpacking the app's packages into {cache.root()}; later runs use them again")
+
     try:
-        installing.build(chosen, source, directory)
+        installing.build(
+            chosen, cache.directory("blobs"), directory, fetch=fetch, show=blobs.progress(session)
+        )
     except errors.InvalidBlob as error:
         raise Refused(str(error)) from error
 
@@ -115,8 +136,8 @@ class _OtherMachine:
 
     def packages(self) -> tuple[locks.Package, ...]:
         self.session.note(
-            f"the lock has wheels for Python {self.lock.python} on Linux; this run takes the same versions "
-            f"for {self.target}"
+            f"the lock has wheels for Python {', '.join(self.lock.pythons)} in Hanse's images; "
+            f"this run takes the same versions for {self.target}"
         )
         key = hashlib.sha256(repr((self.lock.packages, str(self.target), self.target.tags[0])).encode())
         with cache.explained():
@@ -142,7 +163,7 @@ class _OtherMachine:
         # A build such as 2.8.0+cpu exists only for some systems.
         pinned = [(package.name, package.version.partition("+")[0]) for package in (*first, *(decided or ()))]
         try:
-            wheels = locking.best_wheels(self.source.resolve(None, pinned=pinned), self.target)
+            wheels = resolver.best_wheels(self.source.resolve(None, pinned=pinned), self.target)
         except resolver.Unresolvable as error:
             raise Refused(
                 f"the app's locked versions have no wheels for {self.target}: {error}; or run Hanse with "

@@ -2,48 +2,82 @@
 
 from __future__ import annotations
 
+import configparser
 import contextlib
-import functools
 import netrc
+import os
 import re
-import subprocess
+import sys
+import tomllib
 import urllib.parse
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 from typing import Any
 
-from federation.system import interpreter
-
-_DEFAULT = "UV_DEFAULT_INDEX"
-_OF_PIP = {"index-url": _DEFAULT, "extra-index-url": "UV_INDEX", "find-links": "UV_FIND_LINKS"}
-_READ_BY_PIP = ("PIP_", "HOME", "XDG_CONFIG_", "LD_LIBRARY_PATH")
-_WITH_URLS = (*_OF_PIP.values(), "UV_INDEX_URL", "UV_EXTRA_INDEX_URL")
+_DEFAULT, _EXTRA = "UV_DEFAULT_INDEX", "UV_INDEX"
+NO_INDEX = "UV_NO_INDEX"
+"""uv has only an option for this, which `resolver` gives."""
+_OF_PIP = {
+    "index-url": (_DEFAULT,),
+    "extra-index-url": (_EXTRA,),
+    "find-links": ("UV_FIND_LINKS",),
+    "no-index": (NO_INDEX,),
+    "trusted-host": ("UV_INSECURE_HOST",),
+    "cert": ("SSL_CERT_FILE",),
+    "client-cert": ("SSL_CLIENT_CERT",),
+    "proxy": ("HTTP_PROXY", "HTTPS_PROXY"),
+}
+_WITH_URLS = (_DEFAULT, _EXTRA, "UV_FIND_LINKS", "UV_INDEX_URL", "UV_EXTRA_INDEX_URL")
 
 
 def variables(inherited: Mapping[str, str], uv_table: Mapping[str, Any] | None = None) -> dict[str, str]:
-    """Return environment variables that pass pip's configured package sources on to uv.
+    """Return environment variables that pass pip's settings on to uv. pip need not be installed.
 
-    uv_table: an app's `[tool.uv]`. Its default index takes precedence over pip's.
+    uv_table: see `uv_settings`. Its default index takes precedence over pip's.
     """
-    table = uv_table or {}
-    has_default = (
-        "UV_INDEX_URL" in inherited or "index-url" in table or any(row.get("default") for row in _rows(table))
-    )
-    of_pip = {}
-    listed = _pip_settings(frozenset(item for item in inherited.items() if item[0].startswith(_READ_BY_PIP)))
-    # pip lists its environment variables first, and they take precedence over its files.
-    for line in reversed(listed.splitlines()):
-        key, _, value = line.partition("=")
-        name = _OF_PIP.get(key.rpartition(".")[2])
-        if name and not (name == _DEFAULT and has_default):
-            separator = "," if name == _OF_PIP["find-links"] else " "
-            of_pip[name] = separator.join(value.strip("'\"").replace("\\n", " ").split())
+    table, of_pip = uv_table or {}, dict[str, str]()
+    for key, value in _pip_settings(inherited).items():
+        is_list = key in ("extra-index-url", "find-links", "trusted-host")
+        text = ("," if key == "find-links" else " ").join(value.split()) if is_list else value.strip()
+        of_pip |= {name: os.path.expanduser(text) for name in _OF_PIP.get(key, ()) if text}  # noqa: PTH111
+    if "UV_INDEX_URL" in inherited or "index-url" in table or any(row.get("default") for row in _rows(table)):
+        of_pip.pop(_DEFAULT, None)
+    # pip takes the best version of all indexes. For uv's own indexes, that would allow dependency confusion.
+    has_own = inherited.get(_EXTRA) or any(not row.get("explicit") for row in _rows(table))
+    if _EXTRA in of_pip and not has_own and not {"index-strategy", "extra-index-url"} & set(table):
+        of_pip["UV_INDEX_STRATEGY"] = "unsafe-best-match"
     return {**of_pip, **inherited}
 
 
-@functools.cache
-def _pip_settings(environment: frozenset[tuple[str, str]]) -> str:
-    command = interpreter.command("pip", "config", "list")
-    return subprocess.run(command, env=dict(environment), capture_output=True, text=True).stdout
+def _pip_settings(environment: Mapping[str, str]) -> dict[str, str]:
+    """Source: pip's documentation, Configuration. Later files and then the variables take precedence."""
+    home, chosen = Path(environment.get("HOME") or Path.home()), environment.get("PIP_CONFIG_FILE", "")
+    on_mac = Path("Library/Application Support/pip")
+    shared = [Path(place, "pip") for place in environment.get("XDG_CONFIG_DIRS", "/etc/xdg").split(":")]
+    of_user = [home / ".pip", _user_settings(environment) / "pip", home / on_mac]
+    places = [*shared, Path("/etc"), "/" / on_mac, *(() if Path(chosen).is_file() else of_user)]
+    parser = configparser.RawConfigParser(strict=False)
+    files = [*(place / "pip.conf" for place in (*places, Path(sys.prefix))), Path(chosen)]
+    for file in () if chosen == os.devnull else files:
+        with contextlib.suppress(configparser.Error, UnicodeError):  # pip itself reports that
+            parser.read(file, encoding="utf-8-sig")
+    settings = [item for name in ("global", "install") if name in parser for item in parser.items(name)]
+    settings += [(name[4:], value) for name, value in environment.items() if name.startswith("PIP_")]
+    return {name.lower().replace("_", "-"): value for name, value in settings}
+
+
+def _user_settings(environment: Mapping[str, str]) -> Path:
+    return Path(environment.get("XDG_CONFIG_HOME") or Path(environment.get("HOME") or Path.home(), ".config"))
+
+
+def uv_settings(app: Path, table: Mapping[str, Any], environment: Mapping[str, str]) -> dict[str, Any]:
+    """Return an app's `[tool.uv]`, with the settings in the `uv.toml` of app, user and system."""
+    settings = dict(table)
+    for directory in (app, _user_settings(environment) / "uv", Path("/etc/uv")):
+        with contextlib.suppress(OSError, ValueError):  # uv itself reports that
+            more = tomllib.loads((directory / "uv.toml").read_text(encoding="utf-8-sig"))
+            settings = more | settings | {"index": [*_rows(settings), *_rows(more)]}
+    return settings
 
 
 def login(url: str, environment: Mapping[str, str], uv_table: Mapping[str, Any]) -> tuple[str, str] | None:
@@ -62,6 +96,7 @@ def _logins(
     environment: Mapping[str, str], uv_table: Mapping[str, Any]
 ) -> Iterator[tuple[urllib.parse.SplitResult, str, str]]:
     indexes = [(str(row.get("name", "")), str(row.get("url", ""))) for row in _rows(uv_table)]
+    indexes.append(("", str(uv_table.get("index-url", ""))))
     for variable in _WITH_URLS:
         indexes += re.findall(r"(?:([\w.-]+)=)?(https?://[^\s,]+)", environment.get(variable, ""))
     for name, url in indexes:

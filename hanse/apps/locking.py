@@ -7,25 +7,32 @@ keeps its digest.
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
 import hashlib
 import os
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from federation.api import sentences
 from federation.apps import bundle, contents, errors
 from federation.apps import lock as locks
 from federation.system import durable
-from hanse.apps import blobs, cache, hugging_face, needs, resolver, signature_files, stock_images
+from hanse.apps import (
+    cache,
+    cpu_builds,
+    editions,
+    hugging_face,
+    needs,
+    public_data,
+    resolver,
+    signature_files,
+    stock_images,
+)
 from hanse.session.errors import Error, Refused
 from hanse.session.session import Session
 
 AUTOMATIC = "HANSE_AUTO_LOCK"
 """With the value 0, only `hanse app lock` writes a lock."""
-
-_GPU_PACKAGES = ("nvidia-", "cuda-", "triton")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -65,6 +72,8 @@ def ensure(
         cause = staleness(lock, asked, app)
     elif files or asked.models:
         cause = "the app declares files or models"
+    elif asked.datasets:
+        cause = "the app declares data sets"
     elif place is not None and absent:
         cause = f"{sentences.listed(absent)} {'is' if len(absent) == 1 else 'are'} missing {place.name}"
     else:
@@ -86,6 +95,7 @@ def ensure(
             lock is not None
             or files
             or asked.models
+            or asked.datasets
             or (is_strict and isinstance(error, resolver.Unresolvable))
         ):
             raise
@@ -107,7 +117,7 @@ def staleness(lock: locks.Lock, asked: needs.Needs, app: Path) -> str:
     """Return why a lock does not fit its app; empty if it does. Raises: AppError, Refused."""
     if lock.inputs != asked.digest:
         return "the app's dependencies or models have changed since it was locked"
-    changed = sorted({file.name for file in set(lock.files) ^ set(_files(app))})
+    changed = sorted({file.name for file in set(lock.declared_files) ^ set(_files(app))})
     if changed:
         names = sentences.listed([bundle.shown(name) for name in changed], 3)
         return f"{names} {'has' if len(changed) == 1 else 'have'} changed since the app was locked"
@@ -147,17 +157,24 @@ def _write(
         files = tuple(_files(app))
     except errors.InvalidProject as error:
         try:  # the user shall not learn of the next problem only after mending this one
-            _packages(session, resolver.Resolver(app, asked), earlier)
+            editions.resolve(session, resolver.Resolver(app, asked), earlier)
         except resolver.Unresolvable as further:
             raise resolver.Unresolvable(str(error), *further.problems) from error
         raise
     with cache.explained():
         if earlier is not None and earlier.inputs == asked.digest and not renews:
-            lock = dataclasses.replace(earlier, files=files)
+            of_datasets = tuple(file for file in earlier.files if file not in earlier.declared_files)
+            lock = dataclasses.replace(earlier, files=files + of_datasets)
         else:
-            machines, packages = _packages(session, resolver.Resolver(app, asked), earlier)
-            models = tuple(_model(session, model, earlier) for model in asked.models)
-            lock = locks.Lock(contents.IMAGE_PYTHON, machines, packages, files, models, asked.digest)
+            first, *variants = editions.resolve(session, resolver.Resolver(app, asked), earlier)
+            if taken := [
+                d.name for d in asked.datasets if any(f.name.startswith(f"{d.name}/") for f in files)
+            ]:
+                raise Refused(f"the data set {taken[0]} needs the app's directory of that name; rename it")
+            models, datasets = hugging_face.lock_all(session, asked, earlier)
+            lock = locks.Lock(
+                first.python, first.machines, first.packages, files, models, asked.digest, tuple(variants)
+            ).with_datasets(datasets)
         data = locks.dump(lock)
         locks.parse(data)  # no hub would accept a lock above its limits
         durable.replace(app / locks.FILE, data)
@@ -167,30 +184,33 @@ def _write(
 def summary(lock: locks.Lock) -> str:
     """Return what a lock holds, and how much of it travels to an edge with Hanse's plain image."""
     target = contents.Target.of_image(lock.machines[0], lock.python)
-    travelling = contents.choose(lock, target, stock_images.packages())
+    plain, with_gpu = (
+        contents.choose(lock, target, stock_images.packages(), has_gpu=has_gpu) for has_gpu in (False, True)
+    )
     counts = {
         "package": len({package.name for package in lock.packages}),
-        "file": len(lock.files),
+        "file": len(lock.declared_files),
         "model": len(lock.models),
+        "data set": len(lock.datasets),
     }
     parts = [f"{count} {noun}{'' if count == 1 else 's'}" for noun, count in counts.items() if count]
-    size = sentences.size(travelling.size)
+    size = sentences.size(plain.size)
     text = f"locked {', '.join(parts) or 'no packages'}; {size} beyond Hanse's plain image"
-    of_gpus = sum(
-        package.wheels[0].size for package in travelling.packages if package.name.startswith(_GPU_PACKAGES)
+    return text + (
+        f", and {sentences.size(with_gpu.size)} for a client with a GPU" if with_gpu != plain else ""
     )
-    if of_gpus:
-        text += (
-            f", of which {sentences.size(of_gpus)} serve only GPUs (without a GPU, depend on xgboost-cpu, or "
-            "take torch from its index for CPUs)"
-        )
-    return text
+
+
+def remarks(lock: locks.Lock, app: Path) -> list[str]:
+    """Return what edges get although they may not need it. Raises: AppError."""
+    return list(filter(None, [*public_data.about_declared(lock), cpu_builds.advice(lock, needs.read(app))]))
 
 
 def document(lock: locks.Lock) -> dict[str, object]:
     """Return a lock for programs."""
     return {
         "python": lock.python,
+        "pythons": list(lock.pythons),
         "machines": list(lock.machines),
         "packages": [
             {"name": package.name, "version": package.version, "machines": list(package.machines)}
@@ -198,6 +218,7 @@ def document(lock: locks.Lock) -> dict[str, object]:
         ],
         "files": [{"path": file.name, "sha256": file.sha256, "bytes": file.size} for file in lock.files],
         "models": [{"name": model.name, "commit": model.commit} for model in lock.models],
+        "datasets": [{"name": dataset.name, "commit": dataset.commit} for dataset in lock.datasets],
     }
 
 
@@ -206,116 +227,3 @@ def _files(app: Path) -> Iterator[locks.Blob]:
     for name, path in bundle.declared_files(app, must_match=True).items():
         with cache.explained(), path.open("rb") as stream:
             yield locks.Blob(name, hashlib.file_digest(stream, "sha256").hexdigest(), stream.tell())
-
-
-def _packages(
-    session: Session, source: resolver.Resolver, earlier: locks.Lock | None
-) -> tuple[tuple[str, ...], tuple[locks.Package, ...]]:
-    """Return the processors for which the app has wheels, and its packages."""
-    if others := needs.other_versions(source.needs.provided, stock_images.packages()):
-        session.note(f"an app cannot replace Flower, so it gets {', '.join(others)}")
-    if not source.needs.requirements:
-        return locks.MACHINES, ()
-    preferred = [
-        source.needs.uv_versions,
-        [(package.name, package.version) for package in (earlier.packages if earlier else ())],
-        list(stock_images.packages(*stock_images.PARTS).items()),
-    ]
-    chosen, failures = _for_each_machine(source, preferred)
-    building = dataclasses.replace(source, on_source=lambda name: session.note(blobs.about_building([name])))
-    if not chosen:  # a package with wheels for only one processor is not pure Python, and is never built
-        with contextlib.suppress(resolver.Unresolvable):
-            building.resolve(locks.MACHINES[0], preferred=_first_of_each(preferred))
-        if source.from_source:  # both resolvers share it
-            chosen, failures = _for_each_machine(source, preferred)
-    for machine, failure in failures.items():
-        if not chosen:
-            raise building.causes(machine, failure)
-        session.note(f"the app is not locked for {machine}, so it cannot run on such machines: {failure}")
-    packages = _merged(source, chosen)
-    of_uv = source.needs.uv_versions
-    if moved := [
-        f"{p.name} {p.version}"
-        for p in packages
-        if p.name in dict(of_uv) and (p.name, p.version) not in of_uv
-    ]:
-        session.note(
-            f"the lock has {sentences.listed(moved)}, because the versions in {needs.UV_LOCK} do not fit "
-            "Hanse, its images or pyproject.toml"
-        )
-    return tuple(chosen), packages
-
-
-def _for_each_machine(
-    source: resolver.Resolver, preferences: Sequence[Sequence[tuple[str, str]]]
-) -> tuple[dict[str, list[resolver.Wheel]], dict[str, resolver.Unresolvable]]:
-    """Return the wheels of each processor that has all, and why the others have not."""
-    preferred = list(preferences)
-    chosen: dict[str, list[resolver.Wheel]] = {}
-    failures: dict[str, resolver.Unresolvable] = {}
-    for machine in locks.MACHINES:
-        try:
-            offered = source.resolve(machine, preferred=_first_of_each(preferred))
-            chosen[machine] = best_wheels(offered, contents.Target.of_image(machine))
-        except resolver.Unresolvable as error:
-            failures[machine] = error
-        else:
-            preferred.insert(1, [(wheel.package, wheel.version) for wheel in chosen[machine]])
-    return chosen, failures
-
-
-def _first_of_each(preferences: Sequence[Sequence[tuple[str, str]]]) -> list[tuple[str, str]]:
-    """Return each package's versions from the first list that has it."""
-    versions: list[tuple[str, str]] = []
-    for preference in preferences:
-        decided = dict(versions)
-        versions += [(name, version) for name, version in preference if name not in decided]
-    return versions
-
-
-def best_wheels(offered: Sequence[resolver.Wheel], target: contents.Target) -> list[resolver.Wheel]:
-    """Return one wheel of each package. Raises: Unresolvable."""
-    chosen = []
-    for package in sorted({wheel.package for wheel in offered}):
-        wheels = {wheel.name: wheel for wheel in offered if wheel.package == package}
-        if (best := target.best(wheels)) is None:
-            raise resolver.Unresolvable(f"{package} has no wheel for {target}")
-        chosen.append(wheels[best])
-    return chosen
-
-
-def _merged(
-    source: resolver.Resolver, chosen: Mapping[str, Sequence[resolver.Wheel]]
-) -> tuple[locks.Package, ...]:
-    by_version: dict[tuple[str, str], dict[str, resolver.Wheel]] = {}
-    for machine, wheels in chosen.items():
-        for wheel in wheels:
-            by_version.setdefault((wheel.package, wheel.version), {})[machine] = wheel
-    return tuple(
-        locks.Package(
-            name,
-            version,
-            tuple(by_machine),
-            tuple(sorted(blobs.describe(source, wheel) for wheel in set(by_machine.values()))),
-        )
-        for (name, version), by_machine in sorted(by_version.items())
-    )
-
-
-def _model(session: Session, model: needs.Model, earlier: locks.Lock | None) -> locks.Model:
-    locked = {(known.name, known.revision): known for known in (earlier.models if earlier else ())}
-    known = locked.get((model.name, model.revision))
-    commit, listed = hugging_face.list_files(model.name, known.commit if known else model.revision)
-    names = hugging_face.choose(listed, model.files)
-    if not names:
-        raise Refused(
-            f"the files of the model {model.name} in pyproject.toml match none of {sentences.listed(listed)}"
-        )
-    if known is not None and names == [file.name for file in known.files]:
-        return known
-    left_out = [name for name in listed if name not in names and not name.startswith(".")]
-    without = f", without {sentences.listed(left_out, 3)} (`files` chooses others)" if left_out else ""
-    session.note(f"fetching the model {model.name}{without}")
-    paths = hugging_face.download(model.name, commit, names)
-    files = (cache.store(name, cache.chunks_of(path)) for name, path in zip(names, paths, strict=True))
-    return locks.Model(model.name, model.revision, commit, tuple(files))

@@ -5,6 +5,8 @@
 
     [tool.hanse]
     models = ["org/name", {name = "org/other", revision = "v2", files = ["*.json", "*.safetensors"]}]
+    datasets = ["org/pictures"]
+    cpu-index = "https://download.pytorch.org/whl/cpu"
 
 `bundle.declared_files` reads the files.
 """
@@ -24,13 +26,15 @@ from packaging.utils import canonicalize_name
 
 from federation.apps import bundle, config, errors
 from federation.apps import lock as locks
+from hanse.apps import stock_images
 
 UV_LOCK = "uv.lock"
+CPU_INDEX = "cpu-index"
 
 
 @dataclasses.dataclass(frozen=True)
 class Model:
-    """files: patterns for the files of the repository; empty for Hanse's own choice."""
+    """A model or a data set. files: patterns for its files; empty for Hanse's own choice."""
 
     name: str
     revision: str = "main"
@@ -43,6 +47,8 @@ class Needs:
 
     provided: the dependencies on Flower and Hanse. uv: the table `[tool.uv]`.
     uv_versions: the names and versions in the app's `uv.lock`.
+    of_extras: those of the requirements that an extra of Flower or Hanse brings, such as `flwr[dp]`.
+    cpu_index: the URL of an index with PyTorch's builds for machines without a GPU.
     """
 
     requirements: tuple[Requirement, ...]
@@ -50,12 +56,17 @@ class Needs:
     models: tuple[Model, ...]
     uv: Mapping[str, Any]
     uv_versions: tuple[tuple[str, str], ...]
+    of_extras: tuple[Requirement, ...] = ()
+    datasets: tuple[Model, ...] = ()
+    cpu_index: str = ""
 
     @property
     def digest(self) -> str:
         """A hash of everything but the declared files, for `Lock.inputs`."""
         models = [dataclasses.astuple(model) for model in self.models]
         described = [sorted(map(str, self.requirements)), models, self.uv, self.uv_versions]
+        if self.datasets or self.cpu_index:  # the locks of other apps stay valid
+            described += [[dataclasses.astuple(dataset) for dataset in self.datasets], self.cpu_index]
         return hashlib.sha256(json.dumps(described, sort_keys=True, default=str).encode()).hexdigest()
 
     def absent(self, present: Mapping[str, str], markers: Mapping[str, str] | None = None) -> list[str]:
@@ -92,17 +103,28 @@ def read(app: Path) -> Needs:
     dependencies = [_requirement(text, file) for text in config.load(app, needs_component=False).dependencies]
     tool = config.read_project(file).get("tool", {})
     own, uv = (table if isinstance(table := tool.get(name), dict) else {} for name in ("hanse", "uv"))
-    declared = own.get("models", [])
-    if not isinstance(declared, list) or len(declared) > locks.MAXIMUM_MODELS:
-        raise errors.InvalidProject(
-            f"models in [tool.hanse] of {file} must be a list of at most {locks.MAXIMUM_MODELS} models"
-        )
+    provided = tuple(needed for needed in dependencies if needed.name in locks.NEVER_LOCKED)
+    of_extras = tuple(
+        needed
+        for package in provided
+        for extra in sorted(package.extras - {"simulation"})  # Hanse takes the place of Flower's engine
+        for needed in stock_images.requirements(package.name, extra)
+        if needed not in stock_images.requirements(package.name) and needed.name not in locks.NEVER_LOCKED
+    )
+    cpu_index = own.get(CPU_INDEX, "")
+    if not isinstance(cpu_index, str) or not cpu_index.startswith(
+        ("http://", "https://") if cpu_index else ""
+    ):
+        raise errors.InvalidProject(f"{CPU_INDEX} in [tool.hanse] of {file} must be the URL of an index")
     return Needs(
-        requirements=tuple(needed for needed in dependencies if needed.name not in locks.NEVER_LOCKED),
-        provided=tuple(needed for needed in dependencies if needed.name in locks.NEVER_LOCKED),
-        models=tuple(_model(entry, file) for entry in declared),
+        requirements=(*(needed for needed in dependencies if needed not in provided), *of_extras),
+        provided=provided,
+        models=_repositories(own, "models", file),
         uv=uv,
         uv_versions=_uv_versions(app / UV_LOCK),
+        of_extras=of_extras,
+        datasets=_repositories(own, "datasets", file),
+        cpu_index=cpu_index,
     )
 
 
@@ -121,7 +143,16 @@ def _requirement(text: str, file: Path) -> Requirement:
     return requirement
 
 
-def _model(entry: object, file: Path) -> Model:
+def _repositories(own: Mapping[str, Any], key: str, file: Path) -> tuple[Model, ...]:
+    declared = own.get(key, [])
+    if not isinstance(declared, list) or len(declared) > locks.MAXIMUM_MODELS:
+        raise errors.InvalidProject(
+            f"{key} in [tool.hanse] of {file} must be a list of at most {locks.MAXIMUM_MODELS} {key}"
+        )
+    return tuple(_repository(entry, key, file) for entry in declared)
+
+
+def _repository(entry: object, key: str, file: Path) -> Model:
     table = entry if isinstance(entry, dict) else {"name": entry}
     match {"revision": "main", "files": [], **table}:
         case {"name": str(name), "revision": str(revision), "files": list(files), **unknown} if not unknown:
@@ -129,7 +160,7 @@ def _model(entry: object, file: Path) -> Model:
             if has_patterns and locks.MODEL_NAME.fullmatch(name) and not bundle.why_unsafe(revision):
                 return Model(name, revision, tuple(files))
     raise errors.InvalidProject(
-        f"models in [tool.hanse] of {file} has {bundle.shown(repr(entry))}; write a name of Hugging Face, "
+        f"{key} in [tool.hanse] of {file} has {bundle.shown(repr(entry))}; write a name of Hugging Face, "
         'as in "org/name" or {name = "org/name", revision = "main", files = ["*.json"]}'
     )
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import functools
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -17,6 +18,7 @@ from federation.apps import lock as locks
 from federation.kube import client
 from federation.models.training_view import KIND
 from hanse.apps import locking, on_clusters, readiness, server_data, signature_files, stock_images
+from hanse.session import suggestions
 from hanse.session.errors import Error, Refused
 from hanse.session.session import Session
 
@@ -162,6 +164,7 @@ def training_names(objects: Sequence[client.Object]) -> list[str]:
 
 def read_manifest(place: Path, settings: Sequence[str]) -> list[meta.Resource | api_manifests.ConfigMap]:
     """Return the resources of a manifest that has a training, changed by `--set`. Raises: ManifestError."""
+    refuse_bare_app(place)
     resources = api_manifests.load_file(_file(place))
     if not any(isinstance(resource, FederatedTraining) for resource in resources):
         raise Refused(f"{_file(place)}: there is no {KIND} in it")
@@ -169,6 +172,12 @@ def read_manifest(place: Path, settings: Sequence[str]) -> list[meta.Resource | 
         overrides.apply(resource, settings) if isinstance(resource, FederatedTraining) else resource
         for resource in resources
     ]
+
+
+def refuse_bare_app(place: Path) -> None:
+    if (place / bundle.PROJECT_FILE).is_file() and not api_manifests.manifest_files(place):
+        new_command = suggestions.command("new", "DIR", "--app", shlex.quote(str(place)))
+        raise Refused(f"{place} is a Flower app without a training; `{new_command}` writes one for it")
 
 
 def _file(place: Path) -> Path:

@@ -19,7 +19,7 @@ from packaging.utils import canonicalize_name
 from federation.api import sentences
 from federation.apps import bundle, config
 from federation.apps import lock as locks
-from hanse.apps import locking, on_clusters, resolver, stock_images
+from hanse.apps import locking, on_clusters, public_data, resolver, stock_images
 from hanse.session.errors import Error, Refused
 from hanse.session.session import Session
 
@@ -48,6 +48,8 @@ def check(session: Session, app: Path, spec: Mapping[str, Any], *, is_pinned: bo
     """Lock the app of a training if that is needed, and report all that is missing. Raises: NotReady."""
     problems: list[str] = []
     place = place_of(spec)
+    for note in public_data.notes(app):
+        session.note(note)
     try:
         locking.ensure(session, app, place, is_pinned=is_pinned, is_strict=True)
     except resolver.Unresolvable as error:
@@ -60,6 +62,7 @@ def check(session: Session, app: Path, spec: Mapping[str, Any], *, is_pinned: bo
         warnings = [
             *_unpacked_files(packed, files, spec),
             *(_undeclared_imports(app, files, lock) if place else ()),
+            *(locking.remarks(lock, app) if lock else ()),
         ]
         for warning in warnings:
             session.note(warning)

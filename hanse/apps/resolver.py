@@ -16,11 +16,12 @@ import sys
 import tomllib
 import urllib.parse
 import urllib.request
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import tomli_w
+from packaging.specifiers import SpecifierSet
 
 from federation.api import sentences
 from federation.apps import config, contents
@@ -43,7 +44,12 @@ Versions = Iterable[tuple[str, str]]
 
 
 class Unresolvable(Refused):
-    """No wheels satisfy the app's dependencies. problems: one sentence for each cause."""
+    """No wheels satisfy the app's dependencies. problems: one sentence for each cause.
+
+    without_wheel: the package that has only source archives, if that is the cause.
+    """
+
+    without_wheel = ""
 
     def __init__(self, *problems: str) -> None:
         super().__init__("; ".join(problems))
@@ -76,6 +82,17 @@ def built_packages(lock: locks.Lock) -> set[str]:
     return {package.name for package in lock.packages if any(map(is_built, package.wheels))}
 
 
+def best_wheels(offered: Sequence[Wheel], *targets: contents.Target) -> list[Wheel]:
+    """Return one wheel of each package, for the first target that has one. Raises: Unresolvable."""
+    chosen = []
+    for package in sorted({wheel.package for wheel in offered}):
+        wheels = {wheel.name: wheel for wheel in offered if wheel.package == package}
+        if (best := next(filter(None, (target.best(wheels) for target in targets)), None)) is None:
+            raise Unresolvable(f"{package} has no wheel for {targets[0]}")
+        chosen.append(wheels[best])
+    return chosen
+
+
 def not_built(package: str, output: str) -> Unresolvable:
     lines = [line for line in output.partition("hint:")[0].splitlines() if line.strip()]
     why = _one_line(lines[-1]) if lines else "uv gave no reason"
@@ -87,20 +104,22 @@ class Resolver:
     """from_source: the packages that are taken as source archives. uv runs their code to read their metadata.
 
     on_source: if given, `resolve` adds each package without a wheel to `from_source`, and tells it here.
+    python: that of the images for which it resolves.
     """
 
     app: Path
     needs: needs.Needs
     from_source: set[str] = dataclasses.field(default_factory=set)
     on_source: Callable[[str], None] | None = None
+    python: str = contents.IMAGE_PYTHON
+
+    @functools.cached_property
+    def uv(self) -> Mapping[str, Any]:
+        return indexes.uv_settings(self.app, self.needs.uv, os.environ)
 
     @functools.cached_property
     def environment(self) -> Mapping[str, str]:
-        return indexes.variables(os.environ, self.needs.uv)
-
-    @functools.cached_property
-    def _ranges(self) -> list[str]:
-        return stock_images.ranges()
+        return indexes.variables(os.environ, self.uv)
 
     def resolve(
         self,
@@ -109,29 +128,56 @@ class Resolver:
         preferred: Versions = (),
         pinned: Versions = (),
         without: Collection[str] = (),
-        also: Versions = (),
+        also: Iterable[str] = (),
+        is_alone: bool = False,
     ) -> list[Wheel]:
         """Return all wheels of the app's packages that may fit a machine.
 
         machine: a processor of the images; None for this machine and its Python.
         preferred: versions to take if they satisfy everything. pinned: versions to take in any case.
-        without: packages to ignore, with what only they need. also: further packages.
+        without: packages to ignore, with what only they need. also: further requirements.
+        is_alone: ignore the app's dependencies.
 
         Raises: Unresolvable; Failed if an index does not answer.
         """
         pins = [f"{name}=={version}" for name, version in pinned]
+        ranges = [f"{needed.name}{needed.specifier}" for _, needed in stock_images.ranges()]
+        lists = {"--constraints": pins or ranges, "--excludes": [*locks.NEVER_LOCKED, *without]}
+        if is_alone:
+            return self._wheels(also, lists, preferred, *self._target(machine))
+        also = [*also, *map(str, self.needs.of_extras)]
+        return self._wheels(also, lists, preferred, config.PROJECT_FILE, *self._target(machine))
+
+    def find(self, machine: str, requirements: Iterable[str]) -> list[Wheel]:
+        """Return the wheels of these packages without their dependencies, also from the app's index for CPUs.
+
+        Raises: Unresolvable, Failed.
+        """
+        index = ("--index", self.needs.cpu_index) if self.needs.cpu_index else ()
+        options = ("--no-deps", *index, "--index-strategy", "unsafe-best-match", *self._target(machine))
+        return self._wheels(requirements, {}, (), *options)
+
+    def for_image(self, machine: str, offered: Sequence[Wheel]) -> list[Wheel]:
+        """Return the wheel of each package that a lock takes. Raises: Unresolvable."""
+        minors = (contents.PORTABLE_GLIBC_MINOR, contents.IMAGE_GLIBC_MINOR)
+        return best_wheels(offered, *(contents.Target.of_image(machine, self.python, n) for n in minors))
+
+    def _target(self, machine: str | None) -> tuple[str, ...]:
+        platform = f"{machine}-manylinux_2_{contents.IMAGE_GLIBC_MINOR}"
+        return () if machine is None else ("--python-version", self.python, "--python-platform", platform)
+
+    def _wheels(
+        self, wanted: Iterable[str], lists: Mapping[str, list[str]], preferred: Versions, *options: str
+    ) -> list[Wheel]:
+        """lists: the lines of the files that options of uv name."""
         with scratch.directory("resolve") as place:
             output = place / locks.FILE
             rows = [{"name": name, "version": version} for name, version in preferred]
             output.write_text(tomli_w.dumps({"lock-version": "1.0", "created-by": "uv", "packages": rows}))
-            (place / "constraints.txt").write_text("\n".join(pins or self._ranges))
-            (place / "excludes.txt").write_text("\n".join([*locks.NEVER_LOCKED, *without]))
-            (place / "also.txt").write_text("\n".join(f"{name}=={version}" for name, version in also))
-            self._compile(
-                str(place / "also.txt"),
-                *("--output-file", str(output), "--constraints", str(place / "constraints.txt")),
-                *("--excludes", str(place / "excludes.txt"), *_target_options(machine)),
-            )
+            for name, lines in {"wanted": wanted, **lists}.items():
+                (place / f"{name}.txt").write_text("\n".join(lines))
+            files = [f"{option}={place / option}.txt" for option in lists]
+            self._compile(str(place / "wanted.txt"), *options, *files, "--output-file", str(output))
             packages = tomllib.loads(output.read_text(encoding="utf-8")).get("packages", [])
             if sources := [row["name"] for row in packages if not self._files(row)]:
                 raise Unresolvable(*(f"{name} is source code and no wheel; {_BUILD_IT}" for name in sources))
@@ -183,7 +229,8 @@ class Resolver:
         _refuse_forced_builds(self.app)
         from_source = sorted(self.from_source)
         done = self.run_uv(
-            *("pip", "compile", config.PROJECT_FILE, *options, "--python", sys.executable),
+            *("pip", "compile", *options, "--python", sys.executable),
+            *(["--no-index"] if self.environment.get(indexes.NO_INDEX, "").lower() in _YES else []),
             *("--only-binary", ":all:", *(f"--no-binary={name}" for name in from_source)),
         )
         if done.returncode == 0:
@@ -197,7 +244,9 @@ class Resolver:
         if (failed := _NOT_BUILT.search(done.stderr)) and failed[1] in from_source:
             raise not_built(failed[1], done.stderr)
         if "No solution found" in done.stderr:
-            raise Unresolvable(_problem(done.stderr))
+            error = Unresolvable(_problem(done.stderr))
+            error.without_wheel = without_wheel[1] if without_wheel else ""
+            raise error
         raise Failed(
             f"uv cannot resolve the app's packages: {_one_line(done.stderr)}; check the network and the "
             "index (UV_DEFAULT_INDEX, pip's index-url, or [[tool.uv.index]] in pyproject.toml)"
@@ -205,6 +254,7 @@ class Resolver:
 
 
 _WITHOUT_WHEEL = re.compile(r"Wheels are required for `([^`]+)`")
+_YES = ("1", "true", "yes", "on")
 _NOT_BUILT = re.compile(r"Failed to (?:download and )?build `([\w.-]+)")
 _BUILD_IT = "build a wheel with `uv build --wheel`, and name its path in [tool.uv.sources]"
 
@@ -242,13 +292,6 @@ def uv_program() -> str:
         raise Refused("the program uv is missing; run `pip install --force-reinstall uv`") from error
 
 
-def _target_options(machine: str | None) -> tuple[str, ...]:
-    if machine is None:
-        return ()
-    platform = f"{machine}-manylinux_2_{contents.IMAGE_GLIBC_MINOR}"
-    return "--python-version", contents.IMAGE_PYTHON, "--python-platform", platform
-
-
 def _problem(output: str) -> str:
     if without_wheel := _WITHOUT_WHEEL.search(output):
         return f"{without_wheel[1]} has no wheel in the allowed versions; {WITHOUT_WHEEL}"
@@ -262,8 +305,14 @@ def _problem(output: str) -> str:
                 "check its name and the index",
             ]
         )
-    advice = "change the versions in pyproject.toml (the ranges of Hanse and Flower count too)"
-    return f"{text[:1].lower()}{text[1:]}; {advice}"
+    for owner, needed in stock_images.ranges():
+        # uv shows a constraint as if the app or its package had asked for it.
+        for match in re.finditer(rf" and ({re.escape(needed.name)}([<>=!~][\w.*<>=!~,]*[\w*]))", text):
+            if SpecifierSet(match[2]) == needed.specifier:
+                text = text.replace(match[0], f" and {owner} needs {match[1]} in the app's process", 1)
+    if "platform tag" in text:
+        text += f"; Hanse's images have Linux with glibc 2.{contents.IMAGE_GLIBC_MINOR}"
+    return f"{text[:1].lower()}{text[1:]}; change the versions in pyproject.toml"
 
 
 def _one_line(output: str) -> str:

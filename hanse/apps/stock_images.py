@@ -19,6 +19,23 @@ from hanse.session import bundled
 PARTS = ("sklearn", "torch", "transformers")
 """What further images add to the plain one. Their names end with these words, as in `client-torch`."""
 
+UNBOUND = {
+    "hanse": {
+        "protobuf",
+        "fsspec",
+        "kopf",
+        "kubernetes",
+        "installer",
+        "arro3-io",
+        "python-calamine",
+        "pyarrow",
+    },
+    "flwr": {"grpcio-health-checking"},
+}
+"""These requirements do not bind an app. Its process does not import them for Hanse or Flower, or uses only
+what older versions have too.
+"""
+
 _PIN = re.compile(r"^([A-Za-z0-9._-]+)==(\S+)(?: ; (.+?))? \\$", re.MULTILINE)
 
 
@@ -45,31 +62,39 @@ def packages(*parts: str) -> Mapping[str, str]:
     }
 
 
-def ranges() -> list[str]:
-    """Return what Hanse, Flower and their dependencies require, such as `protobuf<7`.
+@functools.cache
+def ranges() -> tuple[tuple[str, Requirement], ...]:
+    """Return what Hanse, Flower and their dependencies require in an app's process, and who requires it.
 
     An app shares its process with them, and its packages replace theirs.
     """
-    waiting, visited, constraints = sorted(locks.NEVER_LOCKED), {*image_locks.NOT_IN_IMAGES}, set()
-    while waiting:
-        if (name := waiting.pop()) in visited:
+    waiting, visited, constraints = [("hanse", "Hanse"), ("flwr", "Flower")], set[str](), []
+    for name, root in waiting:
+        if name in visited:
             continue
         visited.add(name)
-        for requirement in _requirements(name):
-            needed = canonicalize_name(requirement.name)
-            waiting.append(needed)
+        owner = root if name in locks.NEVER_LOCKED else f"{root}'s dependency {name}"
+        for requirement in requirements(name):
+            if requirement.name in (*image_locks.NOT_IN_IMAGES, *UNBOUND.get(name, ())):
+                continue
+            waiting.append((requirement.name, root))
             # An exact version belongs to one version of its user, which the app may replace too.
             is_exact = any(
                 clause.operator == "==" and "*" not in clause.version for clause in requirement.specifier
             )
-            if requirement.specifier and not is_exact and needed not in image_locks.NOT_IN_IMAGES:
-                constraints.add(f"{needed}{requirement.specifier}")
-    return sorted(constraints)
+            if requirement.specifier and not is_exact:
+                constraints.append((owner, requirement))
+    return tuple(constraints)
 
 
-def _requirements(name: str) -> list[Requirement]:
+def requirements(name: str, extra: str = "") -> list[Requirement]:
+    """Return what an installed package requires in the images, with normalised names and without markers."""
     try:
-        requirements = map(Requirement, importlib.metadata.requires(name) or ())
+        listed = [Requirement(text) for text in importlib.metadata.requires(name) or ()]
     except importlib.metadata.PackageNotFoundError:
         return []
-    return [needed for needed in requirements if not needed.marker or needed.marker.evaluate(marker_values())]
+    values = marker_values() | {"extra": extra}
+    applying = [needed for needed in listed if not needed.marker or needed.marker.evaluate(values)]
+    for needed in applying:
+        needed.name, needed.marker = canonicalize_name(needed.name), None
+    return applying

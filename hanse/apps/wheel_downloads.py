@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import os
 import ssl
+import urllib.parse
+import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -60,15 +63,30 @@ def chunks(source: resolver.Resolver, wheel: resolver.Wheel) -> Iterator[bytes]:
 
 
 def _client(source: resolver.Resolver, url: str) -> httpx.Client:
+    """Return a client with uv's login, certificates and proxy. uv has no command that saves a wheel."""
+    variables, address = source.environment, urllib.parse.urlsplit(url)
+    insecure = [*variables.get("UV_INSECURE_HOST", "").split(), *source.uv.get("allow-insecure-host", ())]
+    is_unchecked = any(host.split("://")[-1] in (address.hostname, address.netloc) for host in insecure)
+    # httpx reads this process's variables itself. Only pip's proxy is missing there.
+    proxy, exempt = variables.get("HTTPS_PROXY"), urllib.request.proxy_bypass(address.netloc)
+    roots, own = variables.get("SSL_CERT_FILE"), variables.get("SSL_CLIENT_CERT")
     return httpx.Client(
-        auth=indexes.login(url, source.environment, source.needs.uv),
+        auth=indexes.login(url, variables, source.uv),
         headers={"Accept-Encoding": "identity"},
         follow_redirects=True,
         timeout=SILENCE_SECONDS,
-        verify=_trusted_roots(),
+        proxy=None if exempt or proxy == os.environ.get("HTTPS_PROXY") else proxy,
+        verify=_tls(roots, own, is_unchecked=is_unchecked),
     )
 
 
 @functools.cache
-def _trusted_roots() -> ssl.SSLContext:
-    return httpx.create_ssl_context()
+def _tls(roots: str | None, own_certificate: str | None, *, is_unchecked: bool) -> ssl.SSLContext:
+    """Raises: OSError."""
+    context = httpx.create_ssl_context(verify=not is_unchecked)
+    context.load_default_certs()  # as uv does with `system-certs`
+    if roots:
+        context.load_verify_locations(roots)
+    if own_certificate:
+        context.load_cert_chain(own_certificate)
+    return context

@@ -39,7 +39,7 @@ class App:
         if locked is None:
             return []
         return [
-            *(f"{package.name} {package.version}" for package in locked.packages),
+            *(f"{package.name} {package.version}" for package in locked.every_package),
             *(f"file {file.name} ({sentences.size(file.size)})" for file in locked.files),
             *(f"model {model.name} at {model.commit}" for model in locked.models),
         ]

@@ -28,7 +28,7 @@ def of_lock(lock: locks.Lock, blobs: Path) -> dict[str, list[dict[str, Any]]]:
             "bytes": max(wheel.size for wheel in package.wheels),
             "hashes": [f"sha256:{wheel.sha256}" for wheel in package.wheels],
         }
-        for package in lock.packages
+        for package in lock.every_package
     ]
     files = [{"name": file.name, "bytes": file.size} for file in lock.files]
     models = [

@@ -258,7 +258,7 @@ def _brought(session: Session, trial: _Trial, fetches_licences: bool) -> dict[st
     if fetches_licences:
         if trial.directory is None:
             raise Refused("licences are fetched only for an app's directory; name it in spec.app.source.path")
-        wheels = [package.wheels[0] for package in trial.lock.packages]
+        wheels = [package.wheels[0] for package in trial.lock.every_package]
         # To build a wheel runs code, which the owner has not approved yet.
         blobs.fetch(session, trial.directory, [wheel for wheel in wheels if not resolver.is_built(wheel)])
     return package_lists.of_lock(trial.lock, cache.root() / "blobs")

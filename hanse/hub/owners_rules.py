@@ -11,6 +11,7 @@ from typing import Any
 
 from coordinator.hub.planning import snapshot
 from federation.api import cluster, images, meta, sentences
+from federation.apps import contents
 from federation.kube import client
 from hanse.apps import packing
 
@@ -28,6 +29,11 @@ def selected(edge_clusters: Sequence[client.Object], training: packing.Candidate
 def processor_of(edge_cluster: client.Object) -> str:
     """Return the processor of a cluster's clients; empty if its agent cannot install packages."""
     return str(((edge_cluster.get("status") or {}).get("agent") or {}).get("processor", ""))
+
+
+def python_of(edge_cluster: client.Object) -> str:
+    """Return the Python of a cluster's images; empty if its agent reads only a lock's first edition."""
+    return str(((edge_cluster.get("status") or {}).get("agent") or {}).get("python", ""))
 
 
 def warnings(edge_clusters: Sequence[client.Object] | None, training: packing.Candidate) -> Iterator[str]:
@@ -74,8 +80,12 @@ def _why_unable(edge_cluster: client.Object, training: packing.Candidate) -> str
         return ""
     if not processor:
         return "the agent or the hub is too old to deliver packages and files; ask for an upgrade"
-    if lock.packages and processor not in lock.machines:
-        return f"the app's packages are locked for {' and '.join(lock.machines)} only"
+    python = python_of(edge_cluster) or lock.python
+    if lock.packages and not contents.runs_on(lock, contents.Target.of_image(processor, python)):
+        if python not in lock.pythons:
+            return f"its images have Python {python}, and the app is locked for {' and '.join(lock.pythons)}"
+        machines = lock.edition(python, has_gpu=True).machines
+        return f"the app's packages are locked for {' and '.join(machines)} only"
     return ""
 
 

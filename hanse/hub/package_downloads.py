@@ -10,7 +10,7 @@ import contextlib
 from pathlib import Path
 
 from federation.api import sentences
-from federation.apps import contents, layout, package_store
+from federation.apps import layout, package_store
 from federation.apps import lock as locks
 from federation.kube import errors
 from federation.models import stored_models
@@ -51,7 +51,5 @@ def _lacking(app: Path) -> list[locks.Blob]:
     lock = locks.of_bundle(app.read_bytes()) if app.is_file() else None
     if lock is None:
         return []
-    target, needed = contents.Target.here(), contents.blobs_for(lock, ())
-    if contents.fits(lock, target):
-        needed = contents.choose(lock, target, environments.this_machine().packages).blobs
+    needed = chosen.blobs if (chosen := environments.for_this_machine(lock)) else lock.data_blobs
     return [blob for blob in needed if not cache.has(blob)]

@@ -12,7 +12,7 @@ import dataclasses
 import json
 import secrets
 import threading
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 from typing import Any, ParamSpec
 
@@ -45,11 +45,13 @@ async def upload(
     apps: Mapping[str, Path] | None = None,
     *,
     all_processors: bool = False,
+    with_older_agents: Collection[str] = (),
 ) -> None:
     """Upload for each of the trainings, which have been applied. The blobs come from this machine's cache.
 
     apps: the directories of the trainings' apps by NAMESPACE/NAME, for blobs that the cache lacks.
-    all_processors: also the wheels for a processor that neither the hub nor a selected cluster has reported.
+    all_processors: also the wheels for processors, Pythons and GPUs that the training does not need now.
+    with_older_agents: the trainings with an edge that reads only the first edition of a lock.
 
     Raises: Refused, Failed, KubernetesError.
     """
@@ -67,7 +69,14 @@ async def upload(
                 *(name for name in (lock.machines if all_processors else others) if name != of_hub),
                 of_hub,
             ]
-            wanted = contents.blobs_for(lock, machines)
+            # The hub's Python and the wheels without a GPU come last for the same reason.
+            pythons = [
+                *(lock.pythons if all_processors else ()),
+                *reversed(store.get("pythons") or [lock.python]),
+            ]
+            needs_first = all_processors or training.full_name in with_older_agents or "pythons" not in store
+            gpus = contents.gpu_kinds(training.spec, has_older_agent=needs_first)[::-1]
+            wanted = contents.blobs_for(lock, machines, pythons, gpus)
             if (directory := (apps or {}).get(training.full_name)) is not None:
                 await interruptibly(app_blobs.fetch, session, directory, wanted)
             await _upload(session, training, store, wanted, cache.root() / "blobs")

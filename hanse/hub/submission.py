@@ -49,9 +49,19 @@ async def _warn(session: Session, submission: packing.Submission) -> Sequence[cl
 def _fetch(session: Session, training: packing.Candidate, edge_clusters: Sequence[client.Object]) -> None:
     """Bring what the clusters need into this machine's cache, so that a missing wheel stops the command."""
     if training.app is not None and (lock := training.lock) is not None:
-        processors = set(map(owners_rules.processor_of, owners_rules.selected(edge_clusters, training)))
-        machines = processors.intersection(lock.machines) or lock.machines[:1]
-        blobs.fetch(session, training.app, contents.blobs_for(lock, sorted(machines)))
+        selected = owners_rules.selected(edge_clusters, training)
+        machines = (
+            set(map(owners_rules.processor_of, selected)).intersection(lock.machines) or lock.machines[:1]
+        )
+        pythons = sorted(set(map(owners_rules.python_of, selected)) - {""})
+        gpus = contents.gpu_kinds(training.spec, has_older_agent=_has_older_agent(training, edge_clusters))
+        blobs.fetch(session, training.app, contents.blobs_for(lock, sorted(machines), pythons, gpus))
+
+
+def _has_older_agent(training: packing.Candidate, edge_clusters: Sequence[client.Object]) -> bool:
+    """Whether an edge takes the libraries for GPUs in any case. An older hub reports no Python either."""
+    selected = owners_rules.selected(edge_clusters, training)
+    return any(owners_rules.processor_of(each) and not owners_rules.python_of(each) for each in selected)
 
 
 async def send(
@@ -70,7 +80,12 @@ async def send(
         await _apply(session, manifest, dry_run=dry_run)
     if not dry_run:
         apps = {name: training.app for name, training in submission.candidates.items() if training.app}
-        await package_uploads.upload(session, objects, apps, all_processors=all_processors)
+        older = [
+            name for name, each in submission.candidates.items() if _has_older_agent(each, edge_clusters)
+        ]
+        await package_uploads.upload(
+            session, objects, apps, all_processors=all_processors, with_older_agents=older
+        )
 
 
 async def visible_namespaces(session: Session) -> list[str]:

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import os
 import platform
 from collections.abc import Iterator
 from pathlib import Path
 
 from federation.apps import contents
+from federation.apps import environment as app_environment
 from federation.apps import lock as locks
 from federation.apps.errors import AppError
-from hanse.apps import blobs, environments, locking, readiness, stock_images
+from hanse.apps import blobs, environments, locking, public_data, readiness, stock_images
 from hanse.session.errors import SimulationError
 from hanse.session.session import Session
 from hanse.simulation.local import scenario
@@ -29,7 +31,13 @@ def lock(session: Session, plan: scenario.Scenario, *, on_clusters: bool = False
         place = readiness.place_of(spec.manifest()) and locking.Place.of_images(*stock_images.PARTS)
     try:
         locking.ensure(session, app, place, is_pinned=bool(spec.app.digest or spec.signatures))
-        if on_clusters and (locked := locks.of_directory(app)) is not None:
+        locked = locks.of_directory(app)
+        for note in (
+            *(public_data.notes(app) if on_clusters else ()),
+            *(public_data.about_declared(locked) if locked else ()),
+        ):
+            session.note(note)
+        if on_clusters and locked is not None:
             blobs.fetch(session, app, contents.blobs_for(locked, [_LAB_PROCESSOR]))  # for the upload
     except AppError as error:
         raise SimulationError(f"{plan.title}: {error}") from error
@@ -46,5 +54,26 @@ def prepared(
     with (
         scenario.unpacked(plan, place) as plan,
         environments.of_app(session, None if on_clusters else plan.app_directory) as environment,
+        _online_for_data(None if on_clusters else plan.app_directory),
     ):
         yield dataclasses.replace(plan, environment=environment)
+
+
+@contextlib.contextmanager
+def _online_for_data(app: Path | None) -> Iterator[None]:
+    """Declared models turn Hugging Face's libraries offline. That must not keep a data set from the app."""
+    name, locked = app_environment.OFFLINE_VARIABLE, locks.of_directory(app) if app else None
+    if (
+        app is None
+        or locked is None
+        or not locked.models
+        or name in os.environ
+        or not public_data.undeclared(app)
+    ):
+        yield
+        return
+    os.environ[name] = "0"
+    try:
+        yield
+    finally:
+        os.environ.pop(name, None)

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import shlex
 from pathlib import Path
 
 from federation.api import manifests
-from federation.apps import bundle
-from hanse.session import bundled, suggestions
-from hanse.session.errors import Refused
+from hanse.apps import packing
+from hanse.session import bundled
 from hanse.session.session import Session
 from hanse.simulation.local import scenario
 
@@ -23,9 +21,7 @@ def federation(session: Session, place: Path | None) -> Path:
         return bundled.SIMULATIONS / "hospitals"
     if place.is_file() and place == manifests.training_file(place.parent):  # as `hanse apply` accepts it
         return place.parent
-    if (place / bundle.PROJECT_FILE).is_file() and not manifests.manifest_files(place):
-        new_command = suggestions.command("new", "DIR", "--app", shlex.quote(str(place)))
-        raise Refused(f"{place} is a Flower app without a training; `{new_command}` writes one for it")
+    packing.refuse_bare_app(place)
     installed = bundled.SIMULATIONS / place.name
     is_named = place == Path(bundled.SIMULATIONS.name, place.name)
     if is_named and not place.exists() and (installed / manifests.TRAINING_FILE).is_file():

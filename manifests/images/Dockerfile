@@ -12,7 +12,10 @@
 # A release names its base by digest, so that the same source gives the same image:
 #   docker buildx imagetools inspect python:3.11-slim-bookworm --format '{{.Manifest.Digest}}'
 #   docker build --build-arg BASE=python:3.11-slim-bookworm@sha256:… --sbom=true …
-ARG BASE=python:3.11-slim-bookworm
+#
+# For apps whose packages need a newer Python: --build-arg PYTHON=3.12, or 3.13.
+ARG PYTHON=3.11
+ARG BASE=python:${PYTHON}-slim-bookworm
 
 # Packages are installed here and copied from here. Each is checked by its hash.
 FROM ${BASE} AS packages
@@ -56,13 +59,15 @@ RUN python image_locks.py requirements envoy > envoy.txt && \
 
 # Hanse itself. It changes most, so it is the last to be copied.
 FROM packages AS source
+ARG PYTHON
 COPY . /source
 RUN PYTHONPATH=/source:/packages python -B -m hanse.lab.images.source /hanse /out/hanse && \
     python -m compileall -q -j 0 --invalidation-mode unchecked-hash -x _bundled \
-        -s /hanse -p /usr/local/lib/python3.11/site-packages /hanse
+        -s /hanse -p /usr/local/lib/python${PYTHON}/site-packages /hanse
 
 # Python, its packages and nobody to log in. The root file system is read-only in the manifests.
 FROM ${BASE} AS runtime
+ARG PYTHON
 ENV PATH=/usr/local/bin:/usr/bin:/bin \
     HOME=/tmp \
     LANG=C.UTF-8 \
@@ -70,74 +75,76 @@ ENV PATH=/usr/local/bin:/usr/bin:/bin \
     PYTHONUNBUFFERED=1 \
     PYTHONDONTWRITEBYTECODE=1 \
     FLWR_TELEMETRY_ENABLED=0
+# LightGBM's wheels load OpenMP from the system.
+RUN apt-get update && apt-get install -y --no-install-recommends libgomp1 && rm -rf /var/lib/apt/lists/*
 RUN echo 'hanse:x:65532:65532:hanse:/tmp:/sbin/nologin' >> /etc/passwd && \
     echo 'hanse:x:65532:' >> /etc/group
 # The base image has Python's own modules uncompiled. On a read-only root each start would compile them again.
-RUN python -m compileall -q -j 0 --invalidation-mode unchecked-hash -x site-packages /usr/local/lib/python3.11
-COPY --from=packages /packages /usr/local/lib/python3.11/site-packages
+RUN python -m compileall -q -j 0 --invalidation-mode unchecked-hash -x site-packages /usr/local/lib/python${PYTHON}
+COPY --from=packages /packages /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=packages /tools/uv /usr/local/bin/uv
 LABEL org.opencontainers.image.licenses="Apache-2.0"
 WORKDIR /
 USER 65532:65532
 
 FROM runtime AS coordinator
-COPY --from=packages-stores /packages-stores /usr/local/lib/python3.11/site-packages
+COPY --from=packages-stores /packages-stores /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=envoy /out/envoy /usr/local/bin/envoy
-COPY --from=source /hanse /usr/local/lib/python3.11/site-packages
+COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "coordinator"]
 
 FROM runtime AS edge-agent
-COPY --from=packages-stores /packages-stores /usr/local/lib/python3.11/site-packages
-COPY --from=source /hanse /usr/local/lib/python3.11/site-packages
+COPY --from=packages-stores /packages-stores /usr/local/lib/python${PYTHON}/site-packages
+COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent"]
 
 FROM runtime AS client
-COPY --from=source /hanse /usr/local/lib/python3.11/site-packages
+COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent.client"]
 
 FROM runtime AS client-sklearn
-COPY --from=packages-sklearn /packages-sklearn /usr/local/lib/python3.11/site-packages
-COPY --from=source /hanse /usr/local/lib/python3.11/site-packages
+COPY --from=packages-sklearn /packages-sklearn /usr/local/lib/python${PYTHON}/site-packages
+COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent.client"]
 
 FROM runtime AS aggregator-sklearn
-COPY --from=packages-stores /packages-stores /usr/local/lib/python3.11/site-packages
-COPY --from=packages-sklearn /packages-sklearn /usr/local/lib/python3.11/site-packages
-COPY --from=source /hanse /usr/local/lib/python3.11/site-packages
+COPY --from=packages-stores /packages-stores /usr/local/lib/python${PYTHON}/site-packages
+COPY --from=packages-sklearn /packages-sklearn /usr/local/lib/python${PYTHON}/site-packages
+COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "coordinator.aggregator"]
 
 FROM runtime AS client-torch
-COPY --from=packages-torch /packages-torch /usr/local/lib/python3.11/site-packages
-COPY --from=source /hanse /usr/local/lib/python3.11/site-packages
+COPY --from=packages-torch /packages-torch /usr/local/lib/python${PYTHON}/site-packages
+COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent.client"]
 
 FROM runtime AS aggregator-torch
-COPY --from=packages-stores /packages-stores /usr/local/lib/python3.11/site-packages
-COPY --from=packages-torch /packages-torch /usr/local/lib/python3.11/site-packages
-COPY --from=source /hanse /usr/local/lib/python3.11/site-packages
+COPY --from=packages-stores /packages-stores /usr/local/lib/python${PYTHON}/site-packages
+COPY --from=packages-torch /packages-torch /usr/local/lib/python${PYTHON}/site-packages
+COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "coordinator.aggregator"]
 
 # Pretrained models belong into the directory that HF_HUB_CACHE names, unless the app declares them.
 FROM runtime AS client-transformers
 ENV HF_HUB_CACHE=/usr/share/huggingface/hub
-COPY --from=packages-torch /packages-torch /usr/local/lib/python3.11/site-packages
-COPY --from=packages-transformers /packages-transformers /usr/local/lib/python3.11/site-packages
-COPY --from=source /hanse /usr/local/lib/python3.11/site-packages
+COPY --from=packages-torch /packages-torch /usr/local/lib/python${PYTHON}/site-packages
+COPY --from=packages-transformers /packages-transformers /usr/local/lib/python${PYTHON}/site-packages
+COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent.client"]
 
 FROM runtime AS aggregator-transformers
 ENV HF_HUB_CACHE=/usr/share/huggingface/hub
-COPY --from=packages-stores /packages-stores /usr/local/lib/python3.11/site-packages
-COPY --from=packages-torch /packages-torch /usr/local/lib/python3.11/site-packages
-COPY --from=packages-transformers /packages-transformers /usr/local/lib/python3.11/site-packages
-COPY --from=source /hanse /usr/local/lib/python3.11/site-packages
+COPY --from=packages-stores /packages-stores /usr/local/lib/python${PYTHON}/site-packages
+COPY --from=packages-torch /packages-torch /usr/local/lib/python${PYTHON}/site-packages
+COPY --from=packages-transformers /packages-transformers /usr/local/lib/python${PYTHON}/site-packages
+COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "coordinator.aggregator"]

@@ -131,8 +131,8 @@ def test_a_cluster_that_does_not_take_part_gets_nothing(app: App, federation: fa
 
 
 def test_a_lock_for_another_python_is_final(app: App, federation: fakes.Federation) -> None:
-    app.write(dataclasses.replace(app.lock, python="3.9"))
-    with pytest.raises(fetching.NotBuilt, match=r"locked for Python 3\.9") as raised:
+    app.write(dataclasses.replace(app.lock, python="3.99"))
+    with pytest.raises(fetching.NotBuilt, match=r"locked for Python 3\.99") as raised:
         fetching.build(order_of(app, federation, federation.address))
     assert not raised.value.may_retry
 
@@ -209,7 +209,7 @@ def test_a_model_server_gets_an_environment_for_its_image_that_stays_while_its_s
     app.hub.shrink(0, [])
     assert not link.exists() and preparation.main(arguments) == final_report.NO_PACKAGES
     words = (tmp_path / "last-words").read_text()
-    assert words.startswith("the hub lacks") and "`hanse apply`" in words
+    assert words.startswith("the hub lacks") and "`hanse apply --all-wheels`" in words
 
 
 def test_the_environment_of_an_evaluation_does_not_depend_on_the_image(

@@ -132,7 +132,7 @@ def test_training_alone_uses_the_stored_lock(tmp_path: Path, variables: dict[str
     report = running.complete(tmp_path, "report", "run", environment=variables)
 
     assert report.process.returncode == 0, report.diagnostics()
-    assert len(json.loads((tmp_path / "run/alone.json").read_text())["clusters"]) == 2
+    assert len(json.loads((tmp_path / "run/alone.json").read_text())["own"]) == 2
 
 
 @pytest.mark.full

@@ -296,6 +296,11 @@ spec:
                       At most 128 characters. Set by the hub.
                     maxLength: 128
                     type: string
+                  python:
+                    description: python is that of its images, such as 3.11; absent for older agents. At most 256
+                      characters. Set by the hub.
+                    maxLength: 256
+                    type: string
                 required:
                 - version
                 type: object

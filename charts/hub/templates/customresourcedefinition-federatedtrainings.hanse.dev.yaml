@@ -1355,6 +1355,15 @@ spec:
                         maxItems: 8
                         type: array
                         x-kubernetes-list-type: atomic
+                      pythons:
+                        description: pythons are those of the images of the hub and of the selected clusters. At
+                          most 8 items. Set by the hub.
+                        items:
+                          maxLength: 256
+                          type: string
+                        maxItems: 8
+                        type: array
+                        x-kubernetes-list-type: atomic
                     required:
                     - claim
                     - image

@@ -27,6 +27,7 @@ _UPLOAD = "`hanse apply` with the app's directory uploads what is missing"
 
 class Order(pydantic.BaseModel):
     """lock: the app's pylock.toml. processors: for which wheels are fetched, besides this machine's.
+    pythons, gpus: see `contents.blobs_for`.
     needed, limit_bytes: see `Store.make_room`. maximum_bytes: of the wheels that one app may need.
     secrets: see `index_downloads.Indexes`.
     """
@@ -36,6 +37,8 @@ class Order(pydantic.BaseModel):
     store: pathlib.Path
     lock: pathlib.Path
     processors: tuple[str, ...] = ()
+    pythons: tuple[str, ...] = ()
+    gpus: tuple[bool, ...] = (False,)
     needed: tuple[str, ...] | None = None
     limit_bytes: int
     maximum_bytes: int
@@ -54,7 +57,7 @@ def fetch(order: Order) -> None:
     assert lock is not None  # the coordinator has read it
     # The aggregator starts when the wheels for its own processor are there, so these come last.
     machines = [*(name for name in order.processors if name != platform.machine()), platform.machine()]
-    blobs, files = contents.blobs_for(lock, machines), contents.blobs_for(lock, ())
+    blobs, files = contents.blobs_for(lock, machines, order.pythons, order.gpus), lock.data_blobs
     wheels = [blob for blob in blobs if blob not in files]
     if (size := sum(wheel.size for wheel in wheels)) > order.maximum_bytes:
         raise Incomplete(

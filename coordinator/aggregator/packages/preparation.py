@@ -24,29 +24,39 @@ from federation.system import durable, lifeline
 UPLOAD_SECONDS = 15.0
 """How long to wait for the next bytes of an upload. `hanse apply` creates the training first."""
 
-_SERVED_AGAIN = "run `hanse apply` with the app that trained this model, which uploads what is missing"
+_SERVED_AGAIN = "run `hanse apply --all-wheels` with the app that trained this model"
 
 
 def for_aggregator(
-    store: package_store.Store, lock: locks.Lock, image: image_probe.Image, upload_seconds: float
+    store: package_store.Store,
+    lock: locks.Lock,
+    image: image_probe.Image,
+    upload_seconds: float,
+    *,
+    has_gpu: bool = False,
 ) -> pathlib.Path:
     """Return the environment. Raises: UnfitLock, InvalidBlob, OSError."""
-    needed = contents.choose(lock, image.target, image.packages)
+    needed = contents.choose(lock, image.target, image.packages, has_gpu=has_gpu)
     # Edges may lack what this image has. Wheels for other processors are uploaded before these.
-    awaited = locks.distinct([*needed.blobs, *contents.blobs_for(lock, [image.machine])])
+    awaited = locks.distinct([*needed.blobs, *contents.blobs_for(lock, [image.machine], [image.python])])
     _await_upload(store, lock, awaited, upload_seconds)
     return _built(store, needed)
 
 
 def for_model(
-    store: package_store.Store, model: pathlib.Path, image: image_probe.Image, user: str
+    store: package_store.Store,
+    model: pathlib.Path,
+    image: image_probe.Image,
+    user: str,
+    *,
+    has_gpu: bool = False,
 ) -> pathlib.Path:
     """Return the environment, which is empty for a model without a lock. Raises: AppError, OSError."""
     from federation.models import stored_models  # an aggregator does not wait for numpy
 
     app = model / stored_models.APP
     lock = (locks.of_bundle(app.read_bytes()) if app.is_file() else None) or locks.Lock(image.python, ())
-    needed = contents.choose(lock, image.target, image.packages)
+    needed = contents.choose(lock, image.target, image.packages, has_gpu=has_gpu)
     store.pin(user, needed.key)
     if store.environment(needed.key) is None:
         _await_upload(store, lock, needed.blobs, 0.0)
@@ -84,6 +94,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     source.add_argument("--lock", type=pathlib.Path, help="for an aggregator: pylock.toml")
     source.add_argument("--model", type=pathlib.Path, help="for a model server: the model's directory")
     parser.add_argument("--user", default="", help="for a model server: the name of its pin")
+    parser.add_argument("--gpu", action="store_true", help="the pod has a GPU")
     parser.add_argument("--upload-seconds", type=float, default=UPLOAD_SECONDS)
     parser.add_argument("--last-words", type=pathlib.Path, default=pathlib.Path(port.TERMINATION_LOG))
     options = parser.parse_args(arguments)
@@ -109,11 +120,11 @@ def _prepare(options: argparse.Namespace) -> None:
     store = package_store.Store(options.store)
     image = image_probe.Image.here() if options.image is None else image_probe.Image.read(options.image)
     if options.model is not None:
-        built = for_model(store, options.model, image, options.user)
+        built = for_model(store, options.model, image, options.user, has_gpu=options.gpu)
     else:
         lock = locks.parse(options.lock.read_bytes())
         assert lock is not None  # the coordinator has read it
-        built = for_aggregator(store, lock, image, options.upload_seconds)
+        built = for_aggregator(store, lock, image, options.upload_seconds, has_gpu=options.gpu)
     options.link.unlink(missing_ok=True)
     options.link.symlink_to(built)
 

@@ -153,7 +153,7 @@ class Cluster:
     cannot_mask, cannot_verify: its last agent had no secure aggregation, or no attestation.
     cannot_install: its last agent did not install the packages of apps.
     lacks_ca: the hub has replaced its CA, and the owner has not confirmed the new one.
-    processor: that of its clients; empty if unknown.
+    processor, python: those of its clients; empty if unknown.
     shown_absent_at: since when its status shows no session. Unlike disconnected_at, it outlasts the hub.
     was_evicted: its last session ended because the agent's pod was evicted.
     """
@@ -173,6 +173,7 @@ class Cluster:
     cannot_install: bool = False
     lacks_ca: bool = False
     processor: str = ""
+    python: str = ""
     shown_absent_at: float | None = None
     was_evicted: bool = False
 
@@ -396,6 +397,7 @@ def cluster_of(
         cannot_install=cannot_install,
         lacks_ca="revokedAt" in (status.get("certificate") or {}),
         processor=(status.get("agent") or {}).get("processor", ""),
+        python=(status.get("agent") or {}).get("python", ""),
         shown_absent_at=moment(ended_at) if ended_at else None,
         was_evicted=session.get("reason") == reasons.EdgeClusterReason.AGENT_EVICTED,
     )
@@ -413,6 +415,22 @@ def timestamp(moment: float) -> str:
 def moment(text: str) -> float:
     """Parse a time in Kubernetes' format. Return Unix seconds."""
     return dt.datetime.fromisoformat(text).timestamp()
+
+
+def pythons(snap: Snapshot) -> tuple[str, ...]:
+    """Return the Pythons for which a training needs wheels, the hub's first; none without packages."""
+    app = snap.training.app
+    if not isinstance(app, App) or app.package_store is None:
+        return ()
+    dataset = snap.training.spec.dataset
+    of_clusters = {cluster.python for cluster in snap.clusters if dataset in cluster.offered} - {""}
+    return tuple(dict.fromkeys([*app.package_store.pythons, *sorted(of_clusters)]))
+
+
+def has_older_agent(snap: Snapshot) -> bool:
+    """Return whether a cluster with the data set takes the lock's first edition, with or without a GPU."""
+    dataset = snap.training.spec.dataset
+    return any(c.processor and not c.python for c in snap.clusters if dataset in c.offered)
 
 
 def processors(snap: Snapshot) -> tuple[str, ...]:

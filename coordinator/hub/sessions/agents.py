@@ -26,6 +26,7 @@ from coordinator.hub.storage import app_bundles
 from federation.api import cluster as api
 from federation.api import cluster as cluster_api
 from federation.api import meta, reasons, untrusted_text
+from federation.apps import contents
 from federation.apps import lock as locks
 from federation.kube import errors, stores
 from federation.system import failpoints, tasks
@@ -220,7 +221,7 @@ class Control(pb_grpc.ControlServicer):
             await context.write(pb.HubMessage(welcome=welcome))
             await tasks.together(
                 self._read(session, requests),
-                self._write(session, context, hello.bundle_sha256),
+                self._write(session, context, hello.bundle_sha256, reads_variants=bool(hello.python)),
                 links.until_closed(link.ending),
             )
         except links.SilentError as error:
@@ -384,7 +385,9 @@ class Control(pb_grpc.ControlServicer):
                 case _:  # a second hello, or a message of a newer agent
                     raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="unexpected message in a session")
 
-    async def _write(self, session: _Session, context: Any, told_bundle: str) -> None:
+    async def _write(
+        self, session: _Session, context: Any, told_bundle: str, *, reads_variants: bool
+    ) -> None:
         link, knows_duplicate = session.link, False
         sent: tuple[assignments.Assignment, ...] | None = None
         served: tuple[served_models.ServedModel, ...] | None = None
@@ -412,6 +415,7 @@ class Control(pb_grpc.ControlServicer):
             assigned = self._registry.assigned(link.name)
             if assigned != sent:
                 sent = assigned
+                assigned = assigned if reads_variants else tuple(map(_without_variants, assigned))
                 await context.write(pb.HubMessage(assignments=_to_wire(assigned, self._terms)))
 
     async def _opened(
@@ -433,6 +437,8 @@ class Control(pb_grpc.ControlServicer):
                 status["agent"]["processor"] = (
                     hello.processor if hello.processor in locks.MACHINES else "other"
                 )
+            if hello.python in contents.IMAGE_PYTHONS:
+                status["agent"]["python"] = hello.python
             if hello.HasField("datasets"):
                 _set_offers(hello.datasets, status)
             self._set_heartbeat(status)
@@ -512,6 +518,12 @@ def _valid_labels(raw: Mapping[str, str]) -> dict[str, str]:
     """Return the valid labels, at most as many as a status can have."""
     valid_keys = [key for key in sorted(raw) if meta.is_label(key, raw[key])]
     return {key: raw[key] for key in valid_keys[: meta.MAXIMUM_LABELS]}
+
+
+def _without_variants(assignment: assignments.Assignment) -> assignments.Assignment:
+    """An older agent compares the announced packages with the only edition of the lock that it reads."""
+    packages = assignment.packages
+    return dataclasses.replace(assignment, packages=packages and (packages.without_variants or packages))
 
 
 def _to_wire(assigned: Sequence[assignments.Assignment], terms: Terms) -> pb.Assignments:

@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import platform
+import sys
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
@@ -49,7 +50,10 @@ async def store_of(
     except errors.KubernetesError as error:
         _log.warning("claim not made", name=f"{namespace}/{claim}", error=str(error))
     return training_api.PackageStoreStatus(
-        claim=claim, image=own.aggregator_image, processors=(platform.machine(),)
+        claim=claim,
+        image=own.aggregator_image,
+        processors=(platform.machine(),),
+        pythons=("{}.{}".format(*sys.version_info[:2]),),
     )
 
 

@@ -11,6 +11,7 @@ import pathlib
 from collections.abc import Mapping, Sequence
 
 from coordinator.hub.planning import prerequisites
+from federation.api import app_packages
 from federation.apps import layout
 from federation.runtime import port
 
@@ -45,6 +46,8 @@ def with_environment(
         command = layout.probe_command(description)
         listing = port.Preparation(workload.image, command, fills=_PREPARED, resources=workload.resources)
         options = (*options, "--image", str(description))
+    if app_packages.asks_for_gpu(workload.resources.requests, workload.resources.limits):
+        options = (*options, "--gpu")
     building = port.Preparation(
         own_image,
         ("python3", "-P", "-m", _PROGRAM, "--store", str(STORE), "--link", str(link), *options),

@@ -19,7 +19,7 @@ from coordinator.hub import config
 from coordinator.hub.planning import desired, snapshot
 from coordinator.hub.storage import app_bundles, cluster_objects, package_claims, package_mounts
 from federation.api import meta, reasons, sentences, untrusted_text
-from federation.apps import bundle, fetch_progress
+from federation.apps import bundle, contents, fetch_progress
 from federation.apps import lock as locks
 from federation.kube import client, containers, errors
 from federation.runtime import index_access, pod_states, pods, port
@@ -44,10 +44,13 @@ Reason = reasons.TrainingReason
 
 @dataclasses.dataclass
 class _Fetch:
-    """One training's fetches. processors: of the last one. message: its progress, or why it failed."""
+    """One training's fetches. message: the progress of the last one, or why it failed.
+
+    kinds: the processors, Pythons and GPUs beyond the hub's, for which the last one has fetched.
+    """
 
     namespace: str
-    processors: frozenset[str] = frozenset()
+    kinds: frozenset[str] = frozenset()
     is_running: bool = False
     is_unwanted: bool = False
     has_succeeded: bool = False
@@ -93,12 +96,16 @@ class IndexFetches:
             return
         fetch = self._fetches.setdefault(training.uid, _Fetch(training.namespace))
         fetch.is_unwanted = False
-        is_needed = _lacks_packages(snap.aggregator) or not fetch.processors.issuperset(processors[1:])
+        pythons, spec = snapshot.pythons(snap), training.spec.manifest()
+        gpus = contents.gpu_kinds(spec, has_older_agent=snapshot.has_older_agent(snap))
+        # If all machines are like the hub's, a fetch starts only when the aggregator misses a wheel.
+        others = frozenset(map(str, (*processors[1:], *pythons[1:], *contents.gpu_kinds(spec)[1:])))
+        is_needed = _lacks_packages(snap.aggregator) or not fetch.kinds.issuperset(others)
         if fetch.is_running or not is_needed or self._now() < fetch.due_at:
             return
-        fetch.processors, fetch.is_running, fetch.message = frozenset(processors), True, _BEGINNING
+        fetch.kinds, fetch.is_running, fetch.message = others, True, _BEGINNING
         try:
-            await self._runtime.start(await self._workload(training, processors))
+            await self._runtime.start(await self._workload(training, processors, pythons, gpus))
         except port.WorkloadExists:
             pass  # of an earlier coordinator
         except (port.RuntimeFailure, errors.KubernetesError, OSError) as error:
@@ -129,7 +136,7 @@ class IndexFetches:
         fetch.tries += 1
         if failure:
             _log.warning("wheels not fetched", namespace=fetch.namespace, error=failure)
-            fetch.processors, fetch.message = frozenset(), f"{failure.rstrip('.')}. The hub tries again."
+            fetch.kinds, fetch.message = frozenset(), f"{failure.rstrip('.')}. The hub tries again."
         else:  # if an aggregator still lacks something after a second fetch, its own sentence says what
             fetch.message, fetch.has_succeeded = "" if fetch.has_succeeded else _DONE, True
 
@@ -165,7 +172,13 @@ class IndexFetches:
                 return untrusted_text.one_line(fetch_progress.read(lines), 200)
         return ""
 
-    async def _workload(self, training: snapshot.Training, processors: tuple[str, ...]) -> port.Workload:
+    async def _workload(
+        self,
+        training: snapshot.Training,
+        processors: tuple[str, ...],
+        pythons: tuple[str, ...],
+        gpus: tuple[bool, ...],
+    ) -> port.Workload:
         """Raises: KubernetesError, OSError."""
         app, indexes = training.app, self._settings.package_indexes
         assert isinstance(app, snapshot.App)
@@ -179,6 +192,8 @@ class IndexFetches:
             store=package_mounts.STORE,
             lock=_DIRECTORY / locks.FILE,
             processors=processors,
+            pythons=pythons,
+            gpus=gpus,
             needed=None if needed is None or len(needed) > MAXIMUM_NEEDED else tuple(needed),
             limit_bytes=package_claims.limit_bytes(claim),
             maximum_bytes=int(meta.quantity(self._settings.package_fetch_size)),

@@ -66,8 +66,8 @@ class Environments:
         self._turn = asyncio.Lock()
         self._is_used = asyncio.Event()
         self._events: asyncio.Queue[port.WorkloadEvent] = asyncio.Queue()
-        self._built: dict[str, tuple[tuple[str, str], str]] = {}
-        """By uid: the app and the image of an assignment, and the key of their environment."""
+        self._built: dict[str, tuple[tuple[str, str, bool], str]] = {}
+        """By uid: the app, the image and the GPU of an assignment, and the key of their environment."""
         self._hub_wheels: dict[str, tuple[str, ...] | None] = {}
         """By uid: what the owner's rule allowed when the environment was provided."""
         self._known = known_environments.KnownEnvironments()
@@ -83,7 +83,7 @@ class Environments:
     def key_of(self, assignment: assignments.Assignment) -> str:
         """Return the key of an assignment's environment; empty until it is provided."""
         inputs, key = self._built.get(assignment.uid, (None, ""))
-        return key if inputs == (assignment.app_digest, assignment.image) else ""
+        return key if inputs == (assignment.app_digest, assignment.image, assignment.has_gpu) else ""
 
     def forget(self, uid: str) -> None:
         """The assignment has ended, so its environment may be removed when room is needed."""
@@ -116,7 +116,10 @@ class Environments:
                 key, ended = await self._find_or_build(assignment, prepared, report)
                 if key:
                     self._hub_wheels[assignment.uid] = prepared.hub_wheels
-                    self._built[assignment.uid] = ((assignment.app_digest, assignment.image), key)
+                    self._built[assignment.uid] = (
+                        (assignment.app_digest, assignment.image, assignment.has_gpu),
+                        key,
+                    )
                     return
             if ended is not None and ended.exit_code != orders.TRY_AGAIN and not ended.disrupted:
                 raise backends.NoEnvironment(ended.message or _unexplained(ended))
@@ -144,6 +147,7 @@ class Environments:
             assignment.image,
             is_complete=assignment.evaluates is not None,
             hub_wheels=prepared.hub_wheels,
+            has_gpu=assignment.has_gpu,
         )
         if key := self._known.use(inputs, time.time()):
             self._unchecked.add(assignment.uid)

@@ -18,7 +18,7 @@ MAXIMUM_KNOWN = 32
 class Inputs:
     """What decides an environment's key, and where it is. image: empty for the edge's default.
 
-    is_complete, hub_wheels: see `packages.order.Order`.
+    is_complete, hub_wheels, has_gpu: see `packages.order.Order`.
     """
 
     claim_uid: str
@@ -26,6 +26,7 @@ class Inputs:
     image: str
     is_complete: bool = False
     hub_wheels: tuple[str, ...] | None = None
+    has_gpu: bool = False
 
     @classmethod
     def of(
@@ -36,8 +37,9 @@ class Inputs:
         *,
         is_complete: bool = False,
         hub_wheels: tuple[str, ...] | None = None,
+        has_gpu: bool = False,
     ) -> Inputs:
-        return cls(claim_uid, hashlib.sha256(lock).hexdigest(), image, is_complete, hub_wheels)
+        return cls(claim_uid, hashlib.sha256(lock).hexdigest(), image, is_complete, hub_wheels, has_gpu)
 
     @property
     def has_fixed_image(self) -> bool:

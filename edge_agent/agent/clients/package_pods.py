@@ -74,6 +74,7 @@ def workload(
         server_name=assignment.aggregator_server_name,
         proxy=prepared.proxy,
         is_complete=assignment.evaluates is not None,
+        has_gpu=assignment.has_gpu,
         mirrors=settings.package_mirrors,
         mirror_secrets=index_access.SECRETS,
         falls_back=settings.package_mirror_fallback,

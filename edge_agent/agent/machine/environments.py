@@ -97,6 +97,7 @@ class Environments:
             mirror_secrets=self._at.owner / "indexes",
             falls_back=self._machine.package_mirror_fallback,
             hub_wheels=hub_wheels,
+            has_gpu=assignment.has_gpu,
             termination_log=self._directory / _OUTCOME,
         )
 

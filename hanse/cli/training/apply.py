@@ -69,8 +69,10 @@ def apply(
     all_processors: Annotated[
         bool,
         typer.Option(
+            "--all-wheels",
             "--all-processors",
-            help="Upload the app's wheels for x86 and ARM (default: for those that hub and clusters report).",
+            help="Upload the app's wheels for each processor and Python, with and without a GPU (default: "
+            "those that the training needs on the hub and its clusters).",
         ),
     ] = False,
     form: output.Form = output.Output.TEXT,

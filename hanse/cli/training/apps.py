@@ -41,7 +41,7 @@ def lock(
     ] = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Write an app's pylock.toml: its packages, declared files and pretrained models, each by hash.
+    """Write an app's pylock.toml: its packages, declared files, models and data sets, each by hash.
 
     The app then runs with the same packages in a simulation and on every cluster, and its digest covers them.
 
@@ -52,6 +52,8 @@ def lock(
     locked = (
         locking.check(directory) if check else locking.write(options.session(), directory, upgrade=upgrade)
     )
+    for remark in locking.remarks(locked, directory):
+        output.note(remark)
     path = directory / bundle.LOCK_FILE
     output.result(form, f"{path}: {locking.summary(locked)}", {"path": str(path), **locking.document(locked)})
 

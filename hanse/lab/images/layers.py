@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from federation.api.user_errors import Failed
+from federation.apps import contents
 from federation.system.version import VERSION
 from hanse.apps import image_locks
 from hanse.lab import cache, debian, programs
@@ -33,9 +34,9 @@ KEPT = 6
 KEPT_ARCHIVES = 2
 """How many earlier archives of the same images stay in the cache. They are large but quick to write."""
 
-PYTHONS = ("3.11", "3.12", "3.13")
+PYTHONS = contents.IMAGE_PYTHONS
 """The versions for which the locks have wheels."""
-PACKAGES = ("python3", "libstdc++6", "ca-certificates")
+PACKAGES = ("python3", "libstdc++6", "libgomp1", "ca-certificates")
 NOT_IN_IMAGES = (
     "cdebconf", "debconf", "dpkg", "install-info", "libdb5*", "libdebian-installer4", "libgdbm*", "libnewt*",
     "libperl*", "libslang2", "libtextwrap1", "netbase", "openssl", "perl*", "readline-common", "tar",

@@ -6,6 +6,7 @@ A simulation that cannot work should report that in one sentence. Faults that on
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import errno
 import os
@@ -15,13 +16,14 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from federation.api import metric_directions, model_urls
-from federation.apps import bundle
+from federation.api import metric_directions, model_urls, sentences
+from federation.apps import bundle, contents
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
+from federation.apps import lock as locks
 from federation.system import scratch
 from federation.trust import identity as identities
-from hanse.apps import probe, signature_files
+from hanse.apps import needs, probe, signature_files
 from hanse.session.errors import SimulationError
 from hanse.simulation.local import child_variables, missing_files, reviewed_apps, shared_folders
 from hanse.simulation.local.scenario import EDGES, Scenario
@@ -269,6 +271,14 @@ def _is_own(directory: Path | None, module: str) -> bool:
     return directory is not None and os.path.lexists(directory / module.partition(".")[0])
 
 
+def _unlocked(directory: Path) -> str:
+    """Return the dependencies that the app lists and does not get."""
+    with contextlib.suppress(app_errors.AppError, OSError):
+        if locks.of_directory(directory) is None:
+            return sentences.listed(needs.read(directory).absent(contents.installed()))
+    return ""
+
+
 def _hint(directory: Path | None, failure: probe.ImportFailure) -> str:
     missing = failure.missing
     if not missing:
@@ -277,6 +287,8 @@ def _hint(directory: Path | None, failure: probe.ImportFailure) -> str:
     package = missing.partition(".")[0]
     if _is_own(directory, missing):
         return f"; {missing} is not among the files that are packed, which leaves out links and tests"
+    if directory is not None and (absent := _unlocked(directory)):
+        return f"; the app lacks {absent}, because it has no lock; `hanse app lock {directory}` says why"
     return f"; install {package}, add its package to dependencies in pyproject.toml, or fix the import"
 
 

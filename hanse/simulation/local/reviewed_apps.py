@@ -29,7 +29,7 @@ def filled_in(plan: scenario.Scenario) -> scenario.Scenario:
     if plan.app_directory is None or not _has_placeholder(plan):
         return plan
     digest, locked = bundle.pack(plan.app_directory).digest, lock.of_directory(plan.app_directory)
-    packages = locked.packages if locked else ()
+    packages = locked.every_package if locked else ()
     wheels = tuple(sorted({f"sha256:{wheel.sha256}" for package in packages for wheel in package.wheels}))
 
     def with_digest(rule: policy.PolicyRule) -> policy.PolicyRule:

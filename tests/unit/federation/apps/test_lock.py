@@ -6,11 +6,13 @@ import dataclasses
 import os
 import subprocess
 import sys
+import time
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
-from federation.apps import contents, environment, errors, installing
+from federation.apps import contents, environment, errors, fetch_progress, installing
 from federation.apps import lock as locks
 from tests.fakes import wheels
 
@@ -164,3 +166,51 @@ def test_the_app_finds_its_files_and_models(tmp_path: Path, lock: locks.Lock) ->
     assert (tmp_path / "data/table.csv").read_text() == "a,b\n"
     commit = (repository / "refs/main").read_text()
     assert (repository / "snapshots" / commit / "config.json").read_text() == "{}"
+
+
+def test_scripts_and_entry_points_of_a_wheel_run(tmp_path: Path) -> None:
+    files = {
+        "greeter.py": "def main():\n    print('entry')\n",
+        "greeter-1.0.data/scripts/plain": "#!python\nprint('script')\n",
+        "greeter-1.0.dist-info/entry_points.txt": "[console_scripts]\ngreet = greeter:main\n",
+    }
+    directory = build(tmp_path, wheels.package(tmp_path / "blobs", "greeter", files=files))
+    program = "import subprocess; environment.activate(); subprocess.run('plain'); subprocess.run('greet')"
+    assert run_in(directory, program).split() == ["script", "entry"]
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {"bad-1.0.data": ""},
+        {"bad-1.0.dist-info/entry_points.txt": "[console_scripts]\n../../outside = a:b"},
+        {"bad-1.0.dist-info/entry_points.txt": "[console_scripts]\nname = ?"},
+        {"bad-1.0.dist-info/entry_points.txt": "no section"},
+    ],
+)
+def test_a_malformed_wheel_gets_a_sentence(tmp_path: Path, files: dict[str, str]) -> None:
+    with pytest.raises(errors.InvalidBlob, match="cannot be unpacked"):
+        build(tmp_path, wheels.package(tmp_path / "blobs", "bad", files=files))
+
+
+def test_a_wheel_is_unpacked_while_others_arrive_and_the_order_of_the_lock_decides(tmp_path: Path) -> None:
+    first, last = (wheels.package(tmp_path / "blobs", name, files={"shared/a.txt": name}) for name in "ab")
+
+    def fetch(on_arrival: Callable[[locks.Blob], None]) -> None:
+        on_arrival(last.wheels[0])
+        while not any(tmp_path.glob(".environment.new/**/shared/a.txt")):
+            time.sleep(0.01)
+
+    chosen = contents.Contents(HERE.python, (first, last))
+    installing.build(chosen, tmp_path / "blobs", tmp_path / "environment", synced=False, fetch=fetch)
+    assert [path.read_text() for path in tmp_path.glob("environment/**/a.txt")] == ["b"]
+
+
+def test_progress_tells_the_amount_and_the_time_left(monkeypatch: pytest.MonkeyPatch) -> None:
+    lines, now = list[str](), [0.0]
+    monkeypatch.setattr(time, "monotonic", lambda: now[0])
+    counter = fetch_progress.Counter("fetching", 10**6, 9 * 10**6, lines.append)
+    now[0] = 10.0
+    counter.advance(2 * 10**6)
+    counter.advance(1)
+    assert lines == ["fetching: 3.0 MB of 9.0 MB, about 30 s left"]

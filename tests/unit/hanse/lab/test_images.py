@@ -19,7 +19,7 @@ from hanse.lab.images import archive, layers, sbom, source, with_docker
 from hanse.lab.images.targets import ENVIRONMENT, PROGRAMS, TARGETS, USER, Layer, reference, site_packages
 
 ROOT = Path(__file__).resolve().parents[4]
-DOCKERFILE = (ROOT / "manifests" / "images" / "Dockerfile").read_text()
+DOCKERFILE = (ROOT / "manifests" / "images" / "Dockerfile").read_text().replace("${PYTHON}", "3.11")
 
 
 def layer(directory: Path, name: str, content: str) -> archive.LayerFile:

@@ -1,0 +1,94 @@
+"""Data sets of Hugging Face: declared ones travel with the app, and others are noticed."""
+
+from __future__ import annotations
+
+import importlib.util
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+
+from federation.apps import environment, errors
+from federation.apps import lock as locks
+from hanse.apps import cache, environments, hugging_face, locking, public_data, readiness
+from hanse.session.session import Session
+from tests.fakes import package_index
+from tests.unit.hanse.apps import test_locking
+from tests.unit.hanse.apps.test_locking import Notes, write_app
+
+index, notes, session = test_locking.index, test_locking.notes, test_locking.session
+
+LIBRARY = """
+import os, pathlib
+from types import SimpleNamespace as Answer
+
+def hf_hub_download(name, file, revision, repo_type):
+    return str(pathlib.Path(os.environ["REPOSITORIES"], repo_type, name, file))
+
+def repo_info(name, revision, repo_type, files_metadata):
+    files = pathlib.Path(hf_hub_download(name, "", revision, repo_type)).iterdir()
+    return Answer(sha="a" * 40, siblings=[Answer(rfilename=f.name, size=f.stat().st_size) for f in files])
+"""
+
+
+@pytest.mark.promise("A declared data set is where load_dataset finds it without a network")
+def test_a_declared_data_set_lies_in_the_working_directory_without_its_code(
+    tmp_path: Path,
+    session: Session,
+    notes: Notes,
+    index: package_index.Index,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    if importlib.util.find_spec("huggingface_hub"):
+        pytest.skip("the real library of Hugging Face would be used")
+    index.add("huggingface-hub", files={"huggingface_hub.py": LIBRARY})
+    monkeypatch.setenv("REPOSITORIES", str(tmp_path))
+    (tmp_path / "dataset/org/rows").mkdir(parents=True)
+    for name in ("train.csv", "rows.py", "rows.pyc"):
+        (tmp_path / "dataset/org/rows" / name).write_text(name)
+    app = write_app(tmp_path, more='[tool.hanse]\ndatasets = ["org/rows"]')
+    (app / "study.py").write_text("from datasets import load_dataset\nload_dataset('org/rows')")
+
+    readiness.check(session, app, {"app": {}}, is_pinned=False)
+    assert "every edge gets all of the data set org/rows (9 B)" in notes.text
+    assert "no edge can download" not in notes.text
+    lock = locking.check(app)
+    assert [file.name for file in lock.files] == ["org/rows/train.csv"]
+
+    shutil.rmtree(cache.root())
+    with environments.of_app(session, app) as directory:
+        monkeypatch.setenv(environment.VARIABLE, str(directory))
+        (tmp_path / "unpacked").mkdir()
+        environment.link_files(tmp_path / "unpacked")
+        assert (tmp_path / "unpacked/org/rows/train.csv").read_text() == "train.csv"
+    with pytest.raises(errors.InvalidLock, match="is a module"):
+        locks.parse(locks.dump(lock).replace(b"train.csv", b"train.py"))
+
+
+@pytest.mark.parametrize(
+    ("source", "want"),
+    [
+        ("FederatedDataset(dataset='org/a', partitioners={})", ["org/a"]),
+        ("NAME = 'org/b'\ndatasets.load_dataset(NAME, split='test')", ["org/b"]),
+        ("load_dataset(context.run_config['name'])", [public_data.COMPUTED]),
+        ("load_dataset('csv', data_files=path)", []),
+        ("load_dataset(context.node_config['data'])", []),
+        ("load_dataset('/data/mine')", []),
+        ("def load_dataset(name): ...\nload_dataset('mine')", []),
+        ("seaborn.load_dataset('iris')", []),
+        ("load_dataset(", []),
+    ],
+)
+def test_an_undeclared_data_set_is_noticed(tmp_path: Path, source: str, want: list[str]) -> None:
+    app = write_app(tmp_path)
+    (app / "study.py").write_text(f"import datasets\n{source}")
+    assert list(public_data.undeclared(app)) == want
+    for note in public_data.notes(app):
+        assert f"datasets = {json.dumps(want)}" in note and "replace the call in study.py:" in note
+
+
+def test_a_model_travels_in_one_format() -> None:
+    files = ["config.json", "pytorch_model.bin", "tf_model.h5", "flax_model.msgpack", "original/a.pth"]
+    assert hugging_face.choose(files, ()) == ["config.json", "pytorch_model.bin"]
+    assert hugging_face.choose(["onnx/model.onnx"], ()) == ["onnx/model.onnx"]
