@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
-.PHONY: help simulate test test-all test-fast test-torch lint generate docs pictures promises bench chaos fuzz lock clean
+.PHONY: help simulate test test-all test-fast test-torch lint generate docs pictures flower-examples promises bench chaos fuzz lock clean
 .PHONY: test-machine test-kubernetes lanes
 .PHONY: dist dist-notes dist-wheel dist-manifests dist-charts dist-images push-images push-charts sign
 
@@ -85,6 +85,10 @@ pictures: simulate  ## take the manual's pictures again
 	$(BIN)/python -m tests.report_picture
 	@$(ENVIRONMENT) .venv-torch torch lora xgboost
 	.venv-torch/bin/python -m tests.curve_picture
+
+flower-examples:  ## lock and simulate Flower's own examples (FLOWER=CLONE ARGS='--made-up quickstart-jax')
+	@$(ENVIRONMENT) .venv base dev
+	$(BIN)/python -m tests.flower_examples $(FLOWER) $(ARGS)
 
 promises:  ## list what Hanse promises its users, the tests that show it, and the lane that runs each
 	@$(ENVIRONMENT) .venv base dev
