@@ -210,7 +210,7 @@ class Replica:
             keyring=keyring,
             store=api,
             runtime=runtime,
-            fetches=fetches if own.package_indexes else None,
+            fetches=fetches,
             apps=app_bundles.Apps(
                 bundles,
                 functools.partial(cluster_objects.config_map, api),

@@ -531,6 +531,10 @@ def _pod_spec(workload: port.Workload, platform: Platform) -> Object:
         spec["imagePullSecrets"] = [{"name": name} for name in platform.image_pull_secrets]
     if workload.pod.tolerations:
         spec["tolerations"] = [dict(toleration) for toleration in workload.pod.tolerations]
+    # The scheduler considers each volume of a pod, and kubelet mounts only those that a container names.
+    for number, claim in enumerate(workload.pod.near_claims):
+        source = {"persistentVolumeClaim": {"claimName": claim, "readOnly": True}}
+        spec["volumes"].append({"name": f"near-{number}", **source})
     if claims := _claims_for_one_node(workload):
         spec["affinity"] = claim_affinity(claims)
     if workload.pod.host_names:

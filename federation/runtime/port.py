@@ -173,6 +173,7 @@ class Pod:
     service_account: empty for one without permissions. No token is mounted in either case.
     runtime_class: takes precedence over the platform's.
     node_selector: on which nodes it may run.
+    near_claims: it runs on a node that can mount these claims. No container mounts them.
     tolerations: which taints it tolerates, in Kubernetes' format.
     environment_from: sources of further environment variables, in the format of a container's `envFrom`. The
         workload's own `environment` takes precedence.
@@ -199,6 +200,7 @@ class Pod:
     node_selector: Mapping[str, str] = dataclasses.field(default_factory=dict)
     tolerations: tuple[Mapping[str, Any], ...] = ()
     environment_from: tuple[Mapping[str, Any], ...] = ()
+    near_claims: tuple[str, ...] = ()
     restarts_in_place: int = 0
     queue_labels: Mapping[str, str] = dataclasses.field(default_factory=dict)
     reserved_pods: int = 0

@@ -166,3 +166,22 @@ async def test_a_model_server_gets_the_environment_of_its_evaluation_while_the_o
         assert (await order_of_the_next_pod())[1]["needed"] == [KEY]
         await allow(packages={"names": []})
         assert "does not allow the packages brought" in (await hear("Refused")).message
+
+
+async def test_the_claim_for_packages_binds_where_the_data_set_is(
+    cluster: Cluster, agent: Agent, assignment: hanse_pb2.Assignment
+) -> None:
+    room = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+    await cluster.apply("PersistentVolumeClaim", "rows", spec=room)
+    await cluster.dataset(persistentVolumeClaim={"claimName": "rows"})
+    async with agent.working():
+        agent.hub.want(assignment)
+        pod = (await cluster.until("Pod", bool, FETCHING))["spec"]
+
+    (near,) = (
+        v["name"] for v in pod["volumes"] if v.get("persistentVolumeClaim", {}).get("claimName") == "rows"
+    )
+    mounts = [
+        mount for each in (*pod["initContainers"], *pod["containers"]) for mount in each["volumeMounts"]
+    ]
+    assert near not in {mount["name"] for mount in mounts}, "the pod must not see the data"

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 
 from coordinator.aggregator import final_report
 from federation.api import reasons, sentences
-from federation.apps import bundle, contents, errors, image_probe, package_store
+from federation.apps import bundle, contents, errors, fetch_progress, image_probe, package_store
 from federation.apps import lock as locks
 from federation.runtime import port
 from federation.system import durable, lifeline
@@ -66,6 +66,7 @@ def for_model(
 def _built(store: package_store.Store, needed: contents.Contents) -> pathlib.Path:
     if (built := store.environment(needed.key)) is not None:
         return built
+    fetch_progress.show(f"checking the app's packages and files ({sentences.size(needed.size)})")
     with store.locked():
         if damaged := store.lacking(needed.blobs):
             raise errors.InvalidBlob(f"{bundle.shown(damaged[0].name)} had another hash, and was removed")
@@ -76,9 +77,12 @@ def _await_upload(
     store: package_store.Store, lock: locks.Lock, blobs: Sequence[locks.Blob], seconds: float
 ) -> None:
     received, deadline = -1, 0.0
+    done, size = sum(map(store.received_bytes, blobs)), sum(blob.size for blob in blobs)
+    counter = fetch_progress.Counter("receiving the app's packages and files", done, size)
     while lacking := [blob for blob in blobs if not store.has(blob)]:
         if (total := sum(map(store.received_bytes, lock.blobs))) != received:
             received, deadline = total, time.monotonic() + seconds
+        counter.reach(sum(map(store.received_bytes, blobs)))
         if time.monotonic() >= deadline:
             names = [bundle.shown(blob.name) for blob in lacking]
             raise errors.InvalidBlob(f"the hub lacks {sentences.listed(names, 1)}")

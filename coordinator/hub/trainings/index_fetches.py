@@ -18,6 +18,7 @@ from coordinator.aggregator.packages import index_fetch
 from coordinator.hub import config
 from coordinator.hub.planning import desired, snapshot
 from coordinator.hub.storage import app_bundles, cluster_objects, package_claims, package_mounts
+from coordinator.hub.trainings import preparations, workloads
 from federation.api import meta, reasons, sentences, untrusted_text
 from federation.apps import bundle, contents, fetch_progress
 from federation.apps import lock as locks
@@ -75,14 +76,15 @@ class IndexFetches:
         self._bundles = bundles
         self._now = now
         self._fetches: dict[str, _Fetch] = {}
+        self._preparations = preparations.Preparations(api)
         self.on_change: Callable[[str], None] = lambda uid: None
         """Called with a training's uid when `explained` has changed."""
 
     def explained(self, uid: str, aggregator: snapshot.Aggregator) -> snapshot.Aggregator:
-        """Return an aggregator that waits for packages with the state of their fetch."""
+        """Return an aggregator that waits for packages with the state of their fetch or unpacking."""
         fetch = self._fetches.get(uid)
         if fetch is None or not fetch.message or not _lacks_packages(aggregator):
-            return aggregator
+            return self._preparations.explained(uid, aggregator)
         is_going = fetch.is_running or fetch.message == _DONE
         reason = Reason.FETCHING_PACKAGES if is_going else Reason.PACKAGES_MISSING
         problem = snapshot.Problem(reason, sentences.of_error(fetch.message))
@@ -93,6 +95,12 @@ class IndexFetches:
         training, processors = snap.training, snapshot.processors(snap)
         if not plan.aggregator_wanted or not processors:
             self.forget(training.uid)
+            return
+        if snap.aggregator.address:
+            self._preparations.forget(training.uid)
+        else:
+            self._preparations.follow(training.uid, training.namespace, workloads.workload_name(training.uid))
+        if not self._settings.package_indexes:
             return
         fetch = self._fetches.setdefault(training.uid, _Fetch(training.namespace))
         fetch.is_unwanted = False
@@ -113,6 +121,7 @@ class IndexFetches:
         self.on_change(training.uid)
 
     def forget(self, uid: str) -> None:
+        self._preparations.forget(uid)
         if (fetch := self._fetches.get(uid)) is not None:
             fetch.is_unwanted = True
 
@@ -144,6 +153,8 @@ class IndexFetches:
         """Read the progress of fetches, and end unwanted ones, until cancelled."""
         while True:
             await asyncio.sleep(fetch_progress.READ_SECONDS)
+            for uid in await self._preparations.read():
+                self.on_change(uid)
             for uid, fetch in tuple(self._fetches.items()):
                 if fetch.is_unwanted:
                     del self._fetches[uid]

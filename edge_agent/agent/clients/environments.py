@@ -16,6 +16,8 @@ import secrets
 import time
 from collections.abc import Awaitable, Callable
 
+import pydantic
+
 from edge_agent.agent import backends, kube_objects
 from edge_agent.agent.clients import (
     environment_mounts,
@@ -24,7 +26,9 @@ from edge_agent.agent.clients import (
     state_claims,
     workloads,
 )
+from edge_agent.agent.datasets import volumes
 from edge_agent.packages import order as orders
+from federation.api import dataset as datasets
 from federation.api import meta, reasons
 from federation.apps import fetch_progress
 from federation.kube import client, containers, errors
@@ -139,6 +143,10 @@ class Environments:
         """Return the environment's key, which is empty after a failure, and how a pod has ended."""
         try:
             claim = await self._ensure_claim()
+            if not claim["spec"].get("volumeName"):  # the first pod decides on which node it will be
+                prepared = dataclasses.replace(
+                    prepared, near_claims=await self._claims_of(assignment.dataset)
+                )
         except errors.KubernetesError as error:
             raise port.RuntimeUnavailable(f"claim {environment_mounts.CLAIM}: {error}") from error
         inputs = known_environments.Inputs.of(
@@ -230,6 +238,17 @@ class Environments:
             )
             return fetch_progress.read(lines)
         return ""
+
+    async def _claims_of(self, dataset: str) -> tuple[str, ...]:
+        """Return the claim from which a client mounts a data set, if any. Raises: KubernetesError."""
+        for manifest in (await self._api.list("EdgeDataset", self._settings.namespace)).items:
+            with contextlib.suppress(pydantic.ValidationError, volumes.NotMountable, KeyError):
+                if manifest["spec"]["name"] == dataset:
+                    source = volumes.mount(
+                        datasets.EdgeDataset.model_validate(manifest, extra="ignore")
+                    ).source
+                    return (source["persistentVolumeClaim"]["claimName"],)
+        return ()
 
     async def _ensure_claim(self) -> client.Object:
         """Return the claim, and create it if it is missing. Raises: KubernetesError, RuntimeUnavailable."""

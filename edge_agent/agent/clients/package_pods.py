@@ -36,6 +36,7 @@ class Prepared:
     """lock: the app's pylock.toml. credentials: the files of the client's certificate.
     exit_addresses: what `Settings.exit_address` resolves to. proxy: the URL of the HTTP proxy, if any.
     mirror_ips: what the hosts of the owner's mirrors resolve to. hub_wheels: see `decision.Allowed`.
+    near_claims: of the data set, while the claim for packages is bound to no node.
     """
 
     lock: bytes
@@ -44,6 +45,7 @@ class Prepared:
     proxy: str = dataclasses.field(repr=False)
     mirror_ips: Mapping[str, Sequence[str]] = dataclasses.field(default_factory=dict)
     hub_wheels: tuple[str, ...] | None = None
+    near_claims: tuple[str, ...] = ()
 
 
 def workload(
@@ -116,6 +118,7 @@ def workload(
             host_names=host_names,
             # The pod uses the clients' nodes, because the claim may be tied to one node.
             node_selector=dict(settings.node_selector),
+            near_claims=prepared.near_claims,
             tolerations=settings.tolerations,
             preparation=port.Preparation(
                 assignment.image or settings.default_image, probe, fills=_IMAGE.parent, resources=_RESOURCES
