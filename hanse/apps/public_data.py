@@ -16,6 +16,11 @@ from hanse.apps import needs
 COMPUTED = "ORG/NAME"
 """Stands for a name that the app computes."""
 
+ABOUT_PARTITIONS = (
+    "an edge takes its part of the data set by partition-id and num-partitions; its owner sets both in the "
+    "nodeConfig of the EdgeDataset, as in the files edges/*/site.yaml that `hanse new --app` writes"
+)
+
 _LOADERS = {"FederatedDataset": "dataset", "load_dataset": "path"}
 _OF_FILES = frozenset({"arrow", "audiofolder", "csv", "imagefolder", "json", "pandas", "parquet", "text"})
 

@@ -64,6 +64,8 @@ def check(session: Session, app: Path, spec: Mapping[str, Any], *, is_pinned: bo
             *(_undeclared_imports(app, files, lock) if place else ()),
             *(locking.remarks(lock, app) if lock else ()),
         ]
+        if lock is not None and lock.datasets and any(b"partition-id" in text for text in files.values()):
+            warnings.append(public_data.ABOUT_PARTITIONS)
         for warning in warnings:
             session.note(warning)
         if lock is not None and lock.blobs and spec.get("confidential"):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import re
 from pathlib import Path
 
 import numpy as np
@@ -220,3 +221,31 @@ def test_text_output_of_a_failure(tmp_path: Path) -> None:
     assert "hanse logs" in run.stdout
     assert "logs/, files/, which the ServerApp wrote)" in run.stdout
     assert [path.read_text() for path in tmp_path.glob("hanse-runs/*/files/*")] == ["done\n"]
+
+
+def test_an_app_without_a_model_shows_what_its_server_app_printed(tmp_path: Path) -> None:
+    server_app = HEAD.replace("LINE", "print('{\"mean\": 4.5}\\x1b[0m')")
+    federations.SimulationFiles(federations.honest(2), server_app=server_app).write(tmp_path / "scenario")
+
+    run = running.complete(tmp_path, "simulate", "scenario")
+
+    assert re.search(r'printed +before the end\n +\{"mean": 4.5\}\n', run.stdout), run.diagnostics()
+
+
+WANTS_THREE = """
+from flwr.server import ServerApp, ServerAppComponents
+from flwr.server.strategy import FedAvg
+from flwr.common import ndarrays_to_parameters
+strategy = FedAvg(min_fit_clients=3, min_available_clients=3, initial_parameters=ndarrays_to_parameters([]))
+app = ServerApp(server_fn=lambda context: ServerAppComponents(strategy=strategy))
+"""
+
+
+@pytest.mark.full
+def test_a_strategy_of_the_older_api_that_wants_more_clients_gets_its_reason(tmp_path: Path) -> None:
+    federations.SimulationFiles(federations.honest(2), server_app=WANTS_THREE).write(tmp_path / "scenario")
+    run = running.Run(tmp_path, "simulate", "scenario")
+    try:
+        run.until(lambda: "waits for more clusters than the 2" in run.stdout + run.stderr, "the reason")
+    finally:
+        run.end()

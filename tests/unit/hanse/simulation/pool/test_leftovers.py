@@ -9,7 +9,7 @@ import sys
 import pytest
 
 TURNS = """
-import json, multiprocessing, os, subprocess, threading
+import concurrent.futures, json, multiprocessing, os, subprocess, sys, threading, types
 from multiprocessing import resource_tracker
 from hanse.simulation.pool import leftovers
 
@@ -25,6 +25,12 @@ with watcher.watching():
     findings["ended"] = watcher.find(), uncollected.wait()
 
     leftovers.ENDING_SECONDS = 0
+    executor = concurrent.futures.ThreadPoolExecutor(1)
+    executor.submit(int).result()
+    findings["executor"] = watcher.find()
+    sys.modules["flwr_datasets.common.telemetry"] = types.SimpleNamespace(state={"executor": executor})
+    findings["telemetry"] = watcher.find()
+
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE):
         findings["process"] = watcher.find()
 
@@ -43,6 +49,8 @@ def test_only_what_still_runs_is_found() -> None:
 
     assert json.loads(done.stdout) == {
         "ended": ["", 1],
+        "executor": "the app keeps the thread 'ThreadPoolExecutor' between messages",
+        "telemetry": "",
         "process": "the app keeps a worker process between messages",
         "thread": "the app keeps the thread 'prefetch' between messages",
     }
