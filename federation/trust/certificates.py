@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from cryptography import x509
-from cryptography.exceptions import InvalidSignature
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec, types
 
@@ -26,6 +26,15 @@ MAXIMUM_CHAIN_LENGTH = 8
 # The clocks of hub and edges differ. A new certificate must already be valid on a machine whose clock is
 # slightly behind.
 CLOCK_SKEW: Final = timedelta(minutes=5)
+
+_DAMAGED = (
+    ValueError,
+    TypeError,
+    KeyError,
+    UnsupportedAlgorithm,
+    x509.DuplicateExtension,
+    x509.UnsupportedGeneralNameType,
+)
 
 
 class InvalidCertificate(ValueError):
@@ -56,11 +65,24 @@ def load(pem: bytes) -> list[x509.Certificate]:
     """
     try:
         chain = x509.load_pem_x509_certificates(pem)
-    except ValueError as error:
+    except (ValueError, x509.InvalidVersion) as error:
         raise InvalidCertificate("not certificates in PEM") from error
     if not 1 <= len(chain) <= MAXIMUM_CHAIN_LENGTH:
         raise InvalidCertificate(f"want 1 to {MAXIMUM_CHAIN_LENGTH} certificates, got {len(chain)}")
+    for certificate in chain:
+        _check_fields(certificate)
     return chain
+
+
+def _check_fields(certificate: x509.Certificate) -> None:
+    """The library parses a field at its first use. A peer would store the certificate, and fail later."""
+    try:
+        _ = certificate.subject, certificate.issuer, certificate.extensions, certificate.public_key()
+        is_ever_valid = certificate.not_valid_before_utc < certificate.not_valid_after_utc
+    except _DAMAGED as error:
+        raise InvalidCertificate("a certificate has a name, key or extension that cannot be read") from error
+    if not is_ever_valid:
+        raise InvalidCertificate("a certificate ends before it begins")
 
 
 def to_pem(*certificates: x509.Certificate) -> bytes:
@@ -120,7 +142,7 @@ def is_authority(certificate: x509.Certificate) -> bool:
 def is_issued_by(certificate: x509.Certificate, authority: x509.Certificate) -> bool:
     try:
         certificate.verify_directly_issued_by(authority)
-    except (InvalidSignature, ValueError, TypeError):
+    except (InvalidSignature, UnsupportedAlgorithm, ValueError, TypeError):
         return False
     return True
 

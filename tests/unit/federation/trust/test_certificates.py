@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import datetime as dt
+import re
+import ssl
 import subprocess
 from pathlib import Path
 
@@ -12,6 +15,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from hypothesis import given
 from hypothesis import strategies as st
 
+from coordinator.hub.enrollment import authority
 from federation.trust import bundle, certificates, keys
 from federation.trust.identity import ClusterIdentity, CoordinatorIdentity
 from tests.fakes import certificates as fakes
@@ -136,3 +140,28 @@ def test_a_ca_certificate_that_somebody_changed_does_not_match() -> None:
     assert bundle.pin(changed) == AUTHORITY.pin
     with pytest.raises(bundle.PinNotFound):
         bundle.find_pinned([changed], AUTHORITY.pin)
+
+
+def swap_dates(der: bytes) -> bytes:
+    first = re.search(rb"\x17\x0d[0-9]{12}Z\x17\x0d", der).start()
+    return der[:first] + der[first + 15 : first + 30] + der[first : first + 15] + der[first + 30 :]
+
+
+DAMAGES = {
+    "version": lambda der: der.replace(bytes.fromhex("a003020102"), bytes.fromhex("a003020132")),
+    "kind of key": lambda der: der.replace(bytes.fromhex("2a8648ce3d0201"), bytes.fromhex("2a8648ce3d0229")),
+    "point of the key": lambda der: der.replace(bytes.fromhex("03420004"), bytes.fromhex("03420009")),
+    "type of a name": lambda der: der.replace(bytes.fromhex("06035504030c"), bytes.fromhex("060355040303")),
+    "extension twice": lambda der: der.replace(bytes.fromhex("0603551d0f"), bytes.fromhex("0603551d13")),
+    "dates": swap_dates,
+}
+
+
+@pytest.mark.parametrize("damage", DAMAGES)
+def test_a_certificate_with_a_damaged_field_is_refused_before_anybody_stores_it(damage: str) -> None:
+    der = authority.generate(
+        fakes.TRUST_DOMAIN, dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
+    ).certificate.public_bytes(serialization.Encoding.DER)
+    assert certificates.load(ssl.DER_cert_to_PEM_cert(der).encode())
+    with pytest.raises(certificates.InvalidCertificate):
+        certificates.load(ssl.DER_cert_to_PEM_cert(DAMAGES[damage](der)).encode())
