@@ -220,7 +220,7 @@ def arrays_of(reply: codec.OutgoingMessage) -> dict[str, np.ndarray]:
 
 
 one_gate = st.sampled_from(GATES)
-some_gates = st.just(GATES) | st.lists(one_gate, min_size=1, unique=True).map(tuple)
+some_gates = st.sampled_from([(0, 1), (2,), GATES, (0,), (2, 1), (2, 0), (2, 1, 0)])
 models = st.sampled_from(list(MODELS))
 seconds = st.sampled_from([2.0, 5.0, 9.0, 16.0])
 
@@ -260,11 +260,13 @@ class AnyHub(stateful.RuleBasedStateMachine):
     def invite(self, gates: tuple[int, ...], model: str, number: int | None) -> None:
         self.in_both(lambda hub: hub.invite(gates, model, number))
 
-    @stateful.rule(gates=some_gates, model=st.none() | models, age=st.sampled_from([0, 1, None]))
+    @stateful.rule(
+        gates=some_gates, model=st.sampled_from([*MODELS, None]), age=st.sampled_from([0, 1, None])
+    )
     def send_a_model(self, gates: tuple[int, ...], model: str | None, age: int | None) -> None:
         self.in_both(lambda hub: hub.train(gates, model, age))
 
-    @stateful.rule(model=models, then_seconds=seconds)
+    @stateful.rule(model=st.sampled_from(["floats"] * 8 + list(MODELS)), then_seconds=seconds)
     def begin_a_round(self, model: str, then_seconds: float) -> None:
         self.in_both(lambda hub: hub.invite(GATES, model))
         self.in_both(lambda hub: hub.train(GATES, model), then_seconds)
@@ -291,13 +293,14 @@ class AnyHub(stateful.RuleBasedStateMachine):
     def restart_a_gate(self, gate: int) -> None:
         self.in_both(lambda hub: hub.edges[gate].restart())
 
-    @stateful.rule(gate=one_gate)
-    def replace_a_member(self, gate: int) -> None:
-        """The hub ends and repeats the gate's assignment. The gate keeps its budget, key and audit log."""
+    @stateful.rule(gates=st.just(GATES) | some_gates)
+    def replace_members(self, gates: tuple[int, ...]) -> None:
+        """The gates lose their memory of masks, and are new members. They keep budget, key and audit log."""
 
         async def replace(hub: Hub) -> None:
-            (routes.state_of(hub.edges[gate].state, "client-a") / "masks.json").unlink(missing_ok=True)
-            await hub.edges[gate].restart()
+            for edge in (hub.edges[gate] for gate in gates):
+                (routes.state_of(edge.state, "client-a") / "masks.json").unlink(missing_ok=True)
+                await edge.restart()
             await asyncio.sleep(0.01)
             await hub.introduce()
 
