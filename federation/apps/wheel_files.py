@@ -83,6 +83,8 @@ def _check(entry: zipfile.ZipInfo, data_directory: str) -> None:
     top, *rest = entry.filename.split("/")
     if why := bundle.why_unsafe(entry.orig_filename):
         raise ValueError(f"the name {entry.orig_filename} {why}")
+    if entry.header_offset < 0:  # seeking there would look like an error of the disk
+        raise ValueError(f"{entry.filename} begins before the archive")
     if stat.S_IFMT(entry.external_attr >> 16) not in (0, stat.S_IFREG):
         raise ValueError(f"{entry.filename} is a link or a device")
     if entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):

@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping
 from federation.api import approvals, sentences
 from federation.apps import bundle, errors, lock
 from federation.kube import client
+from hanse.edge.hidden_text import visible
 from hanse.session import kube_api
 
 MAXIMUM_COMPARED_LINES = 5000
@@ -41,8 +42,14 @@ class App:
         return [
             *(f"{package.name} {package.version}" for package in locked.every_package),
             *(f"file {file.name} ({sentences.size(file.size)})" for file in locked.files),
-            *(f"model {model.name} at {model.commit}" for model in locked.models),
+            *(f"model {model.name} at {model.commit}{_code_in(model)}" for model in locked.models),
         ]
+
+
+def _code_in(model: lock.Model) -> str:
+    """An app that sets `trust_remote_code` runs these files."""
+    modules = [file.name for file in model.files if file.name.endswith(".py")]
+    return f" (with code that is not shown: {sentences.listed(modules, 3)})" if modules else ""
 
 
 async def stored(api: client.Client, namespace: str, digest: str) -> App | None:
@@ -70,17 +77,6 @@ def _is_utf_8(code: bytes) -> bool:
         return tokenize.detect_encoding(io.BytesIO(first_lines).readline)[0] in ("utf-8", "utf-8-sig", "utf8")
     except SyntaxError:
         return False
-
-
-def visible(text: str) -> str:
-    """Return one line in which each control or invisible character is written as an escape.
-
-    Replacing such a character by a space would hide it from a reviewer.
-    """
-    return "".join(
-        character if character.isprintable() or character == "\t" else ascii(character)[1:-1]
-        for character in text
-    )
 
 
 def difference(before: App, after: App) -> Iterator[str]:

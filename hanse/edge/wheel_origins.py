@@ -15,7 +15,7 @@ def describe(
     has_image = not request.terms.image and request.terms.use is approvals.Use.TRAINING
     in_image = stock_images.packages() if has_image else {}
     groups: dict[str, list[str]] = {}
-    for package in lock.packages if lock else ():
+    for package in lock.every_package if lock else ():
         hashes = [f"sha256:{wheel.sha256}" for wheel in package.wheels]
         is_allowed = hub_wheels is None or not set(hashes).isdisjoint(hub_wheels)
         name = f"{package.name} {package.version}"

@@ -20,7 +20,9 @@ def seeds() -> Iterator[list[bytes]]:
     files = (lock.Blob("tables/codes.csv", "7e" * 32, 12), lock.Blob("weights.pth", "8f" * 32, 0))
     model = lock.Model("lab/small-model", "main", "a1" * 20, (lock.Blob("config.json", "9a" * 32, 2),))
     whole = lock.Lock("3.11", lock.MACHINES, (compiled, pure), files, (model,), "b2" * 32)
-    for seed in (whole, dataclasses.replace(whole, packages=(pure,), files=(), models=())):
+    variant = lock.Edition("3.11", lock.MACHINES, (pure,), is_for_cpus=True)
+    with_editions = dataclasses.replace(whole, variants=(variant,)).with_datasets([model])
+    for seed in (whole, with_editions, dataclasses.replace(whole, packages=(pure,), files=(), models=())):
         yield [lock.dump(seed)]
 
 

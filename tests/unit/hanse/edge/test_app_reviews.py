@@ -2,6 +2,7 @@
 
 import pytest
 
+from federation.apps import lock
 from hanse.edge import app_reviews
 
 
@@ -17,3 +18,10 @@ def test_a_difference_names_each_changed_file_and_shows_invisible_characters() -
     for part in ("--- approved/gone.py\n+++ /dev/null", "more than 5,000 lines", "+x\\u202e"):
         assert part in text
     assert "same.py" not in text
+
+
+def test_a_pretrained_model_that_brings_code_is_marked() -> None:
+    files = (lock.Blob("config.json", "5c" * 32, 2), lock.Blob("modeling.py", "6d" * 32, 2))
+    locked = lock.Lock("3.11", lock.MACHINES, models=(lock.Model("lab/net", "main", "a1" * 20, files),))
+    (listed,) = app_reviews.App(b"", {lock.FILE: lock.dump(locked)}).packages()
+    assert listed.endswith("(with code that is not shown: modeling.py)")
