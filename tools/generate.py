@@ -45,13 +45,6 @@ PRINTED = {
     ),
 }
 
-# An app is packed alone and also runs on stock Flower, so each example has a copy of the reader of tables.
-COPIED = {
-    f"simulations/{package}/{module}.py": f"federation/apps/comparison/dataset_statistics/{module}.py"
-    for package in ("starter/app/starter", "hospitals/app/heart")
-    for module in ("notation", "table_formats", "tables")
-}
-
 # Hand-written files in which the tags of Hanse's images follow federation/system/version.py.
 TAGGED = (
     "docs/guide/trainings.md",
@@ -82,7 +75,6 @@ MADE = (
     "charts/**/*",
     "manifests/monitoring/*",
     *PRINTED,
-    *COPIED,
     *TAGGED,
 )
 MEASURED = "docs/reference/benchmarks.md"  # by `make bench`
@@ -94,9 +86,6 @@ def generate(where: Path) -> None:
     version = runpy.run_path(str(where / "federation/system/version.py"))["VERSION"]
     for file in TAGGED:
         (where / file).write_text(TAG.sub(rf"\g<1>{version}", (where / file).read_text("utf-8")), "utf-8")
-    for copy, original in COPIED.items():
-        heading = f"# Copied by Hanse's `make generate` from {original}.\n"
-        (where / copy).write_text(heading + (where / original).read_text("utf-8"), "utf-8")
     for command in GENERATORS:
         if subprocess.run(command, cwd=where, env=environment).returncode != 0:
             sys.exit(f"generating failed: {' '.join(command[1:])}")

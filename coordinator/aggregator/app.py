@@ -328,6 +328,8 @@ class Aggregator:
             return self._ended(over.reason, over.message)
         except loading.StrategyInvalid as error:
             return _of_the_strategy(error)
+        except app_errors.NoResult as refusal:
+            return self._ended(reasons.TrainingReason.SERVER_APP_FAILED, str(refusal))
         except SystemExit as exit_call:
             action = f"called exit({exit_call.code}) before it returned"
             return self._app_failed(reasons.TrainingReason.SERVER_APP_EXITED, action, exit_call)

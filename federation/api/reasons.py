@@ -172,7 +172,7 @@ class TrainingReason(Documented):
     NOT_FAILED = "NotFailed", "The training has not failed."
     SERVER_APP_FAILED = (
         "ServerAppFailed",
-        "The ServerApp raised an exception; the message has the end of the traceback.",
+        "The ServerApp raised an exception; the message has the end of the traceback, or the app's reason.",
     )
     SERVER_APP_EXITED = "ServerAppExited", "The ServerApp's process ended without a result."
     CLIENT_APP_FAILED = (

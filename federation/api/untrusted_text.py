@@ -13,6 +13,7 @@ MAXIMUM_TEXT_CHARACTERS = 4096
 MAXIMUM_LINES = 200
 MAXIMUM_LINE_CHARACTERS = 2000
 
+_FORMULA = ("=", "+", "-", "@", "\t", "\r", "\n", "＝", "＋", "－", "＠")  # spreadsheets know them
 _WORD = re.compile(r"[A-Za-z][A-Za-z0-9]{0,127}")
 
 
@@ -37,3 +38,10 @@ def word(raw: str) -> str:
 def lines(raw: Iterable[str]) -> tuple[str, ...]:
     """Return the last log lines, each with limited length."""
     return tuple(text(line, MAXIMUM_LINE_CHARACTERS) for line in list(raw)[-MAXIMUM_LINES:])
+
+
+def cell(value: object) -> object:
+    """Return a value for a CSV file. Text that a spreadsheet would take for a formula gets an apostrophe."""
+    if isinstance(value, str) and value.startswith(_FORMULA):
+        return f"'{value}"
+    return "" if value is None else value

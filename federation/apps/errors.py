@@ -1,7 +1,7 @@
 """The errors that a Flower app can have before it runs.
 
-All are subclasses of `AppError`, so callers can catch that and show its text. Each text is one sentence that
-names the file, key or module at fault.
+All but `NoResult` are subclasses of `AppError`, so callers can catch that and show its text. Each text is
+one sentence that names the file, key or module at fault.
 """
 
 from federation.api import user_errors
@@ -69,3 +69,7 @@ class UnfitLock(AppError):
 
 class InvalidBlob(AppError):
     """A wheel or a declared file is missing, has another hash than the lock says, or is unsafe to unpack."""
+
+
+class NoResult(ValueError):
+    """A ServerApp raises this to end its training with one sentence for the user, and without a traceback."""

@@ -23,6 +23,23 @@ MAXIMUM_NAME_CHARACTERS: Final = 128
 STATUS_METRICS: Final = 64
 """The most metrics of a phase in a status."""
 
+AUXILIARY: Final = "hanse."
+"""Begins the names of sums from which a report computes intervals and curves. They are no metrics to show."""
+ROWS, PERSONS, PAIRS = "hanse.rows", "hanse.persons", "hanse.pairs"
+"""An evaluation's rows, its persons, and the sum of the squares of each person's rows."""
+SQUARES, CUBES = "hanse.squares.", "hanse.cubes."
+"""Before `accuracy`, `mae` or `mse`. Each row has a value of that metric. Subtract their mean, add the rows
+of each person, and sum that power over the persons.
+"""
+PAIRED: Final = "paired."
+"""After SQUARES or CUBES: the same sum of a reference model's value for each row, less this model's."""
+BASELINE: Final = "hanse.baseline."
+"""Before a metric: its value for a model that always predicts the mean."""
+SCORES, POSITIVES, NEGATIVES = "hanse.scores.", "hanse.positives", "hanse.negatives"
+"""Lists. SCORES, before the name of a class, has ascending probabilities of that class. The other two count
+the rows that have got each, with that class and without it.
+"""
+
 _NAMED_METRICS: Final = 3
 _MAXIMUM_DIMENSIONS: Final = 4
 _DIGITS: Final = re.compile(r"\d+")
@@ -111,7 +128,7 @@ def main(names: Collection[str], deciding: str = "") -> str:
     def rank(name: str) -> tuple[bool, bool, bool, list[bool], int, str]:
         terms = metric_directions.terms_in(name)
         lacks_term = [synonyms.isdisjoint(terms) for synonyms in _MAIN_TERMS]
-        is_of_class = bool(_OF_CLASS.search(name.lower()) or confusion_cell(name))
+        is_of_class = bool(_OF_CLASS.search(name.lower()) or is_detail(name))
         is_unknown = not metric_directions.of(name).is_known
         return name != deciding, is_of_class, is_unknown, lacks_term, len(_WORD.findall(name)), name
 
@@ -128,8 +145,13 @@ def shown(names: Collection[str], deciding: str = "") -> list[str]:
 
     One cell of a confusion matrix says nothing, so cells appear only if there is no other metric.
     """
-    candidates = [name for name in names if name == deciding or not confusion_cell(name)] or names
+    candidates = [name for name in names if name == deciding or not is_detail(name)] or names
     return leading(candidates, _SHOWN_METRICS, main(candidates, deciding))
+
+
+def is_detail(name: str) -> bool:
+    """Whether a metric says nothing by itself."""
+    return name.startswith(AUXILIARY) or bool(confusion_cell(name))
 
 
 def is_confusion_matrix(name: str) -> bool:

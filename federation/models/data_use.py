@@ -5,7 +5,9 @@ A ServerApp writes FILE into its working directory, and the model's card gets th
     {"task": "regression: predicts cost, a number",
      "columns": [{"names": ["id"], "used": false, "reason": "listed in ignore"}],
      "files": [{"names": ["may.csv"], "used": true, "reason": "", "clusters": ["north"]}],
-     "notes": ["No description of files and columns has left south."]}
+     "notes": ["No description of files and columns has left south."],
+     "warnings": ["weight is in lb at north."],
+     "exhibits": [{"file": "coefficients.csv", "title": "Coefficients", "note": "In the columns' units."}]}
 
 A ServerApp knows of an edge only what its gate has let through, so the owners' rules hold for this too.
 """
@@ -41,11 +43,24 @@ class Group:
 
 
 @dataclasses.dataclass(frozen=True)
+class Exhibit:
+    """A table or a picture among the ServerApp's files that the report shows under its own heading."""
+
+    file: str
+    title: str
+    note: str = ""
+
+
+@dataclasses.dataclass(frozen=True)
 class DataUse:
+    """warnings: what may make the model or its figures wrong. A report has them at its top."""
+
     task: str = ""
     columns: tuple[Group, ...] = ()
     files: tuple[Group, ...] = ()
     notes: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+    exhibits: tuple[Exhibit, ...] = ()
 
 
 def written_in(directory: Path) -> dict[str, Any]:
@@ -95,6 +110,7 @@ def lines(use: DataUse, *, all_in: str = "`hanse report`") -> Iterator[tuple[str
         "files": _summaries(group for group in use.files if group.used),
         "not used": _summaries(unused),
         "note": list(use.notes),
+        "warning": list(use.warnings),
     }
     for label, texts in texts_by_label.items():
         if len(texts) > _LINES:
@@ -119,12 +135,20 @@ def _parsed(document: object) -> DataUse:
         columns=groups(document.get("columns", ())),
         files=groups(document.get("files", ())),
         notes=_texts(document.get("notes", ())),
+        warnings=_texts(document.get("warnings", ())),
+        exhibits=tuple(map(_exhibit, _list(document.get("exhibits", ())))),
     )
+
+
+def _exhibit(entry: object) -> Exhibit:
+    if not isinstance(entry, Mapping):
+        raise ValueError("each exhibit needs a file and a title")
+    return Exhibit(_text(entry.get("file")), _text(entry.get("title")), _text(entry.get("note", "")))
 
 
 def _list(value: object) -> Sequence[object]:
     if not isinstance(value, list | tuple):
-        raise ValueError("columns, files, notes, names and clusters must be lists")
+        raise ValueError("columns, files, notes, warnings, exhibits, names and clusters must be lists")
     return value
 
 

@@ -32,6 +32,7 @@ def new(
     label: str = "",
     seed: int = 0,
     private: bool = False,
+    person: str = "",
 ) -> Path:
     """Create a federation in a new directory, and return that directory.
 
@@ -42,6 +43,7 @@ def new(
     by: a column whose values become the edges. With `edges`, rows with the same value stay together.
     dirichlet: alpha of a distribution that divides each class of `label` unevenly; 0.5 is usual.
     private: with the template torch, a trainer that clips each person's gradient, and edges that add noise.
+    person: the column that names a row's person. A template holds out all rows of a person, or none.
     """
     with calls.session() as session, scratch.directory("table") as temporary:
         if template is not None and template not in list(templates.Template):
@@ -54,7 +56,8 @@ def new(
             calls.optional_path(app),
             templates.Template(template) if template else None,
             calls.optional_path(partition),
-            schemes.Scheme(edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed),
+            schemes.Scheme(edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed, person=person),
+            reporter=session.reporter,
             is_private=private,
         )
         if parts := created.partition:

@@ -9,6 +9,7 @@ import json
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from federation.api import untrusted_text
 from federation.models import round_history
 
 _REPLY_COLUMNS = (
@@ -22,8 +23,6 @@ _REPLY_COLUMNS = (
     "drift",
 )
 
-_FORMULA = ("=", "+", "-", "@", "\t", "\r", "\n", "＝", "＋", "－", "＠")  # spreadsheets know them
-
 
 def to_csv(rounds: Sequence[round_history.Round]) -> str:
     """Return a row for each phase, without a cluster, and for each cluster in it. Metrics have a column each.
@@ -34,14 +33,14 @@ def to_csv(rounds: Sequence[round_history.Round]) -> str:
     buffer = io.StringIO()
     writer = csv.writer(buffer, lineterminator="\n")
     heads = ["round", "started_at", "phase", "cluster", *_REPLY_COLUMNS, *names]
-    writer.writerow([_cell(head) for head in heads])
+    writer.writerow([untrusted_text.cell(head) for head in heads])
     for record in rounds:
         started = (
             dt.datetime.fromtimestamp(record.started_at, dt.UTC).isoformat() if record.started_at else ""
         )
         for place, values, measured in _parts(record):
             cells = [record.round, started, *place, *values, *(measured.get(name, "") for name in names)]
-            writer.writerow([_cell(cell) for cell in cells])
+            writer.writerow([untrusted_text.cell(cell) for cell in cells])
     return buffer.getvalue()
 
 
@@ -59,9 +58,3 @@ def _parts(record: round_history.Round) -> Iterator[tuple[tuple[str, str], list[
 def _columns(part: round_history.Phase | round_history.Reply) -> dict[str, object]:
     """Return the metrics by name. A list is one cell with JSON."""
     return {name: json.dumps(items) for name, items in part.lists.items()} | dict[str, object](part.metrics)
-
-
-def _cell(value: Any) -> Any:
-    if isinstance(value, str) and value.startswith(_FORMULA):
-        return f"'{value}"
-    return "" if value is None else value

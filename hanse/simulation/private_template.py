@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from federation.apps.comparison.dataset_statistics import tasks
+from federation.tables import tasks
 from hanse.session import bundled
 from hanse.simulation.local import reviewed_apps
 from hanse.simulation.partitions import table_parts, trainer_columns

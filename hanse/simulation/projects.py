@@ -13,8 +13,10 @@ from pathlib import Path
 
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
+from hanse.apps import local_wheels, public_data
 from hanse.session import bundled
 from hanse.session.errors import Refused
+from hanse.session.reporter import Reporter
 from hanse.simulation import example_images, private_template, templates
 from hanse.simulation.partitions import image_parts, schemes, table_parts
 
@@ -67,7 +69,7 @@ spec:
     data: $(MOUNT_PATH)
     partition-id: {number}
     num-partitions: {edges}
----
+{further}---
 apiVersion: hanse.dev/v1alpha1
 kind: EdgePolicy
 metadata:
@@ -97,6 +99,7 @@ def create(
     table: Path | None,
     scheme: schemes.Scheme,
     *,
+    reporter: Reporter,
     is_private: bool = False,
 ) -> Created:
     """Write the whole federation, or refuse and leave nothing. Raises: SimulationError."""
@@ -108,7 +111,11 @@ def create(
             "privacy through `hanse simulate --private`"
         )
     if table is None and scheme != schemes.Scheme():
-        raise Refused("--edges, --by, --dirichlet, --label and --seed divide a table; add --partition TABLE")
+        raise Refused(
+            "--edges, --by, --dirichlet, --label, --person and --seed divide a table; add --partition TABLE"
+        )
+    if is_private and scheme.person:
+        raise Refused("--person is not for --private; set recordKey in each site.yaml of the new directory")
     is_folder = table is not None and table.is_dir()
     has_images = template is templates.Template.IMAGES or (template is None and is_folder)
     if table is not None and app is None and has_images:
@@ -122,7 +129,11 @@ def create(
             raise Refused(f"{directory} exists already; choose a new directory")
         if has_images:
             return Created(name, template, _create_for_images(directory, name, app, table, scheme))
-        partition = table_parts.Partition(table, scheme, for_template=template is not None) if table else None
+        partition = (
+            table_parts.Partition(table, scheme, reporter, for_template=template is not None)
+            if table
+            else None
+        )
         with _removed_on_failure(target):
             if is_private:
                 _make_trainer(directory, name, partition)
@@ -132,6 +143,11 @@ def create(
                 _copy_example(directory, name)
             else:
                 _make_for(app, directory, name, list(partition.rows) if partition else EDGES)
+                for note in (
+                    *local_wheels.follow(app, directory / "app"),
+                    *public_data.notes(directory / "app"),
+                ):
+                    reporter.note(note)
             if partition:
                 partition.write([directory / "edges" / edge / "data" for edge in partition.rows])
                 if is_private:
@@ -186,13 +202,9 @@ def _make_from(
 ) -> None:
     for source in template.directories:
         _copy(source, directory, frozenset({directory.resolve()}))
-    templates.add_reader(directory / "app")
-    settings = (partition.label, ",".join(partition.ignored), partition.task) if partition else ()
-    run_config = templates.run_config(*settings)
-    training = _TRAINING.format(name=name, run_config=run_config) + template.further_spec
-    _write_manifests(
-        directory, training, _plain_sites(list(partition.rows) if partition else templates.EDGES)
-    )
+    training = _TRAINING.format(name=name, run_config=template.run_config(partition)) + template.further_spec
+    edges = list(partition.rows) if partition else templates.EDGES
+    _write_manifests(directory, training, _plain_sites(edges, templates.SPLIT_SEED))
     if partition is None:
         _write_example_tables(directory)
 
@@ -208,7 +220,6 @@ def _create_for_images(
         if app is None:
             (source,) = templates.Template.IMAGES.directories
             _copy(source, directory, frozenset({directory.resolve()}))
-            templates.add_confusion(directory / "app")
             training = _TRAINING.format(name=name, run_config=templates.IMAGES_RUN_CONFIG)
             _write_manifests(directory, training, _plain_sites(edges))
         else:
@@ -232,8 +243,11 @@ def _make_trainer(directory: Path, name: str, partition: table_parts.Partition |
         _write_example_tables(directory)
 
 
-def _plain_sites(edges: Sequence[str]) -> dict[str, str]:
-    return {edge: _EDGE.format(number=number, edges=len(edges)) for number, edge in enumerate(edges)}
+def _plain_sites(edges: Sequence[str], further_config: str = "") -> dict[str, str]:
+    return {
+        edge: _EDGE.format(number=number, edges=len(edges), further=further_config.format(number=number))
+        for number, edge in enumerate(edges)
+    }
 
 
 def _write_manifests(directory: Path, training: str, sites: Mapping[str, str]) -> None:

@@ -8,21 +8,28 @@ import json
 import random
 from pathlib import Path
 
-from federation.apps import comparison
+from federation.tables import newton, settings
 from hanse.session import bundled
+from hanse.simulation.partitions import table_parts
 
 EDGES = ("north", "south", "west")
 EXAMPLE_ROWS = 150
 
 _SOURCES = bundled.SIMULATIONS / "templates"
-_READER = Path(comparison.__file__).parent / "dataset_statistics"
-_READER_FILES = ("measures.py", "notation.py", "table_files.py", "table_formats.py", "tables.py", "tasks.py")
 
 _RUN_CONFIG = """
-      num-server-rounds: 10
+      num-server-rounds: {rounds}
       label: {label}  # the column to predict (default: the last one)
       task: {task}  # classification or regression (default: the values of the label decide)
-      ignore: {ignore}  # columns that the model must not see, separated by commas"""
+      ignore: {ignore}  # columns that the model must not see, separated by commas
+      person: {person}  # a column such as a patient's number; a person's rows are all held out, or none
+      # categories: "ward, diagnosis"  # columns whose numbers are codes
+      # gaps: "-999; glucose: 0"  # values that mean "not measured", in all columns or in one
+      # values: "outcome: 1=yes, 0=no; sex: w=f"  # if edges write the same in different ways"""
+_ROUNDS, _NEWTON_ROUNDS, _WIDE_ROUNDS = 10, 20, 500
+SPLIT_SEED = (
+    "    split-seed: {number}  # differs between edges, so that they hold out different ones of equal rows\n"
+)
 TEST_SET = """\
   # server:
   #   data:
@@ -59,29 +66,15 @@ class Template(enum.StrEnum):
         """What the first run has to fetch; empty if the library is there."""
         if self is Template.IMAGES:
             return "a pretrained network of 47 MB, with torchvision,"
-        package = "scikit-learn" if self is Template.SKLEARN else self.value
-        return "" if importlib.util.find_spec(self.value) else package
+        return "" if self is Template.SKLEARN or importlib.util.find_spec(self.value) else self.value
 
-
-def run_config(label: str = "", ignore: str = "", task: str = "") -> str:
-    """Return the lines below spec.app.runConfig."""
-    return _RUN_CONFIG.format(label=json.dumps(label), ignore=json.dumps(ignore), task=json.dumps(task))
-
-
-def add_confusion(app: Path) -> None:
-    """Give the app for images the same metrics of classes as the apps for tables have."""
-    (app / "images" / "confusion.py").write_bytes((_SOURCES / "common/app/tabular/confusion.py").read_bytes())
-
-
-def add_reader(app: Path) -> None:
-    """Copy Hanse's reader of tables into an app, which then does not depend on the release of an edge."""
-    package = app / "tabular" / "reader"
-    package.mkdir()
-    (package / "__init__.py").write_text(
-        '"""Reads CSV, Parquet and Excel files. Copied by `hanse new`."""\n', "utf-8"
-    )
-    for name in _READER_FILES:
-        (package / name).write_bytes((_READER / name).read_bytes())
+    def run_config(self, table: table_parts.Partition | None) -> str:
+        """Return the lines below spec.app.runConfig."""
+        is_wide = table is not None and table.coefficients > newton.MAXIMUM_COEFFICIENTS
+        rounds = _ROUNDS if self is not Template.SKLEARN else _WIDE_ROUNDS if is_wide else _NEWTON_ROUNDS
+        texts = (table.label, table.task, settings.listed(table.ignored), table.person) if table else [""] * 4
+        label, task, ignore, person = map(json.dumps, texts)
+        return _RUN_CONFIG.format(rounds=rounds, label=label, task=task, ignore=ignore, person=person)
 
 
 def example_table(edge: str) -> str:

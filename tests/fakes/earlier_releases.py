@@ -14,6 +14,8 @@ WITH_CHARTS = "8cd4754a"
 """0.1.0 with both."""
 WITH_GATES = "e3d6a726"
 """0.2.0."""
+WITH_PACKAGES = "c7b5e332"
+"""0.3.0."""
 
 
 def checkout(commit: str, directory: Path, *paths: str) -> Path:

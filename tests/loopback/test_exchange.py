@@ -366,6 +366,22 @@ def test_goodbye_ends_a_client(federation: fakes.Federation) -> None:
         assert (end.reason, end.message, end.failed) == ("TrainingEnded", "round 3 was the last", False)
 
 
+@pytest.mark.parametrize(
+    "error", ["No module named 'federation.tables'", "cannot import name 'tables' from 'federation' (/opt)"]
+)
+def test_an_edge_that_lacks_a_library_of_hanse_is_called_older(
+    federation: fakes.Federation, error: str
+) -> None:
+    federation.expect("geneva", "zurich")
+    older = federation.client("geneva", refuse=("AppNotLoadable", error))
+    federation.client("zurich", adds(1))
+    federation.started()
+    older.end()
+    assert (
+        "older than the app needs; ask its owner to upgrade" in federation.cluster_progress("geneva").message
+    )
+
+
 def test_an_app_that_cannot_be_loaded_removes_its_node_with_the_reason(federation: fakes.Federation) -> None:
     """The training starts without this node, and the status contains the reason."""
     federation.expect("geneva", "zurich")

@@ -13,7 +13,7 @@ import hanse
 from hanse.session import bundled
 from hanse.session.session import Session
 from hanse.simulation import budget_plans
-from tests.fakes import linear_model, private_data, waiting
+from tests.fakes import private_data, waiting
 from tests.process import federations, hubs, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
@@ -78,9 +78,7 @@ def test_a_new_project_trains_privately_as_it_is(tmp_path: Path) -> None:
     rows = "".join(f"{number % 60},{number % 60 * 2 + number / 100}\n" for number in range(200))
     (tmp_path / "t.csv").write_text(f"weight,dose\n{rows}")
     hanse.new(tmp_path / "study", partition=tmp_path / "t.csv", edges=2)
-    linear_model.put_into(tmp_path / "study/app")
-    project, training = tmp_path / "study/app/pyproject.toml", tmp_path / "study/training.yaml"
-    project.write_text(re.sub(r', "scikit-learn[^"]*"', "", project.read_text()))
+    training = tmp_path / "study/training.yaml"
     training.write_text(re.sub(r" *num-server-rounds.*\n", "", training.read_text()))
     (tmp_path / "study/edges/privacy.yaml").write_text("{unit: Record, parts: 2, replyTime: WhenReady}")
 
@@ -88,7 +86,7 @@ def test_a_new_project_trains_privately_as_it_is(tmp_path: Path) -> None:
 
     assert run.process.returncode == 0, run.diagnostics()
     outcome = run.report
-    assert outcome["rounds"] == 10, "as pyproject.toml states"
+    assert outcome["rounds"] == 20, "as pyproject.toml states"
     privacy = outcome["privacy"]
     assert [(budget["spentEpsilon"], budget["missingReplies"]) for budget in privacy["budgets"]] == [
         ("3", 0)

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import re
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -42,6 +43,9 @@ import grpc.aio  # isort: skip
 
 if TYPE_CHECKING:
     from coordinator.aggregator.confidential import guest as guests
+
+_OLDER_LIBRARY = re.compile(r"No module named 'federation\.|cannot import name '\w+' from 'federation")
+"""How the import of a library of Hanse fails at an edge whose release lacks it."""
 
 log = logs.get_logger(__name__)
 
@@ -266,6 +270,10 @@ class Exchange(pb_grpc.ExchangeServicer):
             failure.reason if failure.reason in cluster_reasons else reasons.ClusterReason.APP_NOT_LOADABLE
         )
         message = failure.message[: wire_limits.MAX_REASON_CHARACTERS]
+        if _OLDER_LIBRARY.search(message):
+            message = (
+                f"this edge's Hanse is older than the app needs; ask its owner to upgrade it ({message})"
+            )
         log.error("client app not loadable", cluster=cluster, reason=str(reason), detail=message)
         self._progress.client_log(cluster, failure.log_tail[-progress_collector.LOG_LINES :])
         self._driver.handle(events.NodeRemoved(self._node_of(cluster), reason, message, self._driver.now()))

@@ -199,7 +199,9 @@ def _is_list(record: ArrayRecord) -> bool:
 
 def _like(stored: Array, own: Array, name: str, title: str) -> Array:
     """Return a stored array with the type of the app's own one. Raises: Unusable."""
-    if 0 in own.shape or stored.stype != own.stype:
+    # Apps store texts and trees as flat arrays of bytes, whose length says nothing about the kind of model.
+    are_bytes = all(array.dtype == "uint8" and len(array.shape) == 1 for array in (stored, own))
+    if 0 in own.shape or stored.stype != own.stype or are_bytes:
         return stored
     if tuple(stored.shape) != tuple(own.shape):
         raise Unusable(

@@ -9,7 +9,7 @@ from typing import Annotated
 import click
 import typer
 
-from hanse.cli.common import output
+from hanse.cli.common import options, output
 from hanse.display import tables
 from hanse.session import suggestions
 from hanse.simulation import projects, templates
@@ -82,6 +82,14 @@ def new(
     label: Annotated[
         str, typer.Option(metavar="COLUMN", help="The column to predict (default: the last one).")
     ] = "",
+    person: Annotated[
+        str,
+        typer.Option(
+            metavar="COLUMN",
+            help="The column that names a row's person. A template holds out all rows of a person, or none "
+            "(default: that of --by, with --edges).",
+        ),
+    ] = "",
     seed: Annotated[int, typer.Option(help="The same seed gives the same parts.")] = 0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
@@ -97,8 +105,10 @@ def new(
         directory = Path(table.name.partition(".")[0] or projects.NAME)
         if table.is_dir():  # its own name is taken
             directory = Path(f"{table.resolve().name}-federated")
-    scheme = schemes.Scheme(edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed)
-    created = projects.create(directory, app, template, table, scheme, is_private=private)
+    scheme = schemes.Scheme(edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed, person=person)
+    created = projects.create(
+        directory, app, template, table, scheme, reporter=options.session().reporter, is_private=private
+    )
     template, partition = created.template, created.partition
     document: dict[str, object] = {"path": str(directory), "training": created.name}
     run = f"run it    {suggestions.command('simulate', shlex.quote(str(directory)))}"

@@ -25,8 +25,10 @@ class Partition:
 
     def __init__(self, folder: Path, scheme: schemes.Scheme) -> None:
         """Raises: SimulationError, OSError."""
-        if scheme.by or scheme.label:
-            raise SimulationError("--by and --label name columns; the class of an image is its folder")
+        if scheme.by or scheme.label or scheme.person:
+            raise SimulationError(
+                "--by, --label and --person name columns; the class of an image is its folder"
+            )
         self._folder, self._images, others = folder, list[Path](), 0
         for path in folder.rglob("*"):
             relative = path.relative_to(folder)

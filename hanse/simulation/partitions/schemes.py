@@ -35,6 +35,7 @@ class Scheme:
     dirichlet: float | None = None
     label: str = ""
     seed: int = 0
+    person: str = ""
 
     def __post_init__(self) -> None:
         if self.by and self.dirichlet is not None:

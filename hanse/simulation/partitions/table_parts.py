@@ -6,64 +6,85 @@ a template, the same holds for dates such as 01/02/2024 and for numbers with a u
 
 from __future__ import annotations
 
-import array
-import collections
 import contextlib
 import csv
 import dataclasses
+import functools
 import itertools
+import time
 import unicodedata
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
 import numpy as np
+from arro3 import core, io
 
 from federation.api import sentences
-from federation.apps.comparison.dataset_statistics import measures, notation, table_formats, tables, tasks
+from federation.apps.comparison.dataset_statistics import notation, table_formats, tables
+from federation.tables import agreement, batches, files, measures, reading, settings, summaries, tasks
 from hanse.session.errors import SimulationError
+from hanse.session.reporter import Reporter
 from hanse.simulation.partitions import schemes
 
 MAX_BYTES = 2 * 2**30
 MAX_ROWS = 20_000_000
+SILENT_SECONDS = 2.0
 
-_BUFFERED_CELLS = 1_000_000
-_SAMPLED_ROWS = 2_000
-_GAPS = notation.NOT_MEASURED - {"none"}  # which the templates take for a class
+_LEAST_PERSONS = 10
+"""Of fewer, perhaps none is held out."""
 
 
 class Partition:
-    """A table whose rows are assigned to edges. A text file is read twice, and never held in memory.
+    """A table whose rows are assigned to edges.
 
-    label, by: the columns, as `notation.name` writes them.
+    label, by, person: the columns, as `notation.name` writes them.
     rows: their number at each edge, by its name.
     notes: sentences about what was left out or assumed.
     task, ignored: for a template, what it does with the label, and the columns that it must not use.
+    coefficients: about how many a linear model of the table has.
     """
 
-    def __init__(self, path: Path, scheme: schemes.Scheme, *, for_template: bool = False) -> None:
+    def __init__(
+        self, path: Path, scheme: schemes.Scheme, reporter: Reporter, *, for_template: bool = False
+    ) -> None:
         """Raises: SimulationError, OSError."""
         if not path.is_file():
             raise SimulationError(f"--partition {path}: no such file; name a CSV, Parquet or Excel file")
         if path.stat().st_size > MAX_BYTES:
             raise SimulationError(f"--partition {path}: the limit is {MAX_BYTES >> 30} GiB; use a sample")
-        self._path = path
+        self._path, self._reporter, self._for_template = path, reporter, for_template
+        self._shown_at, self._spellings = time.monotonic(), dict[int, measures.Spelling]()
         with _explained():
             self._layout = tables.layout(path)
-            header = self._layout.header
             self.by = self._column("--by", scheme.by)
-            last = next((name for name in reversed(header) if name != self.by), "")
+            self.person = self._column("--person", scheme.person)
+            last = next(
+                (name for name in reversed(self._layout.header) if name not in (self.by, self.person)), ""
+            )
             self.label = self._column("--label", scheme.label) or last
-            self._numbers = tables.NumberReader(path, self._layout)
-            self._numeric = self._numeric_columns()
-            self._spellings = self._measure_columns() if for_template else {}
-            self._labels, self._totals = tasks.Labels(), list[list[str]]()
-            groups, values = self._groups(self.by or (self.label if scheme.dirichlet else ""))
+            self._content = files.read(path, self._layout, self._count_rows)
+            if not self._content.rows:
+                raise SimulationError(f"--partition {path}: there is a header and no row")
+            if self.person and not (scheme.by or scheme.dirichlet):  # a person's rows stay at one edge
+                scheme = dataclasses.replace(
+                    scheme, by=self.person, edges=scheme.edges or schemes.DEFAULT_EDGES
+                )
+            groups, values = self._groups(
+                notation.name(scheme.by) or (self.label if scheme.dirichlet else "")
+            )
         names, self._owners = schemes.assign(dataclasses.replace(scheme, label=self.label), groups, values)
         self.rows: dict[str, int] = dict(zip(names, np.bincount(self._owners).tolist(), strict=True))
-        self.notes = [f"{path.name}: {text}" for text in tables.left_out(self._layout, self._totals)]
-        self.ignored = [self.by] if self.by else []
-        self._settle_spellings()
-        self.task = self._task() if for_template else ""
+        self.notes = [f"{path.name}: {text}" for text in self._content.left_out]
+        self.ignored, self.task, self.coefficients = [self.by] if self.by else [], "", 0
+        if for_template and self.by and scheme.edges and not self.person:
+            if len(values) >= _LEAST_PERSONS:
+                self.person = self.by
+            else:
+                self.notes.append(
+                    f"{self.by} has too few values to be the person, so single rows are held out"
+                )
+        if for_template:
+            self._examine()
 
     def write(self, directories: Sequence[Path]) -> None:
         """Write each edge's part, in the order of `rows`. Raises: SimulationError, OSError."""
@@ -73,6 +94,16 @@ class Partition:
             else:
                 self._write_csv([directory / "data.csv" for directory in directories])
 
+    def _show(self, step: str) -> None:
+        if time.monotonic() - self._shown_at > SILENT_SECONDS:
+            self._reporter.progress(f"{self._path.name}: {step}")
+            self._shown_at = time.monotonic()
+
+    def _count_rows(self, rows: int) -> None:
+        if rows > MAX_ROWS:
+            raise SimulationError(f"--partition {self._path}: the limit is {MAX_ROWS:,} rows; use a sample")
+        self._show(f"{rows:,} rows are read")
+
     def _column(self, option: str, typed: str) -> str:
         name, header = notation.name(typed), self._layout.header
         if typed and name not in header:
@@ -81,88 +112,87 @@ class Partition:
             )
         return name
 
-    def _records(self) -> Iterator[list[str]]:
-        return itertools.chain.from_iterable(tables.chunks(self._path, self._layout))
-
-    def _numeric_columns(self) -> set[int]:
-        """Return the columns that do not begin with more texts than numbers."""
-        balance = collections.Counter[int]()
-        for row in itertools.islice(self._records(), _SAMPLED_ROWS):
-            for position, text in enumerate(row):
-                if text.lower() not in notation.NOT_MEASURED:
-                    balance[position] += -1 if notation.number(text) is None else 1
-        return {position for position in range(len(self._layout.header)) if balance[position] >= 0}
-
-    def _measure_columns(self) -> dict[int, measures.Spelling]:
-        """Return the columns of a text or a workbook that begin with dates or numbers with a unit."""
-        if self._layout.encoding == table_formats.PARQUET:
-            return {}
-        columns = zip(*itertools.islice(self._records(), _SAMPLED_ROWS), strict=True)
-        return {
-            position: measures.Spelling(self._layout.separator)
-            for position, texts in enumerate(columns)
-            if measures.are_measures({text for text in texts if not _is_gap_or_number(text)})
-        }
-
-    def _examined_records(self) -> Iterator[list[str]]:
-        """Yield the rows, and collect what they show about the label, the dates and the units."""
-        position = self._layout.header.index(self.label) if self.label else None
-        for chunk in tables.chunks(self._path, self._layout, self._totals.append):
-            if position is not None:
-                labels = (self._plain(row[position], position).casefold() for row in chunk)
-                self._labels.add(
-                    collections.Counter(label.removesuffix(".0") for label in labels if label not in _GAPS)
-                )
-            for place, spelling in self._spellings.items():
-                spelling.add(row[place] for row in chunk)
-            yield from chunk
-
-    def _settle_spellings(self) -> None:
-        """Note what is assumed about dates and units. A column with two meanings is ignored."""
-        for position, spelling in list(self._spellings.items()):
-            name = self._layout.header[position]
-            if not spelling.problem:
-                self.notes += [f"column {name}: {guess}" for guess in spelling.guesses]
-                continue
-            if name == self.label:
-                raise SimulationError(f"--partition {self._path}, column {name}: {spelling.problem}")
-            del self._spellings[position]
-            self.ignored.append(name)
-            self.notes.append(f"column {name} is listed in ignore: {spelling.problem}")
-
-    def _task(self) -> str:
-        labels = self._labels
+    def _examine(self) -> None:
+        """Look at the whole table as a template will at its parts, which show less."""
+        named = settings.Settings(label=self.label.casefold(), person=self.person.casefold())
+        table = reading.Table(named.label)
+        table.columns = reading.columns_of(self._content, self._layout, named, table)
+        if self._layout.encoding != table_formats.PARQUET:
+            self._settle_spellings(table.spellings)
+        labels = summaries.labels_of(table[named.label])
         check = labels.why_no_numbers if labels.task == tasks.REGRESSION else labels.why_no_classes
         if problem := check(self.label):
             raise SimulationError(
                 f"--partition {self._path}: {problem}; correct it, or name another column with --label"
             )
-        return labels.task
+        self.task, self.coefficients = labels.task, 1
+        for name in self._layout.header:
+            if name in (self.label, self.person, *self.ignored):
+                continue
+            self._show(f"looking at the column {name}")
+            summary = summaries.of_column(table, name.casefold())
+            if not agreement.is_id(name.casefold(), [summary]):
+                self.coefficients += len(summary.categories or ()) or 2
+                continue
+            self.ignored.append(name)
+            self.notes.append(f"column {name} is listed in ignore: it looks like an id or a row number")
+            if not self.person and agreement.is_repeated([summary]):
+                self.notes.append(agreement.about_repeated_id(name))
+        self.coefficients *= labels.count if self.task == tasks.CLASSIFICATION and labels.count > 2 else 1
+
+    def _settle_spellings(self, spellings: dict[str, measures.Spelling]) -> None:
+        """Note what is assumed about dates and units. A column with two meanings is ignored."""
+        for position, name in enumerate(self._layout.header):
+            if (spelling := spellings.get(name.casefold())) is None:
+                continue
+            if not spelling.problem:
+                self.notes += [f"column {name}: {guess}" for guess in spelling.guesses]
+                self._spellings[position] = spelling
+            elif name == self.label:
+                raise SimulationError(f"--partition {self._path}, column {name}: {spelling.problem}")
+            else:
+                self.ignored.append(name)
+                self.notes.append(f"column {name} is listed in ignore: {spelling.problem}")
 
     def _groups(self, column: str) -> tuple[schemes.Indices, list[str]]:
         """Return each row's index in the different values of a column, and these values."""
-        position = self._layout.header.index(column) if column else None
-        indices: dict[str, int] = {}
-        groups = array.array("q")
-        for row in itertools.islice(self._examined_records(), MAX_ROWS + 1):
-            text = "" if position is None else self._plain(row[position], position).removesuffix(".0")
-            value = " ".join(unicodedata.normalize("NFC", text).casefold().split())
-            groups.append(indices.setdefault(value, len(indices)))
-        if not groups:
-            raise SimulationError(f"--partition {self._path}: there is a header and no row")
-        if len(groups) > MAX_ROWS:
-            raise SimulationError(f"--partition {self._path}: the limit is {MAX_ROWS:,} rows; use a sample")
-        return np.array(groups, np.int64), list(indices)
+        if not column:
+            return np.zeros(self._content.rows, np.int64), [""]
+        position, indices, groups = self._layout.header.index(column), dict[str, int](), []
+        plain = self._converter(position) or str.strip
+        for batch in files.texts_of(self._path, self._layout, self._content):
+            texts, places = batches.encoded(batch[position])
+            values = [
+                unicodedata.normalize("NFC", plain(text).removesuffix(".0")).casefold() for text in texts
+            ]
+            numbers = np.zeros(len(texts), np.int64)
+            for row in np.sort(np.unique(places, return_index=True)[1]).tolist():
+                numbers[places[row]] = indices.setdefault(" ".join(values[places[row]].split()), len(indices))
+            groups.append(numbers[places])
+            self._show(f"{sum(map(len, groups)):,} rows are assigned to edges")
+        return np.concatenate(groups), list(indices)
+
+    def _converter(self, position: int) -> Callable[[str], str] | None:
+        """Return what a column's cells become in a part; None if they stay."""
+        column, spelling = self._content.columns[position], self._spellings.get(position)
+        if self._content.is_plain[position] and spelling is None:
+            return None
+        is_numeric = (~np.isnan(column.numbers)).sum() >= column.text_counts.total()
+
+        def convert(cell: str) -> str:
+            text = spelling.plain(cell.strip()) if spelling else cell.strip()
+            return self._plain(text, position) if is_numeric else text
+
+        return functools.lru_cache(100_000)(convert)
 
     def _plain(self, text: str, position: int) -> str:
         """Return a number as programs write it. Codes such as 007 and all other texts stay."""
-        if text.isdecimal() or position not in self._numeric:
-            return text
-        value = self._numbers.read(text, position)
+        value = self._content.reader.read(text, position)
         with contextlib.suppress(ValueError):
             if value is None or float(text) == value:
                 return text
-        return repr(value).removesuffix(".0") + ("%" if "%" in text else "")
+        signs = notation.SIGNS if self._for_template else "%"  # a template compares the edges' currencies
+        return repr(value).removesuffix(".0") + "".join(sign for sign in signs if sign in text)
 
     def _original_header(self) -> list[str]:
         """Return the names in the file's own spelling, which an app may expect."""
@@ -172,35 +202,33 @@ class Partition:
         spellings = {notation.name(cell): cell for _, cells in top_rows for cell in reversed(cells)}
         return [spellings.get(name, name) for name in layout.header]
 
-    def _write_csv(self, files: Sequence[Path]) -> None:
-        header = self._original_header()
-        buffers = [[header] for _ in files]  # a process may not open a thousand files at once
-        records, count = self._records(), 0
-        while chunk := list(itertools.islice(records, max(_BUFFERED_CELLS // len(header), 1))):
-            for owner, row in zip(self._owners[count:], chunk, strict=False):
-                for position, spelling in self._spellings.items():
-                    row[position] = spelling.plain(row[position])
-                buffers[owner].append([self._plain(text, position) for position, text in enumerate(row)])
-            count += len(chunk)
-            for file, rows in zip(files, buffers, strict=True):
-                with file.open("a", encoding="utf-8", newline="") as stream:
-                    csv.writer(stream, lineterminator="\n").writerows(rows)
-                rows.clear()
-        if count != len(self._owners):
-            raise SimulationError(f"--partition {self._path}: the file changed meanwhile; try again")
+    def _write_csv(self, paths: Sequence[Path]) -> None:
+        header, count = self._original_header(), 0
+        converters = [self._converter(position) for position in range(len(header))]
+        for file in paths:
+            with file.open("w", encoding="utf-8", newline="") as stream:
+                csv.writer(stream, lineterminator="\n").writerow(header)
+        for batch in files.texts_of(self._path, self._layout, self._content):
+            columns = [
+                texts if convert is None else batches.converted(texts, convert)
+                for texts, convert in zip(batch, converters, strict=True)
+            ]
+            rows = core.RecordBatch.from_pydict({str(place): texts for place, texts in enumerate(columns)})
+            owners = self._owners[count : count + rows.num_rows]
+            for edge in np.unique(owners).tolist():
+                part = rows.take(core.Array.from_numpy(np.flatnonzero(owners == edge)))
+                with paths[edge].open("ab") as output:  # a process may not open a thousand files at once
+                    io.write_csv(part, output, header=False)
+            count += rows.num_rows
+            self._show(f"{count:,} of {len(self._owners):,} rows are written")
 
-    def _write_parquet(self, files: Sequence[Path]) -> None:
-        from arro3 import core, io
-
+    def _write_parquet(self, paths: Sequence[Path]) -> None:
         (table,) = table_formats.parquet_batches(self._path).read_all().combine_chunks().to_batches()
-        for edge, file in enumerate(files):
+        for edge, file in enumerate(paths):
             part = table.take(core.Array.from_numpy(np.flatnonzero(self._owners == edge)))
             with file.open("wb") as stream:
                 io.write_parquet(part, stream, compression="snappy")
-
-
-def _is_gap_or_number(text: str) -> bool:
-    return text.lower() in _GAPS or notation.number(text) is not None
+            self._show(f"{edge + 1} of {len(paths)} parts are written")
 
 
 @contextlib.contextmanager

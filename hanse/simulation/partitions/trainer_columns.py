@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import Any
 
 from federation.api import sentences
-from federation.apps.comparison.dataset_statistics import notation, tables, tasks
+from federation.apps.comparison.dataset_statistics import notation, tables
+from federation.tables import tasks
 from hanse.session.errors import SimulationError
 
 MINIMUM_ROWS = 5

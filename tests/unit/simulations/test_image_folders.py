@@ -91,7 +91,7 @@ def test_a_folder_is_divided_with_its_classes(tmp_path, monkeypatch):
     assert "were not copied: 1" in result.stdout
     copies = Path("pets-federated/edges").glob("*/data/*/*")
     assert sorted(f"{path.parent.name}/{path.name}" for path in copies) == names
-    assert Path("pets-federated/app/images/confusion.py").is_file()
+    assert Path("pets-federated/app/images/folders.py").is_file()
 
 
 @pytest.mark.parametrize(

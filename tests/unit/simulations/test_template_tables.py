@@ -3,50 +3,36 @@
 from __future__ import annotations
 
 import datetime as dt
-import importlib
 import json
-import sys
-import types
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import pytest
 
-import hanse
 from federation.models import data_use
-from tests.fakes import linear_model, saved_tables
+from federation.tables import agreement, measuring, reading, records, summaries, survey, usage
+from federation.tables.settings import Settings
+from tests.fakes import saved_tables, template_app
 
-MODULES = ("agreement", "data", "data_use", "metrics", "model", "reading", "records", "serve", "summaries")
-
-
-@pytest.fixture(scope="module")
-def app(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
-    """The modules of a new project."""
-    directory = hanse.new(tmp_path_factory.mktemp("template") / "study", template="sklearn") / "app"
-    linear_model.put_into(directory)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.syspath_prepend(directory)
-        yield types.SimpleNamespace(**{name: importlib.import_module(f"tabular.{name}") for name in MODULES})
-    for name in [name for name in sys.modules if name.partition(".")[0] == "tabular"]:
-        del sys.modules[name]
+app = template_app.app
 
 
 class Study:
     """Edges whose directories are below `root`, and what the hub makes of their summaries."""
 
-    def __init__(self, app: Any, root: Path, task: str = "", ignored: Iterable[str] = ()) -> None:
-        self.tables = {edge.name: app.reading.read(str(edge)) for edge in sorted(root.iterdir())}
-        self.sent = json.dumps(
-            {
-                edge: app.summaries.summarize(table, table.rows, task, list(ignored))
-                for edge, table in self.tables.items()
-            }
-        )
-        self.columns, remarks = app.agreement.agree(json.loads(self.sent))
-        document = app.data_use.document(self.columns, remarks, json.loads(self.sent), [])
-        self.use = data_use.of_card({data_use.CARD_KEY: document})
+    def __init__(self, root: Path, **config: str) -> None:
+        settings = Settings.of(config)
+        self.tables = {edge.name: reading.read(edge, settings) for edge in sorted(root.iterdir())}
+        texts = {
+            edge: survey.answer(table, settings)["summary"]["json"] for edge, table in self.tables.items()
+        }
+        self.sent = "".join(texts.values())
+        self.summaries = {edge: summaries.JSON.validate_json(text) for edge, text in texts.items()}
+        answers = survey.Survey(agreement.agree(self.summaries, settings), self.summaries)
+        self.schema = answers.agreement.schema
+        self.use = data_use.of_card({data_use.CARD_KEY: usage.document(answers, self.schema, settings)})
 
     def about(self, name: str) -> tuple[bool, str]:
         (group,) = (group for group in (*self.use.columns, *self.use.files) if name in group.names)
@@ -62,23 +48,23 @@ def write(path: Path, columns: Mapping[str, Iterable[object]], rows: int = 30) -
     path.write_text("\n".join([";".join(cells), *lines]), "utf-8")
 
 
-def test_classes_keep_the_spelling_of_the_tables(app: Any, tmp_path: Path) -> None:
+def test_classes_keep_the_spelling_of_the_tables(tmp_path: Path) -> None:
     write(tmp_path / "north/a.csv", {"y": ["COPD", "Weiß"]})
     write(tmp_path / "south/a.csv", {"y": ["copd", "a/b"]})
-    study = Study(app, tmp_path)
-    targets = [app.data.examples(table.rows, study.columns)[1] for table in study.tables.values()]
-    assert [{study.columns["classes"][target] for target in own} for own in targets] == [
+    study = Study(tmp_path)
+    targets = [study.schema.targets(table) for table in study.tables.values()]
+    assert [{study.schema.classes[target] for target in own} for own in targets] == [
         {"COPD", "Weiß"},
         {"COPD", "a/b"},
     ]
 
 
-def test_an_umlaut_is_one_category_however_it_is_encoded(app: Any, tmp_path: Path) -> None:
+def test_an_umlaut_is_one_category_however_it_is_encoded(tmp_path: Path) -> None:
     write(tmp_path / "north/a.csv", {"ward": ["Süd", "Su\N{COMBINING DIAERESIS}d"]})
-    assert Study(app, tmp_path).columns["texts"] == {"ward": ["süd"]}
+    assert Study(tmp_path).schema.texts == {"ward": ["süd"]}
 
 
-def test_each_column_is_used_or_has_a_reason(app: Any, tmp_path: Path) -> None:
+def test_each_column_is_used_or_has_a_reason(tmp_path: Path) -> None:
     columns: dict[str, Iterable[object]] = {
         "mass": [f"{3000 + 10 * row} g" for row in range(30)],
         "dose": ["5 mg", "10 mg"],
@@ -89,10 +75,10 @@ def test_each_column_is_used_or_has_a_reason(app: Any, tmp_path: Path) -> None:
         "empty": [""],
         "town": ["Kiel"],
     }
-    write(tmp_path / "north/a.csv", {**columns, "extra": range(30), "height": ["1,5 m", "1,250 m", "2 m"]})
+    write(tmp_path / "north/a.csv", {**columns, "extra": range(15), "height": ["1,5 m", "1,250 m", "2 m"]})
     write(tmp_path / "south/a.csv", {**columns, "height": [f"{150 + row} cm" for row in range(30)]})
 
-    study = Study(app, tmp_path, ignored=["town"])
+    study = Study(tmp_path, ignore="town")
 
     assert {name: study.about(name) for name in (*columns, "extra", "height")} == {
         "mass": (True, "numbers in g"),
@@ -107,20 +93,20 @@ def test_each_column_is_used_or_has_a_reason(app: Any, tmp_path: Path) -> None:
         "empty": (False, "no edge has 5 values in it"),
         "town": (False, "listed in ignore"),
         "extra": (True, "numbers; missing or nearly empty at south"),
-        "height": (False, "the edges have it in cm and in m; convert it to one unit"),
+        "height": (False, "it is in m at north and in cm at south; convert it to one unit"),
     }
-    assert study.columns["numbers"]["mass"][0] == 3145
-    assert dt.date(1970, 1, 1) + dt.timedelta(study.columns["dates"]["seen"][0]) == dt.date(2024, 3, 15)
+    assert study.schema.numbers["mass"][0] == 3145
+    assert dt.date(1970, 1, 1) + dt.timedelta(study.schema.dates["seen"][0]) == dt.date(2024, 3, 15)
     assert "Erika" not in study.sent
 
 
-def test_sums_beside_categories_reveal_no_rare_row(app: Any, tmp_path: Path) -> None:
+def test_sums_beside_categories_reveal_no_rare_row(tmp_path: Path) -> None:
     write(tmp_path / "north/a.csv", {"dose": ["5 mg"] * 29 + ["777 mg"]})
-    dose = json.loads(Study(app, tmp_path).sent)["north"]["columns"]["dose"]
-    assert (dose["categories"], dose["numbers"]) == ({"5 mg": 29}, [29, 145, 725])
+    dose = Study(tmp_path).summaries["north"].columns["dose"]
+    assert (dose.categories, dose.numbers) == ({"5 mg": 29}, summaries.Moments(29, 5, 0))
 
 
-def test_each_file_is_used_or_has_a_reason_and_no_person_is_named(app: Any, tmp_path: Path) -> None:
+def test_each_file_is_used_or_has_a_reason_and_no_person_is_named(tmp_path: Path) -> None:
     north = tmp_path / "north"
     write(north / "a.csv", {"y": ["ill", "well"] * 14 + ["", "NA"]})
     (north / "notes.txt").write_text("column;meaning\nage;in years\n")
@@ -131,7 +117,7 @@ def test_each_file_is_used_or_has_a_reason_and_no_person_is_named(app: Any, tmp_
     for number in range(11):
         write(tmp_path / f"south/patient-{number}.csv", {})
 
-    study = Study(app, tmp_path)
+    study = Study(tmp_path)
 
     assert {(group.names, group.used, group.reason) for group in study.use.files} == {
         (("a.csv",), True, "fewer than 5 rows have no y, and are not used"),
@@ -141,8 +127,8 @@ def test_each_file_is_used_or_has_a_reason_and_no_person_is_named(app: Any, tmp_
         (("june.sav", "1 file", "1 file *.pdf"), False, "only CSV, Parquet and Excel are read"),
         (("11 files *.csv",), True, ""),
     }
-    assert len(study.tables["north"].rows) == 30
-    told = study.sent + "".join(app.data_use.for_log(study.tables["north"], study.columns))
+    assert len(study.tables["north"]) == 30
+    told = study.sent + "".join(usage.for_log(study.tables["north"], study.schema))
     assert not any(name in told for name in ("erika", "meier", "patient-"))
 
 
@@ -157,13 +143,11 @@ def test_each_file_is_used_or_has_a_reason_and_no_person_is_named(app: Any, tmp_
         ([f"{number} kg" for number in range(100)], "", "regression: predicts y, a number in kg"),
     ],
 )
-def test_the_label_decides_the_task(
-    app: Any, tmp_path: Path, labels: Iterable[object], task: str, want: str
-) -> None:
+def test_the_label_decides_the_task(tmp_path: Path, labels: Iterable[object], task: str, want: str) -> None:
     write(tmp_path / "north/a.csv", {"y": labels}, rows=100)
-    study = Study(app, tmp_path, task)
+    study = Study(tmp_path, task=task)
     assert study.use.task == want
-    assert ("classes" in study.sent) == want.startswith("classification")
+    assert bool(study.summaries["north"].classes) == want.startswith("classification")
 
 
 @pytest.mark.parametrize(
@@ -175,23 +159,23 @@ def test_the_label_decides_the_task(
     ],
 )
 def test_a_label_that_fits_no_task_is_refused(
-    app: Any, tmp_path: Path, labels: Iterable[object], task: str, want: str
+    tmp_path: Path, labels: Iterable[object], task: str, want: str
 ) -> None:
     write(tmp_path / "north/a.csv", {"y": labels}, rows=100)
     with pytest.raises(ValueError, match=want):
-        Study(app, tmp_path, task)
+        Study(tmp_path, task=task)
 
 
-def test_the_size_that_a_gate_reports_does_not_change_the_pooled_loss(app: Any) -> None:
+def test_the_size_that_a_gate_reports_does_not_change_the_pooled_loss() -> None:
     classes = ["ill", "well"]
     measured = [
-        app.metrics.confusion.measure(np.tile([share, 1 - share], (rows, 1)), np.zeros(rows, int), classes)
+        measuring.of_classes(np.tile([share, 1 - share], (rows, 1)), np.zeros(rows, int), classes)
         for share, rows in ((0.5, 10), (0.25, 30))
     ]
     for record in measured:
         record["num-examples"] = 200
     expected = -(10 * np.log(0.5) + 30 * np.log(0.25)) / 40
-    assert app.metrics.confusion.pooled(measured, classes)["loss"] == pytest.approx(expected)
+    assert measuring.pooled_classes(measured, classes, 0.2)["loss"] == pytest.approx(expected)
 
 
 def test_a_regression_is_measured_and_served_in_the_labels_unit(app: Any, tmp_path: Path) -> None:
@@ -199,17 +183,25 @@ def test_a_regression_is_measured_and_served_in_the_labels_unit(app: Any, tmp_pa
     for edge, rows in (("north", 60), ("south", 40)):
         costs = [f"{1000 + 10 * (row % 30) + row % 7} EUR" for row in range(60)]
         write(tmp_path / edge / "a.csv", {"seen": days, "sex": "fm", "y": costs}, rows)
-    study = Study(app, tmp_path)
-    examples = [app.data.examples(table.rows, study.columns) for table in study.tables.values()]
-    weights = app.model.train(app.model.new(examples[0][0].shape[1], 0, {}), *examples[0], {}, 0)
-    predictor = app.serve.Predictor(app.records.pack(weights, study.columns))
-    rows = [row for table in study.tables.values() for row in table.rows]
-    inputs = {name: np.array([row[name] for row in rows]) for name in predictor.inputs}
+    study = Study(tmp_path)
+    schema, tables = study.schema, study.tables.values()
+    examples = [(app.features.matrix(table, schema), schema.targets(table)) for table in tables]
+    weights = template_app.fitted(app, examples[:1], 0, penalty=0.01)[0]
+    predictor = app.serve.load(records.pack(weights, schema))
 
-    actual = np.array([float(row["y"].removesuffix(" EUR")) for row in rows])
+    def cells(name: str) -> list:
+        if name == "age":
+            return [number for table in tables for number in table[name].numbers]
+        return [table[name].texts[code] for table in tables for code in table[name].codes]
+
+    inputs = {name: np.array(cells(name)) for name in predictor.inputs}
+    actual = np.array([float(cell.removesuffix(" EUR")) for cell in cells("y")])
     errors = predictor(inputs)["y"] - actual
-    measured = [app.metrics.measure(weights, *own, study.columns) for own in examples]
-    pooled = app.metrics.pooled(measured, study.columns)
+    measured = [
+        measuring.measure(app.model.numbers(weights, inputs), targets, schema, np.arange(len(targets)))
+        for inputs, targets in examples
+    ]
+    pooled = measuring.pooled(measured, schema, 0.2)
 
     assert np.abs(errors).mean() < 10
     assert [pooled[name] for name in ("mae", "rmse", "r2")] == pytest.approx(
@@ -227,3 +219,117 @@ def test_a_regression_is_measured_and_served_in_the_labels_unit(app: Any, tmp_pa
     ]
     with pytest.raises(ValueError, match="seen needs a date such as 2024-01-30"):
         predictor({"seen": np.array(["01/02/2024"])})
+
+
+def glucose(seed: int, factor: float = 1) -> list[float]:
+    return (np.random.default_rng(seed).normal(6, 1.5, 100).round(1) * factor).round(3).tolist()
+
+
+def write_edges(root: Path, usual: Mapping[str, Any], odd: Mapping[str, Any]) -> None:
+    for edge, columns in (("north", usual), ("south", usual), ("west", {**usual, **odd})):
+        write(root / edge / "a.csv", columns, rows=100)
+
+
+@pytest.mark.promise("An edge whose table disagrees with the others is named before the first round")
+@pytest.mark.parametrize(
+    ("odd", "warning"),
+    [
+        (
+            {"glucose": [-999] * 9 + glucose(1)[9:]},
+            "glucose often has -999 at west, far from its other values",
+        ),
+        ({"glucose": glucose(1, 18)}, "at west, and 6.1"),
+        ({"glucose": glucose(1, 0.01)}, "at west, and 6.1"),
+        ({"glucose": ["<2.0", *glucose(1)[1:]]}, "glucose has cells that are no number at west"),
+        ({"cost": [f"{value}¥" for value in glucose(1)]}, "cost is in $ at north, south and in ¥ at west"),
+        ({"sex": "mw"}, None),
+        ({"sex": ["male", "female"]}, "sex has f, m at north, south and female, male at west"),
+        ({"y": ["ill"]}, "No row of west has the y well."),
+        ({"glucose": glucose(1)}, None),
+    ],
+)
+def test_an_edge_that_disagrees_is_named(tmp_path: Path, odd: dict, warning: str | None) -> None:
+    usual = {"glucose": glucose(0), "cost": [f"${value}" for value in glucose(2)], "sex": "fm"}
+    write_edges(tmp_path, usual | {"y": ["ill", "well"]}, odd)
+    warnings = Study(tmp_path).use.warnings
+    assert [warning in text for text in warnings] == [True] if warning else not warnings
+
+
+def test_rows_of_units_are_compared(tmp_path: Path) -> None:
+    for edge, unit in (("north", "mmol/l"), ("south", "mg/dl")):
+        rows = "".join(f"{row % 9},{value},{row % 2}\n" for row, value in enumerate(glucose(0)))
+        (tmp_path / edge).mkdir()
+        (tmp_path / edge / "a.csv").write_text(f"age,glucose,y\nyears,{unit},\n{rows}")
+    reason = "it is in mmol/l at north and in mg/dl at south; convert it to one unit"
+    assert Study(tmp_path).about("glucose") == (False, reason)
+
+
+def test_a_label_in_two_spellings_stops_the_training_until_it_is_mapped(tmp_path: Path) -> None:
+    write_edges(
+        tmp_path, {"glucose": glucose(0), "y": ["yes", "no"]}, {"glucose": [-999, *glucose(1)[:9]], "y": "21"}
+    )
+    with pytest.raises(ValueError, match="the classes no, yes at north, south and the classes 1, 2 at west"):
+        Study(tmp_path)
+
+    study = Study(tmp_path, values="Y: 2=yes, 1=no", gaps="glucose: -999")
+
+    assert (study.schema.classes, study.use.warnings) == (["no", "yes"], ())
+    assert study.schema.targets(study.tables["west"])[:2].tolist() == [1, 0]
+    assert study.schema.numbers["glucose"][0] == pytest.approx(6, abs=0.3)
+    assert Study(tmp_path, classes="1, 2, no, yes").schema.classes == ["1", "2", "no", "yes"]
+
+
+def test_a_value_is_mapped_once(tmp_path: Path) -> None:
+    write(tmp_path / "north/a.csv", {"y": "12"})
+    study = Study(tmp_path, values="y: 2=1, 1=0")
+    assert study.tables["north"]["y"].numbers[:2].tolist() == [0, 1]
+
+
+def test_ids_and_row_numbers_are_no_predictors_unless_the_user_asks(tmp_path: Path) -> None:
+    columns = {
+        "nr": np.random.default_rng(0).permutation(300)[:120],
+        "Patient_ID": range(20),
+        "card": [f"K-{number}" for number in range(24)],
+        "income": np.random.default_rng(0).permutation(90_000)[:120],
+        "ward": [3, 7, 11],
+    }
+    write(tmp_path / "north/a.csv", columns, rows=120)
+
+    guessed, asked = (
+        Study(tmp_path),
+        Study(tmp_path, numbers="nr", categories="card, ward", person="patient_id"),
+    )
+
+    assert guessed.schema.inputs == ["age", "income", "ward"]
+    assert "looks like an id or a row number" in guessed.about("nr")[1]
+    assert [text.partition(".")[0] for text in guessed.use.warnings] == [
+        f"{name} looks like an id that repeats" for name in ("card", "patient_id")
+    ]
+    assert (asked.schema.inputs, asked.use.warnings) == (["age", "income", "nr", "card", "ward"], ())
+    assert asked.schema.texts["ward"] == ["11", "3", "7"]
+
+
+@pytest.mark.parametrize(
+    ("config", "outcome"),
+    [
+        ({"ignore": "Treated"}, ["age"]),
+        ({"label": "y", "task": "classification"}, ["age", "treated"]),
+        ({"label": "age"}, "label in training.yaml contradicts columns.json, which has y"),
+        (
+            {"task": "regression"},
+            "task in training.yaml contradicts columns.json, which has a classification",
+        ),
+        ({"categories": "age"}, "which has no categories of age"),
+        ({"ignore": "age, treated"}, "has no column beside the label"),
+    ],
+)
+def test_the_settings_hold_beside_a_file_of_columns(tmp_path: Path, config: dict, outcome: Any) -> None:
+    file = tmp_path / "columns.json"
+    file.write_text(
+        json.dumps({"label": "Y", "classes": [0, 1], "numbers": {"age": [5, 2], "treated": [0, 1]}})
+    )
+    if isinstance(outcome, list):
+        assert survey.ask(None, Settings.of(config), file).agreement.schema.inputs == outcome
+    else:
+        with pytest.raises(ValueError, match=outcome):
+            survey.ask(None, Settings.of(config), file)

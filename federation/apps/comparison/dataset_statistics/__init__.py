@@ -4,6 +4,6 @@
 no person can be recognised, and `stability` compares two edges. `client_app` runs beside the data and
 `server_app` at the hub.
 
-`make generate` copies `tables`, `table_formats` and `notation` into the example apps. `hanse new` copies
-them into a template, with `table_files`, `measures` (dates and units) and `tasks` (classes or numbers).
+`tables`, `table_formats`, `table_files` and `notation` are also the base of `federation.tables`, the reader
+that other apps import. They are here because this app carries them to edges of every release.
 """

@@ -16,9 +16,10 @@ from typing import Final
 
 NOT_MEASURED: Final = frozenset({"", "?", "-", "--", ".", "na", "n/a", "#n/a", "nan", "nil", "null", "none"})
 
-_PLAIN: Final = str.maketrans(
-    "\u2212\u2013\u00a0\u202f\u2009'\u2019\uff0e\uff0c\uff0d", "--     .,-", "$€£¥%"
-)
+SIGNS: Final = "$€£¥%"
+"""A number may have one of these, which says something about its unit."""
+
+_PLAIN: Final = str.maketrans("\u2212\u2013\u00a0\u202f\u2009'\u2019\uff0e\uff0c\uff0d", "--     .,-", SIGNS)
 _WITH_POINT: Final = re.compile(
     r"[-+]?(\d*|[1-9]\d{0,2}((,\d{3})+|( \d{3})+)|[1-9]\d?(,\d\d)+,\d{3})(\.\d*)?([eE][-+]?\d+)?"
 )
@@ -72,6 +73,11 @@ def _with_point(text: str) -> float | None:
     return value if math.isfinite(value) else None
 
 
+def forms(texts: Iterable[str]) -> list[str]:
+    """Return 11.110 for 27.350, which shows the same about the decimal mark. A column has few forms."""
+    return "\0".join(texts).translate(_ONES).split("\0")
+
+
 @dataclasses.dataclass
 class Evidence:
     """What the values of one column show about its decimal mark."""
@@ -83,9 +89,7 @@ class Evidence:
     has_trailing_zero: bool = False
 
     def add(self, values: Iterable[str]) -> None:
-        # Only the form matters: 27.350 shows the same as 11.110. A column has few forms.
-        forms = "\0".join(set(values)).translate(_ONES).split("\0")
-        for text, count in collections.Counter(forms).items():
+        for text, count in collections.Counter(forms(set(values))).items():
             with_point, with_comma = readings(text)
             if with_point is None and with_comma is None:
                 self.texts += 0 if text.lower() in NOT_MEASURED else count

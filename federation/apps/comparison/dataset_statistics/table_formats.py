@@ -49,6 +49,7 @@ class Layout:
     lines_above: how many lines are above the first row of data.
     typed: the positions of columns that the file stores as numbers.
     left_out: sentences about the parts of the file that are not read as data. They quote no cell.
+    units: the cells of the row of units below the header, if there is one.
     """
 
     title: str
@@ -58,6 +59,7 @@ class Layout:
     lines_above: int = 0
     typed: frozenset[int] = frozenset()
     left_out: tuple[str, ...] = ()
+    units: tuple[str, ...] = ()
 
     def place(self, line: int) -> str:
         return f"{self.title}, {'row' if self.encoding in (PARQUET, WORKBOOK) else 'line'} {line}"
@@ -100,7 +102,8 @@ def _with_header(start: Layout, header: Sequence[str], sample: Sequence[Row], in
     if any(not values[0].lower().startswith(("sep=", "```")) for _, values in sample[:index]):
         left_out.append(f"the header is in row {line}, and what is above it is not used")
     if len(below) > 1 and _has_units(below[0][1], [values for _, values in below[1:51]]):
-        line = below[0][0]
+        line, units = below[0]
+        start = dataclasses.replace(start, units=tuple(units))
         left_out.append(f"row {line} is taken for units, and is not used")
     names = _names(header[: _width(header)])
     return dataclasses.replace(start, header=names, lines_above=line, left_out=tuple(left_out))
@@ -323,8 +326,14 @@ def _binary(path: Path, title: str) -> Iterator[BinaryIO]:
         raise Unreadable(f"{title} is a damaged or incomplete gzip file; copy it again") from None
 
 
-def _lines(path: Path, how: Layout) -> Iterator[str]:
+@contextlib.contextmanager
+def text_stream(path: Path, how: Layout) -> Iterator[io.TextIOWrapper]:
     with _binary(path, how.title) as binary, io.TextIOWrapper(binary, how.encoding, "replace") as stream:
+        yield stream
+
+
+def _lines(path: Path, how: Layout) -> Iterator[str]:
+    with text_stream(path, how) as stream:
         while line := stream.readline(MAXIMUM_LINE_CHARACTERS + 1):
             if len(line) > MAXIMUM_LINE_CHARACTERS:
                 raise Unreadable(

@@ -204,8 +204,7 @@ def _records(
     """Yield the rows without the sums and averages that a spreadsheet has at its end."""
     last_rows: list[Row] = []
     for row in _complete_rows(path, how, is_strict=is_strict):
-        label = _label(row[1][0] or next(filter(None, row[1]), ""))
-        if (label in _SUMS or label in _MEANS) and how.encoding != table_formats.PARQUET:
+        if may_be_summary(row[1]) and how.encoding != table_formats.PARQUET:
             last_rows.append(row)
             if len(last_rows) > _MAXIMUM_SUMMARY_ROWS:
                 yield last_rows.pop(0)
@@ -218,6 +217,12 @@ def _records(
             on_summary(row[1])
         else:
             yield row
+
+
+def may_be_summary(values: Sequence[str]) -> bool:
+    """Whether the first cell of a row is a word such as Total."""
+    label = _label(values[0] or next(filter(None, values), ""))
+    return label in _SUMS or label in _MEANS
 
 
 def _label(text: str) -> str:

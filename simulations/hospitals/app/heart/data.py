@@ -15,7 +15,7 @@ import hashlib
 
 import numpy as np
 
-from heart import tables
+from federation import tables
 
 # column: (centre, step)
 SCALES = {

@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from starter import tables
+from federation import tables
 
 # What the model sees, as column: (typical value, typical spread). Fixed numbers, so no site has to reveal its
 # own averages.

@@ -52,10 +52,11 @@ def test_the_values_of_a_column_become_edges_and_the_model_ignores_it() -> None:
         "unknown": 15,
     }
     assert scenario.read(study).training.spec.app.run_config == {
-        "num-server-rounds": 10,
+        "num-server-rounds": 20,
         "label": "class",
         "task": "classification",
-        "ignore": "town",
+        "ignore": "town,id",
+        "person": "",
     }
     grouped = parts(hanse.new("grouped", partition="people.csv", by="town", edges=2))
     assert parts(study)["zurich"] in grouped.values()
@@ -154,3 +155,23 @@ def test_a_category_of_booleans_is_divided() -> None:
     files = hanse.new("study", partition="ill.parquet").glob("edges/*/data/data.parquet")
 
     assert sum(sum(io.read_parquet(file).read_all()["ill"].to_pylist()) for file in files) == 4
+
+
+@pytest.mark.parametrize("options", [{"person": "Patient"}, {"by": "patient", "edges": 3}])
+def test_a_persons_rows_stay_at_one_edge_and_the_training_names_the_column(options: dict) -> None:
+    Path("visits.csv").write_text(
+        "patient,pulse,ill\n" + "".join(f"P{n % 30},{n % 7},{n % 2}\n" for n in range(90))
+    )
+
+    study = hanse.new("study", partition="visits.csv", **options)
+
+    assert [len({row.partition(",")[0] for row in rows}) for rows in parts(study).values()] == [10] * 3
+    assert scenario.read(study).training.spec.app.run_config["person"] == "patient"
+
+
+def test_an_id_that_repeats_gets_a_remark(capsys: pytest.CaptureFixture[str]) -> None:
+    Path("visits.csv").write_text(
+        "id,pulse,ill\n" + "".join(f"{n % 30},{n % 7},{n % 2}\n" for n in range(90))
+    )
+    hanse.new("study", partition="visits.csv")
+    assert "set `person: id` in training.yaml" in capsys.readouterr().err

@@ -1,5 +1,4 @@
-"""Predicts a class or a number from the rows of a table. Begin in model.py.
+"""Predicts a class or a number from the rows of a table. Begin in model.py; features.py makes its input.
 
-An edge reads its files (`reading`) and summarises their columns (`summaries`). From all summaries, the hub
-chooses the task and the columns of the model (`agreement`). `data` then turns rows into numbers.
+Hanse's library `federation.tables` reads the files, chooses the columns, holds rows out and measures.
 """

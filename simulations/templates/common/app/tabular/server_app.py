@@ -1,90 +1,150 @@
-"""Runs at the hub: asks the edges for their columns, then combines their updates in each round."""
+"""Runs at the hub: asks the edges for their columns, then combines their replies in each round."""
 
-import json
+import contextlib
+import dataclasses
 from pathlib import Path
 
-from flwr.app import ConfigRecord, Context, Message, RecordDict
+import numpy as np
+from flwr.app import Context, Message, MetricRecord, RecordDict
 from flwr.serverapp import Grid, ServerApp
 from flwr.serverapp.strategy import FedAvg
 
-from . import agreement, data, data_use, metrics, model, reading, records
-from .reader import tasks
+from federation.tables import measuring, reading, records, survey, usage
+from federation.tables.settings import Settings
+
+from . import client_app, features, model
 
 app = ServerApp()
 COLUMNS = Path(__file__).parents[1] / "columns.json"  # if the app has this file, the edges are not asked
 
 
+class Converged(Exception):
+    """Ends the training before its last round."""
+
+
 class Strategy(FedAvg):
+    """Takes steps from the edges' sums if the model has a `Fit` and all gates allow it. Else it averages."""
+
+    def __init__(self, answers, config, test_set):
+        super().__init__(min_train_nodes=1, min_evaluate_nodes=1, min_available_nodes=1)
+        self.answers, self.config, self.settings = answers, dict(config), Settings.of(config)
+        self.schema, self.test_set = answers.agreement.schema, test_set
+        self.weights = self.reference = self.fit = self.use = None
+        self.is_measured = False
+
+    def new_weights(self):
+        inputs = features.matrix(reading.Table(), self.schema)
+        return model.new(inputs.shape[1], len(self.schema.classes), self.config)
+
+    def begin(self, arrays):
+        """arrays: empty, unless spec.model.from names a model. That keeps its columns and scales."""
+        if arrays[records.SCHEMA].numpy().size:
+            self.weights, self.schema = records.unpack(arrays)
+            survey.check(self.schema, self.settings, "the model of spec.model.from")
+        if self.config["first-model-is-reference"]:
+            self.reference, self.weights = self.weights, None
+        self.weights = self.weights or self.new_weights()
+        self.fit = model.Fit(self.config) if hasattr(model, "Fit") else None
+        self.positive = (
+            self.schema.positive(self.settings.positive) if len(self.schema.classes) == 2 else None
+        )
+        self.use = usage.document(self.answers, self.schema, self.settings, self.test_table())
+        usage.write(self.use)
+
     def configure_train(self, server_round, arrays, config, grid):
-        self.sent = arrays
-        return super().configure_train(server_round, arrays, config, grid)
+        # A gate may let metrics leave only in the last round. Then the training must get there.
+        if self.fit and self.fit.is_converged and self.is_measured:
+            raise Converged
+        config["wants-sums"] = bool(self.fit and self.fit.gets_sums is not False)
+        config["wants-model"] = not (self.fit and self.fit.gets_sums)
+        messages = super().configure_train(
+            server_round, records.pack(self.weights, self.schema), config, grid
+        )
+        names = survey.edge_names(grid) if self.config["train-without"] else {}
+        return [
+            message
+            for message in messages
+            if names.get(message.metadata.dst_node_id) != self.config["train-without"]
+        ]
 
     def aggregate_train(self, server_round, replies):
-        contents = [reply.content for reply in replies if reply.has_content()]
-        weights, columns = records.unpack(self.sent)
-        updates = [{name: content["arrays"][name].numpy() for name in weights} for content in contents]
-        rows = [content["metrics"]["num-examples"] for content in contents]
-        combined = model.combine(weights, updates, [count / sum(rows) for count in rows])
-        return records.pack(combined, columns), None
+        replies = [reply for reply in replies if reply.has_content()]
+        if not replies:
+            return None, None
+        nodes = sorted(reply.metadata.src_node_id for reply in replies)
+        if self.fit and (stepped := self.fit.step(self.weights, survey.total(replies), nodes)):
+            self.weights = stepped
+        else:
+            updates = [
+                {name: reply.content["arrays"][name].numpy() for name in self.weights} for reply in replies
+            ]
+            rows = [reply.content["metrics"]["num-examples"] for reply in replies]
+            self.weights = model.combine(self.weights, updates, [count / sum(rows) for count in rows])
+        return records.pack(self.weights, self.schema), None
+
+    def configure_evaluate(self, server_round, arrays, config, grid):
+        # No summary leaves under masks, and no array of an evaluation.
+        config["wants-scores"] = self.positive is not None and bool(self.answers.summaries)
+        messages = super().configure_evaluate(
+            server_round, records.pack(self.weights, self.schema), config, grid
+        )
+        for message in messages if self.reference else ():
+            message.content["reference"] = records.pack(self.reference, self.schema)
+        self.grid = grid
+        return messages
 
     def aggregate_evaluate(self, server_round, replies):
-        measured = [reply.content.get("metrics", {}) for reply in replies if reply.has_content()]
-        try:
-            return metrics.pooled(measured, records.unpack(self.sent)[1]) if measured else None
-        except KeyError:  # an owner withholds the counts
-            return super().aggregate_evaluate(server_round, replies)
+        grid, self.grid = self.grid, None
+        replies = [reply for reply in replies if reply.has_content()]
+        measured = [reply.content.get("metrics", {}) for reply in replies]
+        metrics = measuring.pooled(measured, self.schema, self.settings.validation_fraction, self.positive)
+        self.is_measured = all(own.keys() - {"num-examples"} for own in measured)
+        is_last = server_round == self.config["num-server-rounds"] or (self.fit and self.fit.is_converged)
+        if "sensitivity" in metrics and is_last and not self.answers.summaries:
+            question = RecordDict({"arrays": records.pack(self.weights, self.schema)})
+            nodes = [reply.metadata.src_node_id for reply in replies]
+            replies = grid.send_and_receive([Message(question, node, "query.scores") for node in nodes])
+        if sums := survey.total(replies):
+            metrics |= measuring.of_histograms(sums["scores"], self.schema, self.positive)
+        return MetricRecord(metrics) if metrics else None
+
+    def evaluate_on_hub(self, server_round, arrays):
+        """Flower calls this before the first round, and after each."""
+        if server_round == 0:
+            self.begin(arrays)
+        if (table := self.test_table()) is None:
+            return None
+        table.require(self.schema.inputs)
+        targets = self.schema.targets(table)
+        predictions = client_app.predicted(self.weights, features.matrix(table, self.schema), self.schema)
+        measured = measuring.measure(predictions, targets, self.schema, np.arange(len(targets)))
+        metrics = measuring.pooled([measured], self.schema, 1, self.positive)
+        if self.positive is not None:
+            scores = measuring.histograms(predictions, targets, self.schema)
+            metrics |= measuring.of_histograms(scores, self.schema, self.positive)
+        return MetricRecord(metrics)
+
+    def test_table(self):
+        settings = dataclasses.replace(self.settings, label=self.schema.label)
+        return client_app.table_at(self.test_set, settings) if self.test_set else None
 
 
 @app.main()
 def main(grid: Grid, context: Context) -> None:
-    if COLUMNS.exists():
-        columns, remarks, summaries, silent_edges = json.loads(COLUMNS.read_bytes()), {}, {}, []
-    else:
-        summaries, silent_edges = _ask_for_summaries(grid, context.run_config)
-        columns, remarks = agreement.agree(summaries)
-        Path("found-columns.json").write_text(json.dumps(columns, indent=1))
-    test_set = context.node_config.get("data")  # spec.server.data in training.yaml
-    test_table = reading.read(test_set, columns["label"]) if test_set else None
-    use = data_use.document(columns, remarks, summaries, silent_edges, test_table)
-    Path("data-use.json").write_text(json.dumps(use, indent=1))
-    class_count = 0 if data.is_regression(columns) else len(columns["classes"])
-    weights = model.new(data.features([{}], columns).shape[1], class_count, context.run_config)
-    Strategy(min_train_nodes=1, min_evaluate_nodes=1, min_available_nodes=1).start(
-        grid=grid,
-        initial_arrays=records.pack(weights, columns),
-        num_rounds=int(context.run_config["num-server-rounds"]),
-        evaluate_fn=_evaluation(test_table, columns) if test_table else None,
-    )
-
-
-def _ask_for_summaries(grid, settings):
-    """Return the summaries by the name of their edge, and the names of the edges that have sent none."""
-    if settings["task"] not in ("", tasks.CLASSIFICATION, tasks.REGRESSION):
-        raise ValueError(f"task is {settings['task']}; want {tasks.CLASSIFICATION} or {tasks.REGRESSION}")
-    ignored = [name.strip().casefold() for name in settings["ignore"].split(",") if name.strip()]
-    question = RecordDict({"config": ConfigRecord({"ignored": ignored})})
-    names = {node: str(node) for node in grid.get_node_ids()}
-    if hasattr(grid, "get_nodes"):  # Hanse's grid knows the names of the edges
-        names |= {node.node_id: node.name for node in grid.get_nodes() if node.node_id in names}
-    summaries = {}
-    for reply in grid.send_and_receive([Message(question, node, "query") for node in names]):
-        if reply.has_content() and "json" in (answer := reply.content.get("summary", {})):
-            summaries[names[reply.metadata.src_node_id]] = json.loads(answer["json"])
-    if not summaries:
-        raise ValueError("no edge has described its table; if their owners forbid it, add app/columns.json")
-    if unknown := set(ignored).difference(*(summary["names"] for summary in summaries.values())):
-        raise ValueError(
-            f"no edge has the column {', '.join(sorted(unknown))}; correct ignore in training.yaml"
+    answers = survey.ask(grid, Settings.of(context.run_config), COLUMNS)
+    if answers.summaries:
+        Path("found-columns.json").write_text(answers.agreement.schema.to_json())
+    strategy = Strategy(answers, context.run_config, context.node_config.get("data"))  # spec.server.data
+    # Empty arrays match those of spec.model.from, whatever their shapes.
+    names = [*strategy.new_weights(), records.SCHEMA]
+    with contextlib.suppress(Converged):
+        strategy.start(
+            grid=grid,
+            initial_arrays=records.of(dict.fromkeys(names, ())),
+            num_rounds=int(context.run_config["num-server-rounds"]),
+            evaluate_fn=strategy.evaluate_on_hub,
         )
-    return summaries, sorted(set(names.values()) - summaries.keys())
-
-
-def _evaluation(table, columns):
-    table.require(data.input_names(columns))
-
-    def evaluate(server_round, arrays):
-        weights, columns = records.unpack(arrays)  # a model of an earlier training has its own
-        measured = metrics.measure(weights, *data.examples(table.rows, columns), columns)
-        return metrics.pooled([measured], columns)
-
-    return evaluate
+    if strategy.fit:
+        terms = features.terms(reading.Table(), strategy.schema)
+        strategy.fit.describe(strategy.use, strategy.weights, terms, strategy.schema, strategy.positive)
+        usage.write(strategy.use)

@@ -8,7 +8,9 @@ import torch
 from flwr.app import ConfigRecord, Context, Message, MetricRecord, RecordDict
 from flwr.clientapp import ClientApp
 
-from . import confusion, folders, head, network
+from federation.tables import measuring
+
+from . import folders, head, network
 
 app = ClientApp()
 BATCH = 32
@@ -42,8 +44,8 @@ def train(message: Message, context: Context) -> Message:
 def evaluate(message: Message, context: Context) -> Message:
     layer, classes = head.unpack(message.content["arrays"])
     features, targets = _examples(context.node_config["data"], context, classes)[1]
-    metrics = confusion.measure(head.probabilities(layer, features), targets.numpy(), classes)
-    return Message(RecordDict({"metrics": metrics}), reply_to=message)
+    metrics = measuring.of_classes(head.probabilities(layer, features), targets.numpy(), classes)
+    return Message(RecordDict({"metrics": MetricRecord(metrics)}), reply_to=message)
 
 
 def _examples(directory, context, classes):

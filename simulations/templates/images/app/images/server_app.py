@@ -3,17 +3,23 @@
 import json
 from pathlib import Path
 
-from flwr.app import Context, Message, RecordDict
+from flwr.app import Context, Message, MetricRecord, RecordDict
 from flwr.serverapp import Grid, ServerApp
 from flwr.serverapp.strategy import FedAvg
 
-from . import confusion, folders, head
+from federation.tables import measuring, survey
+
+from . import folders, head
 
 app = ServerApp()
 MAXIMUM_CLASSES = 50  # the metrics have a count for each pair of classes
 
 
 class Strategy(FedAvg):
+    def __init__(self, fraction):
+        super().__init__(min_train_nodes=1, min_evaluate_nodes=1, min_available_nodes=1)
+        self.fraction = fraction
+
     def configure_train(self, server_round, arrays, config, grid):
         self.sent = arrays
         return super().configure_train(server_round, arrays, config, grid)
@@ -26,10 +32,8 @@ class Strategy(FedAvg):
 
     def aggregate_evaluate(self, server_round, replies):
         measured = [reply.content.get("metrics", {}) for reply in replies if reply.has_content()]
-        try:
-            return confusion.pooled(measured, head.unpack(self.sent)[1]) if measured else None
-        except KeyError:  # an owner withholds the counts
-            return super().aggregate_evaluate(server_round, replies)
+        metrics = measuring.pooled_classes(measured, head.unpack(self.sent)[1], self.fraction)
+        return MetricRecord(metrics) if metrics else None
 
 
 @app.main()
@@ -43,7 +47,7 @@ def main(grid: Grid, context: Context) -> None:
             "edges, or set classes in training.yaml"
         )
     Path("data-use.json").write_text(json.dumps(_data_use(classes, summaries), indent=1))
-    Strategy(min_train_nodes=1, min_evaluate_nodes=1, min_available_nodes=1).start(
+    Strategy(context.run_config["validation-fraction"]).start(
         grid=grid,
         initial_arrays=head.pack(head.new(len(classes)), classes),
         num_rounds=int(context.run_config["num-server-rounds"]),
@@ -52,9 +56,7 @@ def main(grid: Grid, context: Context) -> None:
 
 def _ask_for_summaries(grid):
     """Return the summaries by the name of their edge."""
-    names = {node: str(node) for node in grid.get_node_ids()}
-    if hasattr(grid, "get_nodes"):  # Hanse's grid knows the names of the edges
-        names |= {node.node_id: node.name for node in grid.get_nodes() if node.node_id in names}
+    names = survey.edge_names(grid)
     return {
         names[reply.metadata.src_node_id]: json.loads(answer["json"])
         for reply in grid.send_and_receive([Message(RecordDict(), node, "query") for node in names])

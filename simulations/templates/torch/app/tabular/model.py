@@ -22,7 +22,7 @@ def new(feature_count, class_count, settings):
 
 def train(weights, features, targets, settings, seed):
     torch.manual_seed(seed)
-    module, features, targets = _module(weights), torch.from_numpy(features), torch.from_numpy(targets)
+    module, features, targets = _module(weights), _tensor(features), _tensor(targets)
     optimizer = torch.optim.SGD(module.parameters(), lr=settings["learning-rate"])
     for _ in range(settings["local-steps"]):
         for batch in torch.randperm(len(targets)).split(settings["batch-size"]):
@@ -40,13 +40,13 @@ def train(weights, features, targets, settings, seed):
 @torch.no_grad()
 def probabilities(weights, features):
     """Return rows x classes."""
-    return _module(weights).eval()(torch.from_numpy(features)).softmax(dim=1).numpy()
+    return _module(weights).eval()(_tensor(features)).softmax(dim=1).numpy()
 
 
 @torch.no_grad()
 def numbers(weights, features):
     """Return the scaled label of each row."""
-    return _module(weights).eval()(torch.from_numpy(features))[:, 0].numpy()
+    return _module(weights).eval()(_tensor(features))[:, 0].numpy()
 
 
 def combine(weights, updates, shares):
@@ -55,6 +55,10 @@ def combine(weights, updates, shares):
         name: np.average([update[name] for update in updates], 0, shares).astype(values.dtype)
         for name, values in weights.items()
     }
+
+
+def _tensor(values):
+    return torch.from_numpy(values).float() if values.dtype.kind == "f" else torch.from_numpy(values)
 
 
 def _module(weights):

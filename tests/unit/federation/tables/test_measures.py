@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from federation.apps.comparison.dataset_statistics import measures
+from federation.tables import measures
 
 
 def respelled(texts: list[str], separator: str = ";") -> list[str] | str:

@@ -1,0 +1,110 @@
+"""What the run config says about the columns. Pure. A run config has only texts, so lists are written out:
+
+ignore: name, "weight, net"
+gaps: "-999; cholesterol: 0"
+values: "outcome: 1=yes, 0=no; sex: w=f"
+"""
+
+from __future__ import annotations
+
+import csv
+import dataclasses
+import io
+from collections.abc import Iterable, Mapping
+
+from federation.apps.comparison.dataset_statistics import notation
+from federation.apps.errors import NoResult
+from federation.tables import tasks
+
+ALL_COLUMNS = ""
+
+
+@dataclasses.dataclass(frozen=True)
+class Settings:
+    """Names of columns are as `name` writes them. Empty fields leave the choice to the data.
+
+    person: the column that has the same value in all rows of a person.
+    categories, numbers: columns that the model uses in this way, whatever they look like.
+    classes: those that the label may have. positive: of two classes, the one that is looked for.
+    replacements: column, old value and new value. An empty new value is a gap.
+    """
+
+    label: str = ""
+    task: str = ""
+    person: str = ""
+    ignore: tuple[str, ...] = ()
+    categories: tuple[str, ...] = ()
+    numbers: tuple[str, ...] = ()
+    classes: tuple[str, ...] = ()
+    positive: str = ""
+    replacements: tuple[tuple[str, str, str], ...] = ()
+    validation_fraction: float = 0.2
+
+    @classmethod
+    def of(cls, config: Mapping[str, object]) -> Settings:
+        """Raises: NoResult."""
+
+        def text(key: str) -> str:
+            return str(config.get(key, "")).strip()
+
+        fraction = float(text("validation-fraction") or cls.validation_fraction)
+        if not 0 < fraction < 1:
+            raise NoResult(f"validation-fraction is {fraction}; want a number between 0 and 1")
+        if (task := text("task").lower()) not in ("", tasks.CLASSIFICATION, tasks.REGRESSION):
+            raise NoResult(f"task is {task}; want {tasks.CLASSIFICATION} or {tasks.REGRESSION}")
+        ignore, categories, numbers = (
+            tuple(map(name, _items(text(key)))) for key in ("ignore", "categories", "numbers")
+        )
+        return cls(
+            label=name(text("label")),
+            task=task,
+            person=name(text("person")),
+            ignore=ignore,
+            categories=categories,
+            numbers=numbers,
+            classes=tuple(_items(text("classes"))),
+            positive=text("positive"),
+            replacements=(*_gaps(text("gaps")), *_values(text("values"))),
+            validation_fraction=fraction,
+        )
+
+    @property
+    def named_columns(self) -> dict[str, str]:
+        """Each column that a setting names, with that setting."""
+        names = {column: "gaps" if not new else "values" for column, _, new in self.replacements}
+        for key in ("ignore", "categories", "numbers"):
+            names |= dict.fromkeys(getattr(self, key), key)
+        return {column: key for column, key in (names | {self.person: "person"}).items() if column}
+
+
+def name(text: str) -> str:
+    return notation.name(text).casefold()
+
+
+def listed(names: Iterable[str]) -> str:
+    """Return the text of a setting that lists these names."""
+    text = io.StringIO()
+    csv.writer(text, lineterminator="").writerow(names)
+    return text.getvalue()
+
+
+def _items(text: str) -> list[str]:
+    return [item.strip() for row in csv.reader([text], skipinitialspace=True) for item in row if item.strip()]
+
+
+def _by_column(text: str) -> Iterable[tuple[str, str]]:
+    for part in text.split(";"):
+        column, _, items = part.partition(":") if ":" in part else (ALL_COLUMNS, "", part)
+        yield from ((name(column), item) for item in _items(items.strip()))
+
+
+def _gaps(text: str) -> Iterable[tuple[str, str, str]]:
+    return ((column, code, "") for column, code in _by_column(text))
+
+
+def _values(text: str) -> Iterable[tuple[str, str, str]]:
+    for column, item in _by_column(text):
+        old, _, new = (part.strip() for part in item.rpartition("="))
+        if not (column and old and new):
+            raise NoResult(f'values has {item!r}; write it as in "outcome: 1=yes, 0=no; sex: w=f"')
+        yield column, old, new
