@@ -37,12 +37,14 @@ def write(
     copies: int | None,
     federation: Path | None,
     compare: bool = False,
+    leave_out: bool = False,
     timeout: float | None = None,
     hub_namespace: str = kube_api.HUB_NAMESPACE,
 ) -> Report:
     """Write the report about a simulation or about NAMESPACE/NAME.
 
     alone: show each cluster's own model. compare: train these even on a hub, or for many clusters.
+    leave_out: also measure each cluster with a model that was trained without it.
     copies: of release 0.2.0; any number counts as `compare`. timeout: for the trainings on a hub.
     """
     path = to or (source / FILE if isinstance(source, Path) else Path(f"{source.partition('/')[2]}-{FILE}"))
@@ -52,8 +54,10 @@ def write(
         raise Refused(f"--to {to}: name a file that ends with .html, in a directory that exists")
     if copies is not None and not 1 <= copies <= 1000:
         raise Refused(f"--copies {copies}: give a number from 1 to 1000")
-    if (copies or federation) and not (alone and isinstance(source, Path)):
-        raise Refused("--copies and --federation are for a simulation whose clusters train alone")
+    if (copies or federation or leave_out) and not (alone and isinstance(source, Path)):
+        raise Refused(
+            "--leave-out, --copies and --federation are for a simulation whose clusters train alone"
+        )
     if compare and not alone:
         raise Refused("--compare trains each cluster alone, and --no-alone forbids that; leave one out")
     if timeout is not None and (isinstance(source, Path) or not compare):
@@ -69,7 +73,9 @@ def write(
         if not alone:
             rivals = model_matrix.Rivals()
         elif isinstance(source, Path):
-            rivals = training_alone.compare(session, run, federation, is_asked=compare or bool(copies))
+            rivals = training_alone.compare(
+                session, run, federation, is_asked=compare or leave_out or bool(copies), leaves_out=leave_out
+            )
         else:
             comparison = functools.partial(alone_on_hub.compare, starts=compare, timeout=timeout)
             rivals = session.run(comparison, run, hub_namespace)

@@ -200,19 +200,28 @@ class Record:
         """The phases of the model's round. Older cards have only aggregates, the oldest runs no history."""
         if kept := self.card.get("kept_metrics"):
             return {name: round_history.phase_from(phase) for name, phase in kept.items()}
-        history = self.files / round_history.FILE
-        with (
-            contextlib.suppress(FileNotFoundError),
-            history.open(encoding="utf-8", errors="replace") as lines,
-        ):
-            for recorded in round_history.read(lines):
-                if recorded.round == self.card.get("round"):
-                    return recorded.phases
+        for recorded in self.history:
+            if recorded.round == self.card.get("round"):
+                return recorded.phases
         return {
             entry["phase"]: round_history.phase_from({"metrics": entry["values"]})
             for entry in self.card.get("metrics", ())
             if entry["round"] == self.card["round"]
         }
+
+    @functools.cached_property
+    def history(self) -> Sequence[round_history.Round]:
+        """Empty for the oldest runs."""
+        try:
+            with (self.files / round_history.FILE).open(encoding="utf-8", errors="replace") as lines:
+                return round_history.read(lines)
+        except FileNotFoundError:
+            return ()
+
+    @property
+    def run_config(self) -> Mapping[str, Any]:
+        """With the app's own defaults; empty for the oldest cards."""
+        return self.card.get("configuration", {}).get("runConfig") or {}
 
     @property
     def examples(self) -> Mapping[str, int]:
@@ -231,7 +240,9 @@ class Record:
         return {
             name: reply
             for name, reply in replies.items()
-            if reply.outcome == round_history.REPORTED and reply.metrics and reply.examples != 0
+            if reply.outcome == round_history.REPORTED
+            and reply.metrics
+            and 0 not in (reply.examples, reply.metrics.get(app_metrics.ROWS))
         }
 
     def app_text(self, *keys: str) -> str:

@@ -147,11 +147,13 @@ class Run:
         federation: calls.PathLike | None = None,
         compare: bool = False,
         timeout: float | None = None,
+        leave_out: bool = False,
     ) -> Path:
         """Write one HTML file about the model, and return its path. The options are those of `hanse report`.
 
         alone: the first report of a simulation trains once more for each cluster, with only its data.
         compare: do so also on a hub, and wait at most `timeout` seconds there.
+        leave_out: also measure each cluster with a model that was trained without it.
         """
         with calls.session(self._cluster) as session:
             return reports.write(
@@ -162,6 +164,7 @@ class Run:
                 copies=copies,
                 federation=calls.optional_path(federation),
                 compare=compare,
+                leave_out=leave_out,
                 timeout=timeout,
                 hub_namespace=self._hub_namespace,
             ).path

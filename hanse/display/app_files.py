@@ -70,6 +70,18 @@ def previews(results: Path) -> list[Preview]:
     ]
 
 
+def rows_of(path: Path, most: int) -> list[list[str]]:
+    """Return the first rows of a CSV file that are not empty; none for another file. Raises: OSError."""
+    if path.suffix.lower() != ".csv":
+        return []
+    with (
+        path.open(encoding="utf-8-sig", errors="replace", newline="") as stream,
+        contextlib.suppress(csv.Error),
+    ):
+        return list(itertools.islice(filter(None, csv.reader(stream)), most))
+    return []
+
+
 def _preview(name: str, path: Path) -> Preview:
     size, suffix = path.stat().st_size, path.suffix.lower()
     if suffix not in _TABLES + _TEXTS:

@@ -120,7 +120,7 @@ def of_round(phases: Mapping[str, round_history.Phase], first_cluster: str = "")
 def general(metrics: Mapping[str, float]) -> list[str]:
     """Return the names of the metrics that are about the whole model."""
     of_classes = {name for family in _families(metrics).values() for name in family.values()}
-    return [name for name in metrics if name not in of_classes and app_metrics.confusion_cell(name) is None]
+    return [name for name in metrics if name not in of_classes and not app_metrics.is_detail(name)]
 
 
 def counts_of(measured: _Measured) -> _Cells:
@@ -182,7 +182,7 @@ def _families(names: Iterable[str]) -> dict[str, dict[str, str]]:
     families: dict[str, dict[str, str]] = {}
     for name in names:
         match = next(filter(None, (pattern.fullmatch(name) for pattern in _NESTED)), None)
-        if match is None or app_metrics.confusion_cell(name):
+        if match is None or app_metrics.is_detail(name):
             continue
         measure, label = match.groups()
         if _MEASURE.fullmatch(label) and not _MEASURE.fullmatch(measure):
@@ -205,7 +205,7 @@ def _measures(
                 if name in measured.metrics:
                     reported.setdefault(measure, {})[label, source] = measured.metrics[name]
         for name, items in measured.lists.items():
-            if len(items) > 1 and not _is_matrix(name, items):
+            if len(items) > 1 and not _is_matrix(name, items) and not name.startswith(app_metrics.AUXILIARY):
                 reported.setdefault(name, {}).update(
                     {(str(at), source): item for at, item in enumerate(items)}
                 )

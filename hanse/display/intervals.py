@@ -1,15 +1,20 @@
 """The 95 % confidence interval of a metric, from what clusters report about their evaluation. Pure.
 
-    accuracy                Wilson's score interval
-    mae, beside rmse or mse Student's t interval; the variance of the absolute errors is mse - mae²
-    rmse, mse               the chi-squared interval, which assumes normal errors around 0
-    a difference            Newcombe's method, which combines the limits of the two intervals
+An app may report sums over persons (`federation.models.app_metrics`). They allow for several rows of a
+person and for skewed errors, and they pair two models row by row.
 
-An interval covers the chance in the choice of the evaluation rows, and not that in the training. Two models
-are measured on the same rows, but no cluster says which rows each has got right. So a difference counts them
-as independent, and is wider than necessary if both models fail on the same rows.
+    metric          with these sums                            without them
+    accuracy        Wilson's, for the effective rows           Wilson's score interval
+    mae             Hall's, from 50 persons on                 Student's t from 500 rows on, beside mse
+    rmse, mse       Hall's, from 100 persons on                none
+    a difference    paired: Agresti and Min's, or Hall's       Newcombe's, which is wider than necessary
 
-Sources: Newcombe 1998, Statistics in Medicine 17, 873-890; Zou and Donner 2008, the same, 27, 1693-1702.
+With fewer persons or rows, errors with a long tail make an interval miss the truth too often. An interval
+covers the chance in the choice of the evaluation rows, and not that in the training.
+
+Sources: Korn and Graubard 1998, Survey Methodology 24, 193-201; Hall 1992, Journal of the Royal Statistical
+Society B 54, 221-228; Agresti and Min 2005, Statistics in Medicine 24, 729-740; Newcombe 1998, the same, 17,
+873-890.
 """
 
 from __future__ import annotations
@@ -20,14 +25,23 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-LEAST_ROWS_OF_ERRORS: Final = 5
-"""For fewer rows, the approximations of the t and the chi-squared distribution are too rough."""
+from federation.models import app_metrics
+
+LEAST_PERSONS: Final = {"mae": 50, "mse": 100}
+LEAST_ROWS_OF_UNKNOWN_SKEW: Final = 500
 
 WILSON: Final = "Wilson's score interval"
+WILSON_BY_PERSON: Final = "Wilson's score interval, widened for several rows of a person"
+HALL: Final = "Hall's t interval for skewed errors"
 STUDENT: Final = "Student's t interval of the absolute errors"
-CHI_SQUARED: Final = "the chi-squared interval, which assumes normally distributed errors"
+PAIRED: Final = "from the two models' results for each row"
+UNPAIRED: Final = (
+    "by Newcombe's method, which is wider than necessary, because the app does not pair the rows"
+)
 
 _Z: Final = 1.959964
+_UNSEEN_SKEW: Final = 1.5
+"""A sample seldom has the far end of a long tail, and so shows too little of its skew."""
 _NAME: Final = re.compile(
     r"((?:(?:val|valid|validation|test|eval)[-_./ ])?)(accuracy|acc|mae|rmse|mse)", re.I
 )
@@ -51,6 +65,22 @@ class Estimate:
     method: str = ""
 
 
+@dataclasses.dataclass(frozen=True)
+class _Mean:
+    """A mean over rows. squares, cubes: of the persons' sums around it. pairs: see `app_metrics.PAIRS`."""
+
+    value: float
+    rows: int
+    persons: int
+    pairs: float
+    squares: float
+    cubes: float
+
+    @property
+    def variance(self) -> float:
+        return self.squares / self.rows**2 * self.persons / (self.persons - 1)
+
+
 def telling_metric(metrics: Iterable[str], main: str) -> str:
     """Return the metric by which models are compared: the main one, unless only another has an interval."""
     kinds = {_kind(name): name for name in sorted(metrics)}
@@ -60,26 +90,33 @@ def telling_metric(metrics: Iterable[str], main: str) -> str:
     return main if main in usable or not usable else usable[0]
 
 
+def is_average(metric: str) -> bool:
+    """Whether the value for several clusters follows from their own values and rows."""
+    return bool(_kind(metric))
+
+
 def estimate(metric: str, samples: Sequence[Sample]) -> Estimate | None:
     """Return a metric on the rows of all samples; None if one has no finite value.
 
     A metric without a method is the average of the samples, weighted by their rows.
     """
     kind, rows = _kind(metric), sum(sample.rows for sample in samples)
-    mean = _mean(samples, metric, squared=kind == "rmse")
-    if mean is None:
+    means = _means(samples, metric)
+    if not samples or not math.isfinite(mean := _average(samples, means)):
         return None
     value = math.sqrt(mean) if kind == "rmse" else mean
     if not all(sample.is_counted for sample in samples) or value < 0:
         return Estimate(value)
+    sums = _with_sums(samples, means, _summed(kind))
     if kind in ("accuracy", "acc") and value <= 1:
-        return Estimate(value, wilson(value, rows), WILSON)
-    if rows < LEAST_ROWS_OF_ERRORS:
-        return Estimate(value)
-    if kind in ("rmse", "mse"):
-        low, high = (mean * rows / _chi_squared(z, rows) for z in (_Z, -_Z))
-        return Estimate(value, (low, high) if kind == "mse" else (low**0.5, high**0.5), CHI_SQUARED)
-    if kind == "mae" and (variance := _variance_of_errors(metric, value, samples)) is not None:
+        if sums is None or sums.persons == rows:
+            return Estimate(value, wilson(value, rows), WILSON)
+        return Estimate(value, wilson(value, _effective_rows(sums)), WILSON_BY_PERSON)
+    if sums is not None and (limits := _hall(sums, _summed(kind))):
+        low, high = (max(limit, 0) ** (0.5 if kind == "rmse" else 1) for limit in limits)
+        return Estimate(value, (low, high), HALL)
+    is_large = kind == "mae" and sums is None and rows >= LEAST_ROWS_OF_UNKNOWN_SKEW
+    if is_large and (variance := _variance_of_errors(metric, value, samples)) is not None:
         margin = _student(rows - 1) * math.sqrt(variance / (rows - 1))
         return Estimate(value, (max(value - margin, 0), value + margin), STUDENT)
     return Estimate(value)
@@ -94,36 +131,99 @@ def wilson(share: float, rows: float) -> tuple[float, float]:
 
 
 def difference(first: Estimate, second: Estimate) -> Estimate:
-    """Return first - second."""
+    """Return first - second, as if the two were measured on different rows."""
     value = 0.0 if math.isclose(first.value, second.value, rel_tol=1e-6) else first.value - second.value
     if first.limits is None or second.limits is None:
         return Estimate(value)
     below = math.hypot(first.value - first.limits[0], second.limits[1] - second.value)
     above = math.hypot(first.limits[1] - first.value, second.value - second.limits[0])
-    return Estimate(value, (value - below, value + above))
+    return Estimate(value, (value - below, value + above), UNPAIRED)
+
+
+def paired_difference(metric: str, reference: Sequence[Sample], samples: Sequence[Sample]) -> Estimate | None:
+    """Return reference - samples, for a model that each cluster has measured beside the reference.
+
+    None if it has not.
+    """
+    kind, (first, second) = _kind(metric), (_means(own, metric) for own in (reference, samples))
+    differences = [ours - theirs for ours, theirs in zip(first, second, strict=True)]
+    sums = _with_sums(samples, differences, app_metrics.PAIRED + _summed(kind))
+    if sums is None or not all(sample.is_counted for sample in samples):
+        return None
+    if kind in ("accuracy", "acc"):  # as if half a person were right with each model alone
+        size = sums.pairs / sums.rows
+        rows = sums.rows + 2 * size
+        centre = sums.value * sums.rows / rows
+        margin = _student(sums.persons - 1) * math.sqrt(sums.squares + size**2) / rows
+        return Estimate(sums.value, (max(centre - margin, -1), min(centre + margin, 1)), PAIRED)
+    roots = sum(_average(samples, means) ** 0.5 for means in (first, second)) if kind == "rmse" else 1
+    value = sums.value / (roots or 1)
+    if (limits := _hall(sums, _summed(kind))) is None:
+        return Estimate(value)
+    floor = 1e-6 * _average(samples, first) / (roots or 1)  # rounding alone makes no model better
+    return Estimate(value, (limits[0] / (roots or 1) - floor, limits[1] / (roots or 1) + floor), PAIRED)
 
 
 def _kind(metric: str) -> str:
     return match[2].lower() if (match := _NAME.fullmatch(metric)) else ""
 
 
-def _mean(samples: Sequence[Sample], metric: str, *, squared: bool = False) -> float | None:
+def _summed(kind: str) -> str:
+    return {"acc": "accuracy", "rmse": "mse"}.get(kind, kind)
+
+
+def _means(samples: Sequence[Sample], metric: str) -> list[float]:
+    """Return each sample's mean over its rows, which for an rmse is the square."""
     values = [sample.metrics.get(metric, math.nan) for sample in samples]
-    total = sum(
-        (value * value if squared else value) * sample.rows
-        for value, sample in zip(values, samples, strict=True)
-    )
-    return total / sum(sample.rows for sample in samples) if samples and math.isfinite(total) else None
+    return [value * value for value in values] if _kind(metric) == "rmse" else values
+
+
+def _average(samples: Sequence[Sample], means: Sequence[float]) -> float:
+    total = sum(mean * sample.rows for mean, sample in zip(means, samples, strict=True))
+    return total / sum(sample.rows for sample in samples)
+
+
+def _with_sums(samples: Sequence[Sample], means: Sequence[float], name: str) -> _Mean | None:
+    """Each cluster's sums are around its own mean. The distances between these means add to them."""
+    names = app_metrics.PERSONS, app_metrics.PAIRS, app_metrics.SQUARES + name, app_metrics.CUBES + name
+    mean, persons, pairs, squares, cubes = _average(samples, means), 0.0, 0.0, 0.0, 0.0
+    for sample, own_mean in zip(samples, means, strict=True):
+        own_persons, own_pairs, own_squares, own_cubes = (sample.metrics.get(key, math.nan) for key in names)
+        shift, size = own_mean - mean, own_pairs / sample.rows
+        persons, pairs = persons + own_persons, pairs + own_pairs
+        squares += own_squares + own_pairs * shift * shift
+        cubes += own_cubes + size * shift * (3 * own_squares + own_pairs * shift * shift)
+    if not (math.isfinite(squares + cubes) and persons >= 2 and pairs > 0 and squares >= 0):
+        return None
+    return _Mean(mean, sum(sample.rows for sample in samples), int(persons), pairs, squares, cubes)
+
+
+def _effective_rows(share: _Mean) -> float:
+    """Return how many independent rows would give this variance. Without one, each person counts once."""
+    rows = share.value * (1 - share.value) / share.variance if share.variance > 1e-15 else share.persons
+    return max(min(rows, share.rows), 1) * (_Z / _student(share.persons - 1)) ** 2
+
+
+def _hall(mean: _Mean, name: str) -> tuple[float, float] | None:
+    if mean.persons < LEAST_PERSONS.get(name, math.inf):
+        return None
+    skew = mean.cubes / mean.squares / math.sqrt(mean.squares) if mean.squares else 0.0
+
+    def quantile(t: float, skew: float) -> float:
+        return 3 / skew * (math.cbrt(1 + skew * (t - skew / 6)) - 1) if abs(skew) > 1e-6 else t
+
+    t, skews = _student(mean.persons - 1), (skew, skew * _UNSEEN_SKEW)
+    above, below = max(quantile(t, own) for own in skews), min(quantile(-t, own) for own in skews)
+    return mean.value - above * math.sqrt(mean.variance), mean.value - below * math.sqrt(mean.variance)
 
 
 def _variance_of_errors(metric: str, mae: float, samples: Sequence[Sample]) -> float | None:
     """None without the squared errors, or if they are on another scale than the absolute ones."""
     prefix = metric[: -len("mae")]
     for name in samples[0].metrics:
-        if name.startswith(prefix) and (kind := name.removeprefix(prefix).lower()) in ("rmse", "mse"):
-            mse = _mean(samples, name, squared=kind == "rmse")
-            if mse is not None and mse >= mae * mae * (1 - 1e-6):
-                return max(mse - mae * mae, 0)
+        is_squared = name.startswith(prefix) and name.removeprefix(prefix).lower() in ("rmse", "mse")
+        if is_squared and (mse := _average(samples, _means(samples, name))) >= mae * mae * (1 - 1e-6):
+            return max(mse - mae * mae, 0)
     return None
 
 
@@ -138,9 +238,3 @@ def _student(degrees: int) -> float:
         (79 * z**9 + 776 * z**7 + 1482 * z**5 - 1920 * z**3 - 945 * z) / 92160,
     )
     return sum(term * float(degrees) ** -power for power, term in enumerate(terms))
-
-
-def _chi_squared(z: float, degrees: int) -> float:
-    """Return the quantile that belongs to the normal quantile z (Wilson and Hilferty)."""
-    variance = 2 / (9 * degrees)
-    return degrees * (1 - variance + z * math.sqrt(variance)) ** 3

@@ -25,21 +25,27 @@ class Model:
     """A model's evaluations by cluster. missing: why a cluster has none. problem: why there is no model.
 
     limits: what the gate of its only trainer has held back, as words of `release_words.LIMITS_OF_UPDATES`.
+    overall: the app's own metrics for the rows of all these clusters.
     """
 
     evaluations: Mapping[str, round_history.Reply] = dataclasses.field(default_factory=dict)
     missing: Mapping[str, str] = dataclasses.field(default_factory=dict)
     problem: str = ""
     limits: tuple[str, ...] = ()
+    overall: Mapping[str, float] = dataclasses.field(default_factory=dict)
 
 
 @dataclasses.dataclass(frozen=True)
 class Rivals:
-    """The models beside the federated one. own: by cluster. note: why all or some are missing."""
+    """The models beside the federated one. note: why all or some are missing.
+
+    own, without: by cluster, the model that only it has trained, and the one that all others have.
+    """
 
     own: Mapping[str, Model] = dataclasses.field(default_factory=dict)
     pooled: Model | None = None
     note: str = ""
+    without: Mapping[str, Model] = dataclasses.field(default_factory=dict)
 
 
 class Verdict(enum.Enum):
@@ -64,6 +70,11 @@ def clusters_of(run: Record) -> list[str]:
     return sorted(run.evaluations.keys() | run.examples.keys())
 
 
+def overall_of(run: Record) -> dict[str, float]:
+    metrics = run.kept_phases.get("Evaluate", round_history.Phase()).metrics
+    return {name: metrics[name] for name in class_metrics.general(metrics)}
+
+
 @dataclasses.dataclass(frozen=True)
 class Matrix:
     run: Record
@@ -74,8 +85,15 @@ class Matrix:
         return clusters_of(self.run)
 
     @functools.cached_property
+    def lacks_a_cluster(self) -> bool:
+        """Whether one was asked to evaluate, and has neither done so nor trained."""
+        return bool(
+            self.run.kept_phases.get("Evaluate", round_history.Phase()).clusters.keys() - self.clusters
+        )
+
+    @functools.cached_property
     def federated(self) -> Model:
-        return Model(self.run.evaluations)
+        return Model(self.run.evaluations, overall=overall_of(self.run))
 
     @property
     def models(self) -> list[Model]:
@@ -97,10 +115,26 @@ class Matrix:
         return intervals.telling_metric(names, app_metrics.main(names, deciding))
 
     def estimate(self, model: Model, clusters: Sequence[str], metric: str) -> intervals.Estimate | None:
-        """Return a model's metric on the rows of these clusters; None if one has no value."""
+        """Return a model's metric on the rows of these clusters; None if one has no value.
+
+        Only the app knows how to combine a metric such as r2, and how to weigh a cluster that hides its rows.
+        """
         if not model.evaluations.keys() >= set(clusters):
             return None
-        return intervals.estimate(metric, [self._sample(name, model.evaluations[name]) for name in clusters])
+        samples = self._samples(model, clusters)
+        estimate = intervals.estimate(metric, samples)
+        if len(clusters) < 2 or (intervals.is_average(metric) and all(own.is_counted for own in samples)):
+            return estimate
+        if metric in model.overall and sorted(clusters) == self.measured_at(model, metric):
+            return intervals.Estimate(model.overall[metric])
+        return estimate
+
+    @functools.cached_property
+    def counts(self) -> dict[tuple[str, str], float]:
+        """The federated model's confusion matrix of all clusters; empty unless each has sent its own."""
+        matrices = [class_metrics.counts_of(reply) for reply in self.run.evaluations.values()]
+        places = {place for cells in matrices for place in cells} if all(matrices) else ()
+        return {place: sum(cells.get(place, 0) for cells in matrices) for place in sorted(places)}
 
     def measured_at(self, model: Model, metric: str) -> list[str]:
         return [name for name in self.clusters if self.estimate(model, [name], metric)]
@@ -114,7 +148,7 @@ class Matrix:
         """Return on how many rows these clusters have evaluated; None if that is unknown."""
         if not self.run.evaluations.keys() >= set(clusters):
             return None
-        samples = [self._sample(name, self.run.evaluations[name]) for name in clusters]
+        samples = self._samples(self.federated, clusters)
         return sum(sample.rows for sample in samples) if all(s.is_counted for s in samples) else None
 
     def gain(self, other: Model, clusters: Sequence[str]) -> Gain | None:
@@ -122,7 +156,9 @@ class Matrix:
         ours, theirs = (self.estimate(model, clusters, self.metric) for model in (self.federated, other))
         if ours is None or theirs is None:
             return None
-        difference, direction = intervals.difference(ours, theirs), self.run.training.direction(self.metric)
+        samples = (self._samples(model, clusters) for model in (self.federated, other))
+        difference = intervals.paired_difference(self.metric, *samples) or intervals.difference(ours, theirs)
+        direction = self.run.training.direction(self.metric)
         if difference.limits is None or not direction.is_known:
             return Gain(difference, Verdict.UNKNOWN)
         low, high = difference.limits
@@ -154,20 +190,25 @@ class Matrix:
             rows = class_metrics.rows_by_class(cells)
             if cells and (absent := [label for label in present if not rows.get(label)]):
                 yield (
-                    f"{name} has no evaluation row of {_classes(absent)}, so its figures say nothing about "
+                    f"{name} has no evaluation row of {classes(absent)}, so its figures say nothing about "
                     f"{'it' if len(absent) == 1 else 'them'}."
                 )
             if rare := [label for label in present if 0 < rows.get(label, 0) < class_metrics.FEW_ROWS]:
                 listed = sentences.listed([f"{label} (only {rows[label]:.0f})" for label in rare], 5)
-                yield f"{name} has too few evaluation rows to judge {_classes([listed], len(rare))}."
+                yield f"{name} has too few evaluation rows to judge {classes([listed], len(rare))}."
             own = self.rivals.own.get(name, Model())
-            if unknown := _never_predicted(own):
-                yield f"The own model of {name} never predicts {_classes(unknown)}, at any cluster."
+            if unknown := never_predicted(own):
+                yield f"The own model of {name} never predicts {classes(unknown)}, at any cluster."
+
+    def _samples(self, model: Model, clusters: Sequence[str]) -> list[intervals.Sample]:
+        return [self._sample(name, model.evaluations[name]) for name in clusters]
 
     def _sample(self, cluster: str, reply: round_history.Reply) -> intervals.Sample:
         """A gate that filters reports the declared size of the data set in each reply, also in those of the
         training. That number would make the intervals too narrow.
         """
+        if 1 <= (stated := reply.metrics.get(app_metrics.ROWS, 0)) < 2**53:
+            return intervals.Sample(reply.metrics, int(stated))
         examples = reply.examples or 1
         # With Flower's older API, a card has counts of the training only if a gate has set them.
         if reply.examples and (not self.run.examples or self.run.examples.get(cluster, examples) != examples):
@@ -186,7 +227,7 @@ class Matrix:
         return intervals.Sample(reply.metrics, examples, is_counted=False)
 
 
-def _never_predicted(model: Model) -> list[str]:
+def never_predicted(model: Model) -> list[str]:
     """Return the classes that occur in the evaluation rows, and in none of the predictions."""
     actual: dict[str, float] = {}
     predicted = set()
@@ -197,5 +238,5 @@ def _never_predicted(model: Model) -> list[str]:
     return sorted(label for label, rows in actual.items() if rows and label not in predicted)
 
 
-def _classes(labels: Sequence[str], count: int = 0) -> str:
+def classes(labels: Sequence[str], count: int = 0) -> str:
     return f"the class{'es' if (count or len(labels)) > 1 else ''} {sentences.listed(labels, 5)}"

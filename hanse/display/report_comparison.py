@@ -7,7 +7,7 @@ from typing import Final
 from xml.etree import ElementTree as ET
 
 from federation.api import release_words, sentences
-from hanse.display import intervals, report_sentence
+from hanse.display import intervals, report_cautions, report_sentence
 from hanse.display.html_elements import Content, element, table_of
 from hanse.display.model_matrix import Gain, Matrix, Model, Verdict
 
@@ -47,8 +47,35 @@ def worth(matrix: Matrix, metrics: Sequence[str]) -> _Section:
         yield element("p", rivals.note, look="note")
 
 
-def class_warnings(matrix: Matrix) -> _Section:
-    if warnings := list(matrix.class_warnings()):
+def left_out(matrix: Matrix) -> _Section:
+    rows: list[list[Content]] = []
+    for name, model in sorted(matrix.rivals.without.items()):
+        rivals = model, matrix.federated, matrix.rivals.own.get(name, Model())
+        cells = [_cell(matrix.estimate(rival, [name], matrix.metric)) for rival in rivals]
+        rows.append([name, _count(matrix.rows([name])), *cells, _gain_cell(matrix.gain(model, [name]))])
+    if rows:
+        columns = [
+            "cluster",
+            "rows",
+            "trained without it",
+            _FEDERATED,
+            "its own model",
+            "the gain by taking part",
+        ]
+        caption = element("figcaption", f"{matrix.metric} on each cluster's evaluation rows")
+        yield element("figure", caption, table_of(columns, rows), look="matrix")
+        text = (
+            "A model that was trained without a cluster shows what a similar site can expect that has not "
+            "joined. It has the federation's columns and scales, and none of that cluster's rows."
+        )
+        yield element("p", text, look="note")
+    for name, model in sorted(matrix.rivals.without.items()):
+        if model.problem:
+            yield element("p", f"There is no model without {name}. {model.problem}", look="note")
+
+
+def cautions(matrix: Matrix) -> _Section:
+    if warnings := list(report_cautions.of(matrix)):
         if len(warnings) > MAXIMUM_WARNINGS:
             warnings[MAXIMUM_WARNINGS:] = [
                 f"There are {len(warnings) - MAXIMUM_WARNINGS} more such warnings."
@@ -72,15 +99,19 @@ def by_cluster(matrix: Matrix, metrics: Sequence[str]) -> _Section:
     estimates = (matrix.estimate(matrix.federated, [name], m) for name in matrix.clusters for m in metrics)
     methods = {estimate.method for estimate in estimates if estimate and estimate.method}
     about = f"Small figures are 95 % intervals: {'; '.join(sorted(methods))}."
-    none = "Hanse knows intervals for accuracy, for rmse or mse, and for mae beside one of these."
+    none = (
+        "Hanse knows intervals for accuracy, and for mae and rmse from "
+        f"{' and '.join(map(str, intervals.LEAST_PERSONS.values()))} persons on, if the app reports their "
+        "sums."
+    )
     uncounted = [name for name in matrix.run.evaluations if matrix.rows([name]) is None]
-    yield element("p", about if methods else none, look="note")
+    yield element("p", f"{about} {none}" if methods else none, look="note")
     if uncounted:
         text = (
             f"There are no intervals for {sentences.listed(sorted(uncounted))}, because the number of "
-            "evaluation rows is not known to differ from that of the training rows. Either the owner's gate "
-            "reports only the declared size of the data set, or the app evaluates on the rows that it trains "
-            "on. The latter would favour each cluster's own model."
+            "evaluation rows is unknown, and the figures for several clusters can only estimate their "
+            "weight. Either the owner's gate reports only the declared size of the data set, or the app "
+            "evaluates on the rows that it trains on. The latter would favour each cluster's own model."
         )
         yield element("p", text, look="note")
 
@@ -125,14 +156,15 @@ def _gains(matrix: Matrix) -> ET.Element:
 
 
 def _method(matrix: Matrix) -> _Section:
+    methods = sorted({gain.difference.method for gain in matrix.gains(None).values()} - {""})
     texts = [
         "A model “alone” has the same app, settings and owners' rules as the federated one, but only that "
         "cluster has trained it. The framed cells show it on that cluster's own rows. Each model was trained "
         "once.",
         "Small figures are 95 % intervals. They cover the chance in the choice of the evaluation rows. The "
-        "federated model is called better or worse only if the interval of the difference (Newcombe's "
-        "method) excludes 0. “No clear difference” does not mean that the models are equally good: there may "
-        "be too few rows.",
+        "federated model is called better or worse only if the interval of the difference excludes 0. “No "
+        "clear difference” does not mean that the models are equally good: there may be too few rows."
+        + "".join(f" A difference has its interval {method}." for method in methods),
     ]
     if matrix.rivals.pooled and matrix.rivals.pooled.evaluations:
         texts[0] += " The model of the pooled data has seen the training rows of all clusters in one place."

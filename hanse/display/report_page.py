@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 import math
+import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -17,13 +18,25 @@ from federation.api import sentences, training, yaml_text
 from federation.models import app_metrics, data_use, round_history, training_status
 from federation.models.runs import Record
 from federation.system import scratch
-from hanse.display import app_files, class_metrics, curve, model_matrix, report_comparison, report_sentence
+from hanse.display import (
+    app_files,
+    class_metrics,
+    curve,
+    intervals,
+    model_matrix,
+    report_comparison,
+    report_scores,
+    report_sentence,
+)
 from hanse.display.html_elements import Content, definitions, document, element, table_of
 
 MAXIMUM_METRICS: Final = 12
 """In the tables by cluster."""
 MAXIMUM_PICTURE_BYTES: Final = 12 * 2**20
 """Of all pictures of the app, so that the report fits into an email."""
+MAXIMUM_EXHIBIT_ROWS: Final = 200
+
+_LONG_NUMBER: Final = re.compile(r"-?\d+\.\d{5,}(e[-+]\d+)?")
 
 _Section = Iterator[ET.Element]
 
@@ -36,16 +49,19 @@ def html(matrix: model_matrix.Matrix) -> str:
     if answer:
         body.append(element("p", answer, look="answer"))
     body.extend(_unfinished(run))
-    body.extend(report_comparison.class_warnings(matrix))
+    body.extend(report_comparison.cautions(matrix))
     metrics = _metric_names(run, matrix.metrics) if matrix.metrics else []
     sections = {
         "Is federating worth it?": report_comparison.worth(matrix, metrics),
-        "Result": _result(run),
+        "Without a cluster": report_comparison.left_out(matrix),
+        "Result": _result(matrix),
+        "How well it ranks and estimates": _scores(matrix),
+        **{exhibit.title: _exhibit(run, exhibit) for exhibit in data_use.of_card(run.card).exhibits},
         "Use and limits": _limits(run),
         "At each cluster": report_comparison.by_cluster(matrix, metrics),
         "By class": _by_class(run),
         "Learning curves": _curves(run),
-        "Whose data": _data(run),
+        "Whose data": _data(matrix),
         "Columns and files": _columns_and_files(run),
         "What was trained, and where": _origin(run),
         "Files of the app": _files(run),
@@ -75,9 +91,14 @@ def _unfinished(run: Record) -> _Section:
         yield element("p", f"The training has not completed: {ending}. {model}", look="warning")
 
 
-def _result(run: Record) -> _Section:
+def _result(matrix: model_matrix.Matrix) -> _Section:
+    run = matrix.run
     for name, place in (("Evaluate", "by the clusters"), ("ServerEvaluate", "on the hub")):
-        if metrics := run.kept_phases.get(name, round_history.Phase()).metrics:
+        if metrics := dict(run.kept_phases.get(name, round_history.Phase()).metrics):
+            for metric in class_metrics.general(metrics) if name == "Evaluate" else ():  # as in the tables
+                clusters = matrix.measured_at(matrix.federated, metric)
+                if estimate := matrix.estimate(matrix.federated, clusters, metric):
+                    metrics[metric] = estimate.value
             yield element("p", f"Measured {place} in round {run.card['round']}:")
             tiles = (
                 element("p", metric, element("b", sentences.number(metrics[metric])))
@@ -86,6 +107,54 @@ def _result(run: Record) -> _Section:
             yield element("div", *tiles, look="tiles")
     if run.card and not run.kept_phases.keys() & {"Evaluate", "ServerEvaluate"}:
         yield element("p", "The app has not evaluated this model.", look="warning")
+
+
+def _scores(matrix: model_matrix.Matrix) -> _Section:
+    phase = matrix.run.kept_phases.get("Evaluate", round_history.Phase())
+    if (scores := report_scores.Scores.of(phase)) is None:
+        return
+    replies = [reply.metrics for reply in matrix.run.evaluations.values()]
+    are_independent = all(own.get(app_metrics.PERSONS) == own.get(app_metrics.ROWS) for own in replies)
+    counts = {"sensitivity": scores.positives.sum(), "specificity": scores.negatives.sum()}
+    tiles = []
+    for name in filter(phase.metrics.__contains__, ("auc", *counts)):
+        value = phase.metrics[name]
+        limits = scores.auc_limits if name == "auc" else intervals.wilson(min(max(value, 0), 1), counts[name])
+        text = report_sentence.interval(intervals.Estimate(value, limits if are_independent else None))
+        tiles.append(element("p", name, element("b", sentences.number(value)), element("small", text)))
+    yield element("div", *tiles, look="tiles")
+    pictures = report_scores.pictures(scores, has_intervals=are_independent).items()
+    yield element("div", *(_figure(name, _image(png, name)) for name, png in pictures), look="figures")
+    text = (
+        f"The class that is looked for is {scores.positive}. Sensitivity is the share of its "
+        f"{counts['sensitivity']:,.0f} rows that the model finds, at a probability of 0.5. Specificity is "
+        f"the share of the other {counts['specificity']:,.0f} that it leaves. A well calibrated model "
+        "follows the dotted line. The curves come from the clusters' summed histograms. "
+    )
+    method = "Small figures and bars are 95 % intervals (DeLong's for auc, otherwise Wilson's)."
+    without = "They allow no intervals if a person has several rows."
+    yield element("p", text + (method if are_independent else without), look="note")
+
+
+def _exhibit(run: Record, exhibit: data_use.Exhibit) -> _Section:
+    if (path := app_files.paths(run.files).get(exhibit.file)) is None:
+        return
+    if path.stat().st_size > app_files.MAXIMUM_IMAGE_BYTES:
+        yield element("p", f"{exhibit.file} is too large for the report. It is stored with the model.")
+    elif media_type := app_files.image_type(path):
+        yield element("div", _image(path.read_bytes(), exhibit.title, media_type), look="exhibit")
+    elif rows := app_files.rows_of(path, MAXIMUM_EXHIBIT_ROWS + 2):
+        cells = [[label, *map(_shortened, values)] for label, *values in rows[1 : MAXIMUM_EXHIBIT_ROWS + 1]]
+        yield element("div", table_of(rows[0], cells), look="exhibit")
+        if rows[MAXIMUM_EXHIBIT_ROWS + 1 :]:
+            yield element("p", f"These are the first {len(cells)} rows of {exhibit.file}.", look="note")
+    if exhibit.note:
+        yield element("p", exhibit.note, look="note")
+
+
+def _shortened(cell: str) -> str:
+    """Round a number that has a program's many digits."""
+    return sentences.number(float(cell)) if _LONG_NUMBER.fullmatch(cell) else cell
 
 
 def _limits(run: Record) -> _Section:
@@ -140,16 +209,18 @@ def _curves(run: Record) -> _Section:
         if len(points) > 1:
             with scratch.directory("report") as place:
                 curve.picture(place / "curve.png", "", {name: points}, steady, run.card["round"])
-                images.append(_image(place / "curve.png", f"{name} in each round"))
+                images.append(_image((place / "curve.png").read_bytes(), f"{name} in each round"))
     if images:
         yield element("div", *images, look="figures")
 
 
-def _data(run: Record) -> _Section:
+def _data(matrix: model_matrix.Matrix) -> _Section:
+    run = matrix.run
     states = {cluster["name"]: cluster.get("state", "") for cluster in run.training.clusters}
     dataset, rows = run.training.dataset or run.card.get("dataset", ""), []
     for name in sorted(states.keys() | run.examples.keys()):
-        counts = run.examples.get(name), run.evaluations.get(name, round_history.Reply()).examples
+        stated = run.evaluations.get(name, round_history.Reply()).examples
+        counts = run.examples.get(name), matrix.rows([name]) or stated
         rows.append(
             [name, *("–" if count is None else f"{count:,}" for count in counts), states.get(name, "–")]
         )
@@ -219,12 +290,14 @@ def _origin(run: Record) -> _Section:
 
 
 def _files(run: Record) -> _Section:
-    """Tables and texts are only named, because they may have rows of the hub's data."""
+    """Tables and texts that are no exhibits are only named, because they may have rows of the hub's data."""
     room, figures, other_names = MAXIMUM_PICTURE_BYTES, [], []
+    exhibited = {exhibit.file for exhibit in data_use.of_card(run.card).exhibits}
     for name, path in app_files.paths(run.files).items():
-        if app_files.image_type(path) and (size := path.stat().st_size) <= room:
+        media_type = "" if name in exhibited else app_files.image_type(path)
+        if media_type and (size := path.stat().st_size) <= room:
             room -= size
-            figures.append(_figure(name, _image(path, name)))
+            figures.append(_figure(name, _image(path.read_bytes(), name, media_type)))
         else:
             other_names.append(name)
     if figures:
@@ -239,9 +312,7 @@ def _repetition(run: Record) -> _Section:
     spec = training.read_spec(run.training.spec)[0].model_dump(
         mode="json", by_alias=True, exclude_defaults=True, exclude={"stop", "suspend", "tracking"}
     )
-    spec["app"]["runConfig"] = run.card.get("configuration", {}).get(
-        "runConfig", spec["app"].get("runConfig", {})
-    )
+    spec["app"]["runConfig"] = run.run_config or spec["app"].get("runConfig", {})
     if run.app is not None or "path" in spec["app"]["source"]:
         spec["app"]["source"] = {"path": "app"}
     if "path" in (volume := spec.get("server", {}).get("data", {})):
@@ -266,6 +337,6 @@ def _figure(caption: str, content: ET.Element) -> ET.Element:
     return element("figure", element("figcaption", caption), content)
 
 
-def _image(path: Path, description: str) -> ET.Element:
-    encoded = base64.b64encode(path.read_bytes()).decode("ascii")
-    return element("img", src=f"data:{app_files.image_type(path)};base64,{encoded}", alt=description)
+def _image(content: bytes, description: str, media_type: str = "image/png") -> ET.Element:
+    encoded = base64.b64encode(content).decode("ascii")
+    return element("img", src=f"data:{media_type};base64,{encoded}", alt=description)

@@ -9,7 +9,7 @@ from typing import Final
 from federation.api import sentences
 from federation.models import app_metrics, data_use, round_history
 from federation.models.runs import Record
-from hanse.display import intervals
+from hanse.display import class_metrics, intervals, model_matrix
 from hanse.display.model_matrix import Gain, Matrix, Verdict
 
 _NAMED: Final = 4
@@ -20,7 +20,8 @@ def of(matrix: Matrix) -> str:
     """Return the sentence; an empty text for a run without a model."""
     if not matrix.run.card:
         return ""
-    return f"{_task(matrix.run)} {_quality(matrix)}; {_gains(matrix)}{_limits(matrix)}."
+    quality = _quality(matrix) + _against_baseline(matrix)
+    return f"{_task(matrix.run)} {quality}; {_gains(matrix)}{_limits(matrix)}."
 
 
 def interval(estimate: intervals.Estimate, *, is_signed: bool = False) -> str:
@@ -34,7 +35,9 @@ def signed(value: float) -> str:
 
 def rows_of(matrix: Matrix, clusters: Sequence[str]) -> str:
     """Return `all clusters`, or the names of some."""
-    return "all clusters" if list(clusters) == matrix.clusters else _and(clusters)
+    return (
+        "all clusters" if list(clusters) == matrix.clusters and not matrix.lacks_a_cluster else _and(clusters)
+    )
 
 
 def _task(run: Record) -> str:
@@ -61,6 +64,33 @@ def _quality(matrix: Matrix) -> str:
             name = app_metrics.main(metrics, matrix.run.training.deciding_metric)
             return f"with {name} {sentences.number(metrics[name])} (without an interval) {place}"
     return "and no evaluation says how well"
+
+
+def _against_baseline(matrix: Matrix) -> str:
+    """Compare with a model that knows no column: it predicts the commonest class, or the mean."""
+    clusters = matrix.measured_at(matrix.federated, matrix.metric)
+    estimate, unpredicted = matrix.estimate(matrix.federated, clusters, matrix.metric), ""
+    if estimate is None:
+        return ""
+    rows = class_metrics.rows_by_class(matrix.counts)
+    if any(rows.values()) and matrix.metric.lower().endswith(("accuracy", "acc")):
+        commonest = max(rows, key=rows.__getitem__)
+        answer, baseline = f"the commonest class, {commonest}", rows[commonest] / sum(rows.values())
+        if never := model_matrix.never_predicted(matrix.federated):
+            unpredicted = f", and it never predicts {model_matrix.classes(never)}"
+    elif of_mean := matrix.estimate(matrix.federated, clusters, app_metrics.BASELINE + matrix.metric):
+        answer, baseline = "the mean", of_mean.value
+    elif (r2 := matrix.federated.overall.get("r2")) is not None:
+        verb = "does not beat" if r2 <= 0 else "has less error than"
+        return f"; it {verb} always predicting the mean (r2 {sentences.number(r2)})"
+    else:
+        return ""
+    sign = 1 if matrix.run.training.direction(matrix.metric).is_maximised else -1
+    verb = "does not beat"
+    if sign * (estimate.value - baseline) > 1e-9:
+        is_clear = estimate.limits is None or all(sign * (limit - baseline) > 0 for limit in estimate.limits)
+        verb = "beats" if is_clear else "does not clearly beat"
+    return f"; it {verb} always predicting {answer} ({sentences.number(baseline)}){unpredicted}"
 
 
 def _gains(matrix: Matrix) -> str:

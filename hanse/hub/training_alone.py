@@ -92,7 +92,7 @@ def name_of(training: str, trainer: str) -> str:
 
 def manifest_of(run: Record, trainer: str) -> dict[str, Any]:
     """Return the training of one cluster's own model. Only the clusters of the run are asked."""
-    federated, spec = run.training, own_models.spec_of(run, trainer)
+    federated, spec = run.training, own_models.spec_of(run, trainer, {"training": run.training.name})
     names = {"key": meta.CLUSTER_LABEL, "operator": "In", "values": model_matrix.clusters_of(run)}
     spec["clusters"]["selector"] = {"matchExpressions": [names]}
     if run.app is not None:  # the ConfigMap may have got another app since

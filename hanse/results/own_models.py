@@ -16,6 +16,11 @@ from hanse.display import model_matrix
 MAXIMUM_CLUSTERS: Final = 8
 """The work grows with the square of the number of clusters. Beyond this, the user has to ask for it."""
 
+REFERENCE_KEY: Final = "first-model-is-reference"
+"""An app with this key in its run config compares its model with that of spec.model.from, row by row."""
+WITHOUT_KEY: Final = "train-without"
+"""An app with this key can keep one cluster out of its training."""
+
 _NOT_REPEATED: Final = ("tracking", "suspend", "stop", "retrainPolicy")
 _CHANGED_DATA: Final = "It has another number of examples than in the run. Restore its data, or train again."
 
@@ -37,11 +42,22 @@ def promises(spec: Mapping[str, Any]) -> list[str]:
     return privacy + ["spec.confidential"] * bool(spec.get("confidential"))
 
 
-def spec_of(run: Record, trainer: str) -> dict[str, Any]:
-    """Return the run's spec for one cluster's own model. It waits for all clusters, because all evaluate."""
+def spec_of(
+    run: Record, cluster: str, federated: Mapping[str, str], *, is_left_out: bool = False
+) -> dict[str, Any]:
+    """Return the run's spec for one cluster's own model. It waits for all clusters, because all evaluate.
+
+    federated: how spec.model.from names the run's model. is_left_out: all others train, and not that cluster.
+    """
     spec = {name: value for name, value in run.training.spec.items() if name not in _NOT_REPEATED}
     deadlines = {name: value for name, value in (spec.get("round") or {}).items() if "deadline" in name}
-    clusters = {"minimum": len(model_matrix.clusters_of(run)), "trainOnly": trainer}
+    clusters: dict[str, Any] = {"minimum": len(model_matrix.clusters_of(run))}
+    clusters |= {} if is_left_out else {"trainOnly": cluster}
+    run_config: dict[str, Any] = {WITHOUT_KEY: cluster} if is_left_out else {}
+    if REFERENCE_KEY in run.run_config and not (model := spec.get("model") or {}).get("from"):
+        run_config[REFERENCE_KEY], spec["model"] = True, {**model, "from": dict(federated)}
+    if run_config:
+        spec["app"] = {**spec["app"], "runConfig": spec["app"].get("runConfig", {}) | run_config}
     return spec | {"clusters": clusters, "round": deadlines}
 
 
@@ -63,9 +79,10 @@ def measured(
 ) -> model_matrix.Model:
     """Return the evaluations of a completed training that can be compared with the run's.
 
+    trainer: empty if several clusters have trained.
     absent: the reasons of clusters that took no part. examples: on how many it must have trained, if known.
     """
-    if own.examples.keys() - {trainer}:
+    if trainer and own.examples.keys() - {trainer}:
         problem = "Its aggregator is too old for spec.clusters.trainOnly. Name a newer spec.server.image."
         return model_matrix.Model(problem=problem)
     if not own.examples and run.examples:
@@ -84,7 +101,8 @@ def measured(
             evaluations[cluster] = reply
     notices = own.gate_notices.get(trainer, ())
     limits = tuple(word for word in notices if word in release_words.LIMITS_OF_UPDATES)
-    return model_matrix.Model(evaluations, missing, limits=limits)
+    overall = model_matrix.overall_of(own) if evaluations.keys() == own.evaluations.keys() else {}
+    return model_matrix.Model(evaluations, missing, limits=limits, overall=overall)
 
 
 def _has_own_counts(run: Record) -> bool:

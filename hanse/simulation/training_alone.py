@@ -1,7 +1,8 @@
 """Trains each cluster's own model and the pooled one in simulations, and stores what all clusters measure.
 
     RESULTS/alone.json  {"sha256": of the federation's model,
-                         "own": {NAME: {"clusters": evaluations, "missing": why}}, "pooled": the same}
+                         "own": {NAME: {"clusters": evaluations, "missing": why}}, "pooled": the same,
+                         "without": like "own"}
 
 Release 0.2.0 wrote `"clusters": {NAME: metrics}`, each own model on its own rows. These figures are shown if
 the models cannot be trained again.
@@ -27,10 +28,10 @@ from federation.system import durable, scratch
 from hanse.display import model_matrix, view
 from hanse.display.model_matrix import Model, Rivals
 from hanse.results import earlier_runs, outcomes, own_models, records
-from hanse.session.errors import Interrupted, SimulationError
+from hanse.session.errors import Interrupted, Refused, SimulationError
 from hanse.session.session import Session
 from hanse.simulation import local_run, pooled_data
-from hanse.simulation.local import engine, preflight, scenario
+from hanse.simulation.local import engine, fingerprints, preflight, scenario
 
 FILE: Final = "alone.json"
 
@@ -40,15 +41,20 @@ _WITHOUT_PROMISES: Final = (
 )
 _POOLED: Final = ""
 """The key of the pooled model among the clusters' names."""
+_WITHOUT: Final = "without "
+"""Begins the key of a model that all other clusters have trained. No name has a blank."""
 
 
-def compare(session: Session, run: Record, federation: Path | None, *, is_asked: bool) -> Rivals:
+def compare(
+    session: Session, run: Record, federation: Path | None, *, is_asked: bool, leaves_out: bool = False
+) -> Rivals:
     """Return the other models of a run, or why they are missing. Earlier results are used again.
 
     federation: the directory with the run's edges (default: the one around its app).
-    is_asked: train them even for many clusters.
+    is_asked: train them even for many clusters. leaves_out: also train a model without each cluster.
 
-    Raises: SimulationError or ManifestError if `federation` is unusable; Refused after Ctrl-C.
+    Raises: SimulationError or ManifestError if `federation` is unusable; Refused after Ctrl-C, or if the data
+        have changed.
     """
     if obstacle := own_models.obstacle(run):
         return Rivals(note=obstacle)
@@ -57,7 +63,13 @@ def compare(session: Session, run: Record, federation: Path | None, *, is_asked:
     note = "" if pools else pooled_data.UNSUPPORTED
     if own_models.promises(run.training.spec) or run.report.get("privacy"):
         note = f"{_WITHOUT_PROMISES} {note}".strip()
-    missing = [name for name in (*clusters, *[_POOLED] * pools) if name not in models]
+    if leaves_out and own_models.WITHOUT_KEY not in run.run_config:
+        raise Refused(
+            f"--leave-out needs an app with {own_models.WITHOUT_KEY} in its run config, as the templates for "
+            "tables have it"
+        )
+    wanted = [*clusters, *[_POOLED] * pools, *(_WITHOUT + name for name in clusters if leaves_out)]
+    missing = [name for name in wanted if name not in models]
     try:
         if missing and len(clusters) > own_models.MAXIMUM_CLUSTERS and not is_asked:
             raise SimulationError(f"It takes {len(missing)} further trainings; --compare starts them")
@@ -67,9 +79,14 @@ def compare(session: Session, run: Record, federation: Path | None, *, is_asked:
             raise
         plan, models = None, older_models | models
         note = f"The comparison with training alone is {'incomplete' if models else 'missing'}. {error}."
+    if plan and (changed := fingerprints.edges_with_other_data(plan, run.files)):
+        raise Refused(
+            f"the data of {sentences.listed(changed)} have changed since this run, so no other model can be "
+            "compared with it; simulate again, or leave the comparison out with --no-alone"
+        )
     for number, name in enumerate(missing if plan else (), start=1):
         assert plan is not None
-        title = f"{name} alone" if name else "on the pooled data"
+        title = name if name.startswith(_WITHOUT) else f"{name} alone" if name else "on the pooled data"
         session.note(f"training {title} ({number} of {len(missing)}); --no-alone skips this")
         try:
             models[name] = _train(session, run, plan, name)
@@ -77,7 +94,8 @@ def compare(session: Session, run: Record, federation: Path | None, *, is_asked:
             models[name] = Model(problem=sentences.of_error(str(error)))
         _store(run, models)
     own = {name: models[name] for name in clusters if name in models}
-    return Rivals(own, models.get(_POOLED), note)
+    without = {name: models[_WITHOUT + name] for name in clusters if _WITHOUT + name in models}
+    return Rivals(own, models.get(_POOLED), note, without)
 
 
 def _stored(run: Record) -> tuple[dict[str, Model], dict[str, Model]]:
@@ -88,6 +106,7 @@ def _stored(run: Record) -> tuple[dict[str, Model], dict[str, Model]]:
             entries = document.get("own", {}) | (
                 {_POOLED: document["pooled"]} if "pooled" in document else {}
             )
+            entries |= {_WITHOUT + name: entry for name, entry in document.get("without", {}).items()}
             models = {name: _stored_model(entry) for name, entry in entries.items()}
             older = document.get("clusters", {})
             return models, {name: _older_model(run, name, entry) for name, entry in older.items()}
@@ -95,8 +114,8 @@ def _stored(run: Record) -> tuple[dict[str, Model], dict[str, Model]]:
 
 
 def _stored_model(entry: Mapping[str, Any]) -> Model:
-    evaluations = round_history.phase_from(entry).clusters
-    return Model(evaluations, dict(entry.get("missing", {})), limits=tuple(entry.get("limits", ())))
+    phase, limits = round_history.phase_from(entry), tuple(entry.get("limits", ()))
+    return Model(phase.clusters, dict(entry.get("missing", {})), limits=limits, overall=phase.metrics)
 
 
 def _older_model(run: Record, name: str, entry: Mapping[str, Any]) -> Model:
@@ -110,12 +129,16 @@ def _older_model(run: Record, name: str, entry: Mapping[str, Any]) -> Model:
 def _store(run: Record, models: Mapping[str, Model]) -> None:
     """Store the models that have all evaluations of the run. The next report trains the others again."""
     entries = {
-        name: round_history.measurements_document(round_history.Phase(clusters=model.evaluations))
+        name: round_history.measurements_document(
+            round_history.Phase(metrics=model.overall, clusters=model.evaluations)
+        )
         | {"missing": dict(model.missing), "limits": list(model.limits)}
         for name, model in models.items()
         if model.evaluations.keys() >= run.evaluations.keys()
     }
-    document = {"sha256": run.card["sha256"], "own": {name: entries[name] for name in entries if name}}
+    own = {name: entries[name] for name in model_matrix.clusters_of(run) if name in entries}
+    without = {name.removeprefix(_WITHOUT): entries[name] for name in entries if name.startswith(_WITHOUT)}
+    document = {"sha256": run.card["sha256"], "own": own} | ({"without": without} if without else {})
     document |= {"pooled": entries[_POOLED]} if _POOLED in entries else {}
     earlier = earlier_runs.read_json(run.files / FILE)
     if earlier.get("sha256") == document["sha256"]:
@@ -165,7 +188,9 @@ def _for_comparison(resource: scenario.EdgeResource) -> scenario.EdgeResource:
 
 def _with_trainer(run: Record, plan: scenario.Scenario, trainer: str, place: Path) -> scenario.Scenario:
     """Return the plan with the run's own app and settings. Nothing goes to the user's stores."""
-    spec = own_models.spec_of(run, trainer)
+    federated = {"url": f"file://{(run.files / outcomes.MODEL_FILE).resolve()}"}
+    cluster = trainer.removeprefix(_WITHOUT)
+    spec = own_models.spec_of(run, cluster, federated, is_left_out=cluster != trainer)
     spec |= {"model": {**spec.get("model", {}), "store": None}, "privacy": {}, "confidential": None}
     if run.app is not None:
         bundle.unpack(run.app, place / "app")
@@ -200,6 +225,8 @@ def _train(session: Session, run: Record, plan: scenario.Scenario, name: str) ->
             reason = training_status.explanation(own.training.status)["reason"] or outcome.state
             return Model(problem=f"Its training failed. {own_models.explained(reason)}")
         own.with_model()
+    if name.startswith(_WITHOUT):
+        return own_models.measured(run, own, "", {}, examples=None)
     if not name and run.examples and own.examples.get(trainer) == run.examples.get(trainer):
         return Model(problem=f"The ClientApp has not trained on the edges in {pooled_data.NODES_KEY}.")
     return own_models.measured(run, own, trainer, {}, examples=run.examples.get(name))

@@ -12,7 +12,6 @@ import hanse
 from hanse import reports
 from hanse.cli.root import app
 from hanse.session.session import Session
-from tests.fakes import linear_model
 from tests.process import running
 
 pytestmark = pytest.mark.process
@@ -22,7 +21,6 @@ def test_a_regression_names_its_inputs_except_those_behind_a_release(tmp_path: P
     rows = "".join(f"person-{row},{50 + row / 2} kg,{1000 + 7 * row}\n" for row in range(100))
     (tmp_path / "costs.csv").write_text(f"name,weight,cost\n{rows}")
     study = hanse.new(tmp_path / "study", partition=tmp_path / "costs.csv", edges=2)
-    linear_model.put_into(study / "app")
     (study / "edges/edge-1/data/june.sav").write_text("x")
     (study / "edges/edge-2/data/secret.sav").write_text("x")
     site = study / "edges/edge-2/site.yaml"
@@ -55,10 +53,9 @@ def test_a_regression_names_its_inputs_except_those_behind_a_release(tmp_path: P
 @pytest.mark.full
 def test_a_regression_alone_is_measured_on_the_scale_of_the_federation(tmp_path: Path) -> None:
     """The costs at the two edges are far apart, so each edge's own spread is much smaller."""
-    rows = "".join(f"{row % 2},{row},{1000 * (row % 2) + row * row % 97}\n" for row in range(120))
+    rows = "".join(f"{row % 2},{row},{1000 * (row % 2) + row * row % 97}\n" for row in range(400))
     (tmp_path / "costs.csv").write_text(f"site,age,cost\n{rows}")
     study = hanse.new(tmp_path / "study", partition=tmp_path / "costs.csv", by="site")
-    linear_model.put_into(study / "app")
     run = running.simulate(tmp_path, study, "--set", "spec.app.runConfig.num-server-rounds=1")
     results = Path(run.report["results"])
 

@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 import hanse
-from tests.fakes import linear_model
 from tests.process import federations
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
@@ -107,7 +106,6 @@ def test_an_edge_without_a_class_gains_on_the_rows_of_all(
     )
     (tmp_path / "birds.csv").write_text(f"site,wing,beak,kind\n{rows}")
     study = hanse.new(tmp_path / "study", partition=tmp_path / "birds.csv", by="site")
-    linear_model.put_into(study / "app")
 
     page = words(hanse.simulate(study, quiet=True).report())
 

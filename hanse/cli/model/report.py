@@ -45,6 +45,14 @@ def report(
             f"and in a simulation of more than {own_models.MAXIMUM_CLUSTERS} clusters.",
         ),
     ] = False,
+    leave_out: Annotated[
+        bool,
+        typer.Option(
+            "--leave-out",
+            help="In a simulation, also train a model without each cluster, and measure it there. This shows "
+            "what a site can expect that has not joined.",
+        ),
+    ] = False,
     timeout: Annotated[
         float | None,
         times.option("With --compare on a hub, report what is there after this time (default: never)."),
@@ -85,6 +93,7 @@ def report(
         copies=copies,
         federation=federation,
         compare=compare,
+        leave_out=leave_out,
         timeout=timeout,
         hub_namespace=hub_namespace,
     )

@@ -241,6 +241,8 @@ class Simulation:
             self._add_earlier_parts(outcome)
             outcome.peakMemoryBytes = self._memory.by_process()
             self._collect(outcome)
+            if outcome.succeeded:
+                fingerprints.record_data(self._plan, self._options.results)
             if outcome.succeeded and self._options.resumed:
                 self._options.resumed.remove()
             files = self._options.results / outcomes.FILES

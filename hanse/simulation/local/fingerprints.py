@@ -5,6 +5,8 @@ A fingerprint has a digest for each input, by a name for users. It does not depe
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import hashlib
 import itertools
 import json
@@ -15,7 +17,7 @@ from typing import Any
 
 from federation.api import manifests
 from federation.apps import bundle
-from hanse.results import outcomes
+from hanse.results import earlier_runs, outcomes
 from hanse.simulation.local import scenario
 
 MAXIMUM_FILES = 10_000
@@ -23,6 +25,9 @@ MAXIMUM_FILES = 10_000
 
 READ_BYTES = 64 * 1024 * 1024
 """How much of a data set is read. Further files are compared by size and time of modification."""
+
+DATA_FILE = "data-digests.json"
+"""Among a run's results: for each edge, the digest of its data set's files at the run's end."""
 
 _MAY_CHANGE = (
     "spec.app.source",  # the app's files are compared
@@ -60,6 +65,38 @@ def of(plan: scenario.Scenario, packed: Mapping[str, bytes]) -> dict[str, str]:
 def changes(before: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
     """Return the names of the inputs that differ, are new or are gone."""
     return [name for name in {**before, **now} if before.get(name) != now.get(name)]
+
+
+def record_data(plan: scenario.Scenario, results: Path) -> None:
+    with contextlib.suppress(OSError):  # the model is worth more than this check
+        (results / DATA_FILE).write_text(json.dumps(_data_digests(plan)), "utf-8")
+
+
+def edges_with_other_data(plan: scenario.Scenario, results: Path) -> list[str]:
+    """Return the edges whose files differ from those of a run; none for the run of an older release."""
+    before = earlier_runs.read_json(results / DATA_FILE)
+    return [name for name, digest in _data_digests(plan).items() if before.get(name, digest) != digest]
+
+
+def _data_digests(plan: scenario.Scenario) -> dict[str, str]:
+    """Copies of an edge share their files, which are read once."""
+
+    @functools.cache
+    def of_directory(path: str) -> str:
+        return _digest(list(_contents(Path(path))))
+
+    def parts(edge: scenario.Edge) -> Iterator[object]:
+        for volume in (
+            own.spec.volume for own in edge.datasets if own.spec.name == plan.training.spec.dataset
+        ):
+            if volume.host_path is not None:
+                yield of_directory(volume.host_path.path)
+            named = volume.config_map and volume.config_map.name
+            for resource in edge.resources:
+                if isinstance(resource, manifests.ConfigMap) and resource.name == named:
+                    yield dict(resource.data), dict(resource.binary_data)
+
+    return {edge.name: _digest(list(parts(edge))) for edge in plan.edges}
 
 
 def _fields(path: str, value: object) -> Iterator[tuple[str, object]]:

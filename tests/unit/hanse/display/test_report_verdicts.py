@@ -26,7 +26,10 @@ USE = {
 
 
 def replies(rows: int, metric: str = "accuracy", **values: float) -> dict[str, Reply]:
-    return {name: Reply("Reported", examples=rows, metrics={metric: value}) for name, value in values.items()}
+    def metrics(value: float) -> dict[str, float]:
+        return {metric: value} | ({"mse": 1.5 * value**2} if metric == "mae" else {})
+
+    return {name: Reply("Reported", examples=rows, metrics=metrics(value)) for name, value in values.items()}
 
 
 def run_of(directory: Path, evaluations: Mapping[str, Reply]) -> Record:
@@ -67,7 +70,7 @@ def test_the_same_figures_from_few_rows_prove_nothing(tmp_path: Path) -> None:
 
 
 def test_a_lower_error_is_better(tmp_path: Path) -> None:
-    sentence = report_sentence.of(compared(tmp_path, 2000, "rmse"))
+    sentence = report_sentence.of(compared(tmp_path, 2000, "mae"))
     assert sentence.endswith("chur gains on its own rows, while bern loses on its own rows.")
 
 
@@ -113,14 +116,61 @@ def test_the_report_of_an_older_model_says_that_it_knows_nothing_of_gates(
     assert ("did not record what the owners' rules held back" in words(Matrix(run, Rivals({})))) == is_unknown
 
 
-def test_a_recall_from_two_rows_has_a_warning(tmp_path: Path) -> None:
-    def confusion(*counts: int) -> Reply:
-        names = [
-            f"confusion/{actual}/{predicted}" for actual in ("ill", "well") for predicted in ("ill", "well")
-        ]
-        metrics = dict(zip(names, counts, strict=True)) | {"accuracy": (counts[0] + counts[3]) / sum(counts)}
-        return Reply("Reported", examples=sum(counts), metrics=metrics)
+def confusion(*counts: int) -> Reply:
+    names = [f"confusion/{actual}/{predicted}" for actual in ("ill", "well") for predicted in ("ill", "well")]
+    metrics = dict(zip(names, counts, strict=True)) | {"accuracy": (counts[0] + counts[3]) / sum(counts)}
+    return Reply("Reported", examples=sum(counts), metrics=metrics)
 
+
+@pytest.mark.promise(
+    "A report says so if a model does not beat the commonest class, or never predicts a class"
+)
+@pytest.mark.parametrize(
+    ("counts", "clause"),
+    [
+        (
+            (0, 10, 0, 90),
+            "does not beat always predicting the commonest class, well (0.900), and it never predicts the "
+            "class ill;",
+        ),
+        ((2, 8, 1, 89), "does not clearly beat always predicting the commonest class, well (0.900);"),
+        ((10, 0, 0, 90), "it beats always predicting the commonest class, well (0.900);"),
+    ],
+)
+def test_the_first_sentence_compares_with_the_commonest_class(
+    tmp_path: Path, counts: tuple, clause: str
+) -> None:
+    run = run_of(tmp_path, {"bern": confusion(*counts), "chur": confusion(*counts)})
+    assert clause in report_sentence.of(Matrix(run, Rivals()))
+
+
+def test_the_top_names_who_has_failed_and_what_has_changed_the_figures(tmp_path: Path) -> None:
+    run = run_of(tmp_path, replies(100, bern=0.9, chur=0.9))
+    card = json.loads((tmp_path / "card.json").read_text())
+    card |= {"round": 2, "protection": {"masks": True, "noise_at": ["bern"]}}
+    card["data_use"]["warnings"] = ["wing is in <inches> at chur."]
+    (tmp_path / "card.json").write_text(json.dumps(card))
+    outcomes = [("Reported", "Reported", "AppFailed"), ("Reported", "DeadlineMissed", "AppFailed")]
+    with (tmp_path / round_history.FILE).open("w") as history:
+        for number, own in enumerate(outcomes, start=1):
+            phase = round_history.Phase(
+                clusters=dict(zip(("bern", "chur", "sion"), map(Reply, own), strict=True))
+            )
+            print(round_history.to_line(round_history.Round(number, phases={"Train": phase})), file=history)
+
+    top = words(Matrix(run, Rivals())).partition("Result")[0]
+
+    for text in (
+        "chur failed in 1 of 2 rounds (DeadlineMissed)",
+        "sion took part in no round (AppFailed), so the model has not learned from its rows.",
+        "The updates were masked",
+        "Noise for differential privacy was added at bern",
+        "wing is in <inches> at chur.",
+    ):
+        assert text in top
+
+
+def test_a_recall_from_two_rows_has_a_warning(tmp_path: Path) -> None:
     evaluations = {
         "bern": confusion(18, 5, 2, 0),
         "chur": confusion(20, 0, 0, 0),
