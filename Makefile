@@ -5,7 +5,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 .PHONY: help simulate test test-all test-fast test-torch lint generate docs pictures flower-examples promises bench chaos fuzz lock clean
-.PHONY: test-machine test-kubernetes lanes
+.PHONY: test-machine test-kubernetes lanes real-tables
 .PHONY: dist dist-notes dist-wheel dist-manifests dist-charts dist-images push-images push-charts sign
 
 # Python keeps what it has compiled, whatever the shell says: a process that finds nothing compiled takes three times as
@@ -44,11 +44,13 @@ test-kubernetes: lanes  ## run the tests on real API servers and, as root, on re
 lanes:
 	@$(ENVIRONMENT) .venv base dev
 	@$(ENVIRONMENT) .venv-s3-server s3-server
+	@$(ENVIRONMENT) .venv-real-tables base real-tables
 	@$(BIN)/python tools/run_tests.py --lanes "$(LANES)" --clusters "$(CLUSTERS)" $(ARGS)
 
 test-all:  ## run every test, on both releases of Kubernetes and with torch (about 6 GB)
 	@$(ENVIRONMENT) .venv base dev
 	@$(ENVIRONMENT) .venv-s3-server s3-server
+	@$(ENVIRONMENT) .venv-real-tables base real-tables
 	@$(ENVIRONMENT) .venv-mlflow-server mlflow-server
 	@$(ENVIRONMENT) .venv-model-clients model-clients
 	@$(BIN)/python tools/run_tests.py --all --clusters "$(CLUSTERS)" $(ARGS)
@@ -86,6 +88,10 @@ pictures: simulate  ## take the manual's pictures again
 	@$(ENVIRONMENT) .venv-torch torch lora xgboost
 	.venv-torch/bin/python -m tests.curve_picture
 
+real-tables:  ## compare the templates with scikit-learn and statsmodels on public tables (ARGS='--seed 7')
+	@$(ENVIRONMENT) .venv-real-tables base real-tables
+	.venv-real-tables/bin/python -m tools.real_tables $(ARGS)
+
 flower-examples:  ## lock and simulate Flower's own examples (FLOWER=CLONE ARGS='--made-up quickstart-jax')
 	@$(ENVIRONMENT) .venv base dev
 	$(BIN)/python -m tests.flower_examples $(FLOWER) $(ARGS)
@@ -96,6 +102,7 @@ promises:  ## list what Hanse promises its users, the tests that show it, and th
 
 bench:  ## measure Hanse, stock Flower and NVFLARE side by side, and write docs/reference/benchmarks.md
 	@$(ENVIRONMENT) .venv-bench bench dev torch nvflare
+	@$(ENVIRONMENT) .venv-real-tables base real-tables
 	.venv-bench/bin/python -m tests.bench $(ARGS)
 
 chaos:  ## run small federations with random faults (ARGS='--seed 17 --runs 1'; 500 runs)
@@ -142,4 +149,4 @@ sign:  ## sign what was pushed, the SBOMs and the files' checksums (ARGS='--key 
 	$(RELEASE)
 
 clean:  ## remove the environments and caches
-	rm -rf .venv .venv-torch .venv-bench .venv-docs .venv-fuzz .venv-s3-server .venv-mlflow-server .venv-model-clients .mypy_cache .pytest_cache .ruff_cache .hypothesis .import_linter_cache build dist *.egg-info
+	rm -rf .venv .venv-torch .venv-bench .venv-docs .venv-fuzz .venv-real-tables .venv-s3-server .venv-mlflow-server .venv-model-clients .mypy_cache .pytest_cache .ruff_cache .hypothesis .import_linter_cache build dist *.egg-info

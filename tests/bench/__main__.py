@@ -27,6 +27,7 @@ from tests.bench import (
     runner,
     slow_lines,
     start,
+    tables,
 )
 from tests.bench.realistic import comparison
 
@@ -43,6 +44,7 @@ PARTS = (
     slow_lines.PART,
     packages.PART,
     hospitals.PART,
+    tables.PART,
     many_edges.PART,
     many_edges.TORCH_PART,
     planning.PART,

@@ -1,0 +1,146 @@
+"""Compares a template's model with scikit-learn's.
+
+The coefficients are compared on the same training rows and features. The figures are compared with a
+pipeline that shares no code with Hanse: pandas reads the table, and scikit-learn splits it many times.
+"""
+
+from __future__ import annotations
+
+import importlib.util
+import warnings
+from pathlib import Path
+
+import numpy as np
+import pandas as pd
+import yaml
+from safetensors.numpy import load_file
+from sklearn import compose, ensemble, impute, linear_model, model_selection, neural_network, pipeline
+from sklearn import preprocessing as prepare
+
+from federation.apps.comparison.dataset_statistics import notation
+from federation.tables import holding_out, reading, records
+from federation.tables.settings import Settings
+from tools.real_tables import commands
+from tools.real_tables.commands import AGREES, DIFFERS, SENTENCE, Verdict
+
+SPLITS = 20
+SPREADS = 4
+"""A figure agrees if it is within so many standard deviations of the splits' mean."""
+TOLERANCE = 1e-6
+
+
+def label_of(table: pd.DataFrame) -> str | None:
+    """Return the last column that is mostly filled, and has numbers or 2 to 10 texts."""
+    for name in reversed(table.columns[1:]):
+        column = table[name].dropna()
+        is_number = pd.api.types.is_numeric_dtype(column)
+        if 2 * len(column) > len(table) and 2 <= column.nunique() <= (np.inf if is_number else 10):
+            return name
+    return None
+
+
+def judge(place: Path, table: pd.DataFrame, template: str, label: str, *, compares: bool) -> Verdict:
+    card = commands.simulated(place, table, ["--template", template, "--label", label])
+    commands.hanse(place, "report", "run", *() if compares else ("--no-alone",))
+    weights, schema = records.unpack(load_file(place / "run/model.safetensors"))
+    use, texts = card["data_use"], []
+    if template == "sklearn":
+        if any("has not converged" in text for text in use["warnings"]):
+            return Verdict(DIFFERS, use["warnings"][-1])
+        if any("No training row" in text for text in use["warnings"]):  # scikit-learn would drop the class
+            return Verdict(SENTENCE, use["warnings"][-1])
+        distance = _distance(place, weights, schema, Settings.of(card["configuration"]["runConfig"]))
+        texts.append(f"coefficients within {distance:.0e}")
+        if not distance < TOLERANCE:
+            return Verdict(DIFFERS, texts[0])
+    metric = "accuracy" if schema.classes else "mae"
+    value = card["kept_metrics"]["Evaluate"]["metrics"][metric]
+    table = table.rename(columns=lambda name: notation.name(str(name)).casefold()).dropna(subset=schema.label)
+    others = [name for name in table.columns if name not in (schema.label, "rownames")]
+    low, high = _usual_range(table, others, schema, template)
+    texts.append(f"{metric} {value:.4g}, scikit-learn {low:.4g} to {high:.4g}")
+    if low <= value <= high:
+        return Verdict(AGREES, "; ".join(texts))
+    # Hanse may have left out a column, or read it in another way. Then it must have said so.
+    low, high = _usual_range(table, schema.inputs, schema, template, dates=schema.dates)
+    unused = [group for group in use["columns"] if not group["used"] and set(group["names"]) & set(others)]
+    if low <= value <= high and (unused or schema.dates):
+        reasons = [f"{', '.join(group['names'])}: {group['reason']}" for group in unused]
+        return Verdict(SENTENCE, "; ".join([*texts, *reasons, *(f"{name}: dates" for name in schema.dates)]))
+    return Verdict(DIFFERS, "; ".join(texts))
+
+
+def _distance(place: Path, weights: dict, schema, settings: Settings) -> float:
+    module = importlib.util.spec_from_file_location("features", place / "study/app/tabular/features.py")
+    module.loader.exec_module(features := importlib.util.module_from_spec(module))
+    inputs, targets = [], []
+    for site in sorted(place.glob("study/edges/*/site.yaml")):
+        seed = next(yaml.safe_load_all(site.read_text()))["spec"]["nodeConfig"]["split-seed"]
+        table = reading.read(site.with_name("data"), settings)
+        split = holding_out.split(table, [schema.label, *schema.inputs], 0.2, settings.person, seed)
+        inputs.append(features.matrix(table.rows(split.training), schema))
+        targets.append(schema.targets(table.rows(split.training)))
+    solver = "newton-cholesky" if weights["coef"].size < 2000 else "newton-cg"
+    model = linear_model.LogisticRegression(solver=solver, tol=1e-13, max_iter=500)
+    model = model if schema.classes else linear_model.Ridge(solver="svd")
+    with warnings.catch_warnings(action="ignore"):  # it cannot always confirm so fine a tolerance
+        model.fit(np.concatenate(inputs), np.concatenate(targets))
+    return max(
+        np.abs(model.coef_ - weights["coef"]).max(), np.abs(model.intercept_ - weights["intercept"]).max()
+    )
+
+
+def _usual_range(
+    table: pd.DataFrame, names: list[str], schema, template: str, dates=()
+) -> tuple[float, float]:
+    inputs = table[names].replace([np.inf, -np.inf], np.nan)
+    for name in dates:
+        inputs[name] = pd.to_datetime(inputs[name], format="mixed", utc=True).map(_seconds)
+    numbers = [name for name in names if pd.api.types.is_numeric_dtype(inputs[name])]
+    texts = [name for name in names if name not in numbers]
+    inputs = inputs.astype(dict.fromkeys(numbers, float) | dict.fromkeys(texts, str))
+    columns = compose.make_column_transformer(
+        (pipeline.make_pipeline(impute.SimpleImputer(add_indicator=True), prepare.StandardScaler()), numbers),
+        (prepare.OneHotEncoder(handle_unknown="ignore", min_frequency=5, max_categories=100), texts),
+        sparse_threshold=0,
+    )
+    targets = table[schema.label].astype(str if schema.classes else float)
+    ranges = []
+    for model in _models(template, bool(schema.classes)):
+        with warnings.catch_warnings(action="ignore"):
+            scores = model_selection.cross_val_score(
+                pipeline.make_pipeline(columns, model),
+                inputs,
+                targets,
+                cv=model_selection.ShuffleSplit(SPLITS, test_size=0.2, random_state=0),
+                scoring="accuracy" if schema.classes else "neg_mean_absolute_error",
+            )
+        scores = np.abs(scores[np.isfinite(scores)])
+        # Hanse's evaluation may have a row that no split gets wrong.
+        margin = SPREADS * scores.std() + (10 / len(table) if schema.classes else 0.01 * targets.std())
+        ranges += [scores.mean() - margin, scores.mean() + margin]
+    return min(ranges), max(ranges)
+
+
+def _models(template: str, has_classes: bool) -> list:
+    """A network or trees agree if they are between the linear model and scikit-learn's of their own kind."""
+    if has_classes:
+        linear, network = linear_model.LogisticRegression(max_iter=300), neural_network.MLPClassifier
+        trees = ensemble.HistGradientBoostingClassifier
+    else:
+        linear, network = linear_model.Ridge(), neural_network.MLPRegressor
+        trees = ensemble.HistGradientBoostingRegressor
+    own = {
+        "torch": network((32,), learning_rate_init=0.01, max_iter=20, random_state=0),
+        "xgboost": trees(learning_rate=0.3, max_iter=10, max_depth=4, min_samples_leaf=2),
+    }
+    if template == "torch" and not has_classes:
+        return [
+            linear,
+            compose.TransformedTargetRegressor(own[template], transformer=prepare.StandardScaler()),
+        ]
+    return [linear, own[template]] if template in own else [linear]
+
+
+def _seconds(moment: pd.Timestamp) -> float:
+    return np.nan if pd.isna(moment) else moment.timestamp()
