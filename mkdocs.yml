@@ -32,6 +32,7 @@ nav:
       - guide/pytorch-app.md
       - guide/three-clusters.md
       - edge/first-approval.md
+      - edge/one-machine.md
   - Data scientists:
       - guide/tables.md
       - guide/images.md
@@ -84,6 +85,7 @@ nav:
       - reference/details/gitops.md
       - reference/details/installation.md
       - reference/details/joining.md
+      - reference/details/machines.md
       - reference/details/masks.md
       - reference/details/packages.md
       - reference/details/policies.md

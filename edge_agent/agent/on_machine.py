@@ -64,10 +64,7 @@ class _Machine:
         self._settings = sandboxes.Settings(scratch_bytes, config.machine.most_processes, cgroup)
         self._backend = machine_backend.MachineBackend(config, self._settings)
         self._situation = situation.Situation(
-            version=version.VERSION,
-            python=sys.executable,
-            python_version="{}.{}".format(*sys.version_info[:2]),
-            started_at=time.time(),
+            version=version.VERSION, python=sys.executable, started_at=time.time()
         )
         self._leaving = asyncio.Event()
         self._stored: dict[pathlib.Path, bytes] = {}

@@ -10,7 +10,6 @@ from pathlib import Path
 from edge_agent.agent.machine import data_checks, situation
 from edge_agent.policy import rules
 from federation.api import dataset, policy
-from federation.apps import contents
 from federation.system import version
 from federation.trust import credentials, directory
 from hanse.doctor import findings
@@ -31,11 +30,6 @@ def _agent(edge: _Edge) -> Iterator[Finding]:
         yield warning(f"it has Hanse {current.version}, not {version.VERSION}", "run `hanse join --machine`")
     if machine.is_service and machines.systemctl("is-enabled", machines.UNIT).returncode:
         yield warning("it does not start with this machine", f"run `sudo systemctl enable {machines.UNIT}`")
-    if current.python_version != contents.IMAGE_PYTHON:
-        yield warning(
-            f"it has Python {current.python_version}, and apps are locked for {contents.IMAGE_PYTHON}",
-            f"for apps with compiled packages, install Python {contents.IMAGE_PYTHON} and join again",
-        )
 
 
 def _running(edge: _Edge) -> situation.Situation:

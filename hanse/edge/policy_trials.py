@@ -24,7 +24,7 @@ from federation.kube import client
 from federation.system import scratch
 from federation.wire import assignments
 from hanse.apps import blobs, cache, packing, resolver, signature_files
-from hanse.edge import edge_manifests, installed, package_lists
+from hanse.edge import edge_manifests, installed, machine_access, machines, package_lists
 from hanse.session import kube_api
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -213,11 +213,13 @@ def run(
     """
     trial = _trial(session, filename, settings, signature_paths)
     assignment = trial.assignment
-    edge = (
-        _from_files(session, policy_paths, namespace)
-        if policy_paths
-        else session.run(lambda edge: _from_edge(edge.api, namespace))
-    )
+    machine = None if policy_paths else machines.find(session)
+    if machine is not None:
+        edge = _Edge(machine_access.OnMachine(session, machine).resources(), machine.config.cluster)
+    elif policy_paths:
+        edge = _from_files(session, policy_paths, namespace)
+    else:
+        edge = session.run(lambda connected: _from_edge(connected.api, namespace))
     policies = [resource for resource in edge.resources if isinstance(resource, policy.EdgePolicy)]
     patterns = (match for owners in policies for rule in owners.spec.rules for match in rule.trainings or ())
     if not hub and (pattern := next((match.hub for match in patterns if match.hub != "*"), "")):
@@ -249,6 +251,8 @@ def run(
         eventual = private_data.restrict(
             request, eventual, protection, _available(edge, dataset.name, protection)
         )
+    if machine is not None:
+        eventual = machine.situation().abilities.restrict(assignment, eventual, eventual)
     return _document(assignment, decided, eventual) | _brought(session, trial, fetches_licences)
 
 

@@ -84,5 +84,5 @@ def leave(planned: Plan, *, timeout: float) -> leave_notice.Notice:
         with contextlib.suppress(OSError):  # it has something of the owner
             service.ENVIRONMENTS.rmdir()
     if planned.purged:
-        at.resources.mkdir(exist_ok=True)  # so that the budgets can still be read
+        at.resources.mkdir(exist_ok=True)  # without it, the owner's commands would report a fault
     return notice

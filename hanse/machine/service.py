@@ -95,7 +95,7 @@ def is_built(directory: Path) -> bool:
 def python() -> tuple[Path, str]:
     """Return an interpreter that the service's user can run, and its version. Raises: Refused."""
     own = (Path(sys.executable).resolve(), "{}.{}".format(*sys.version_info[:2]))
-    # Apps are locked for the Python of the images.
+    # With the Python of the images, an app gets the same versions of its packages as on a cluster.
     for path, number in (
         *(
             (Path(place, f"python{contents.IMAGE_PYTHON}"), contents.IMAGE_PYTHON)

@@ -23,6 +23,7 @@ from edge_agent.agent.machine import abilities, data_checks, environments, owner
 from edge_agent.client import config as client_config
 from edge_agent.parts import division
 from edge_agent.policy import decision
+from federation.api import approvals
 from federation.apps import layout
 from federation.runtime import port, processes
 from federation.runtime.sandboxes import runtime as sandboxes
@@ -52,6 +53,9 @@ class MachineBackend(process_backend.ProcessBackend):
             report=owner_report.Writer(at.report, report),
         )
         self.bundle_store = app_bundles.Archives(at.agent.bundles)
+        if config.machine is not None and config.machine.package_mirrors:
+            falls_back = config.machine.package_mirror_fallback
+            self.mirror = approvals.Mirror.FIRST if falls_back else approvals.Mirror.ONLY
         self.abilities = abilities.Abilities(sandbox_problem="it has not been tried yet")
         self.file_problems: dict[str, str] = {}
         """What the last start of a client has found among the files of a data set."""

@@ -26,7 +26,6 @@ class Situation(pydantic.BaseModel):
 
     version: str = ""
     python: str = ""
-    python_version: str = ""
     started_at: float = 0.0
     is_connected: bool = False
     connection_error: str = ""
