@@ -42,7 +42,7 @@ PARTS = (
     Part("run_config", "Run config", "the app's defaults, in pyproject.toml", is_verbatim=True),
     Part("strategy", "Strategy", "the app's own ServerApp"),
     Part("rounds", "Rounds", "not stated"),
-    Part("privacy", "Asks for", "neither masks nor noise; your own rules hold anyway", is_verbatim=True),
+    Part("privacy", "Privacy", "it asks for no masks or noise; your rules hold anyway", is_verbatim=True),
 )
 
 _PLACE = "The gate connects only to the host with which the edge joined."

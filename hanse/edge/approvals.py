@@ -20,7 +20,7 @@ from federation.api.policy import APPROVAL_ANNOTATION, EdgePolicy
 from federation.apps import bundle, lock
 from federation.apps import errors as app_errors
 from federation.kube import client, errors
-from hanse.edge import access, app_reviews, hidden_text, wheel_origins
+from hanse.edge import access, app_reviews, hidden_text, known_templates, wheel_origins
 from hanse.session.errors import Refused
 
 MAXIMUM_VALID_SECONDS = 3650 * 86_400
@@ -38,6 +38,7 @@ class Review:
     approved_app, difference: that approval's app, and a unified diff from it; None if an app is missing.
     gaps: sentences about what cannot be shown.
     origins: sentences about who supplies the app's packages.
+    template: the template of Hanse from which the app was made, if any.
     unusual_lines: see `hidden_text.lines_to_look_at`.
     """
 
@@ -50,7 +51,24 @@ class Review:
     difference: tuple[str, ...] | None = None
     gaps: tuple[str, ...] = ()
     origins: tuple[str, ...] = ()
+    template: known_templates.Match | None = None
     unusual_lines: tuple[str, ...] = ()
+
+    def answer(self) -> list[str]:
+        """Return the plain sentences with which a review begins."""
+        if self.request is None:
+            return []
+        if self.template is None or self.app is None:
+            return list(self.request.answer)
+        has_other_code = bool(self.request.terms.image or self.app.packages())
+        return [*self.request.answer, *self.template.describe(has_other_code=has_other_code)]
+
+    def template_difference(self) -> list[str]:
+        """Return a unified diff from the template to the app."""
+        files = app_reviews.changed_files(self.template.template, self.template.app) if self.template else ()
+        return [
+            line for path, hunks in files for line in (f"--- template/{path}", f"+++ asked/{path}", *hunks)
+        ]
 
     def parts(self) -> list[tuple[behaviour.Part, str]]:
         """Return what an approval would cover."""
@@ -67,14 +85,21 @@ class Review:
     def document(self) -> dict[str, Any]:
         document: dict[str, Any] = {"training": self.training, "policy": self.policy}
         if self.request is not None:
-            document |= {"request": self.request.terms.id, **self.request.manifest()}
+            document |= {"request": self.request.terms.id, **self.request.manifest(), "answer": self.answer()}
+        if self.template is not None:
+            changed, difference = list(self.template.changed_code), self.template_difference()
+            document["template"] = {
+                "name": self.template.name,
+                "changedCode": changed,
+                "difference": difference,
+            }
         if self.app is not None:
             sizes = {path: len(content) for path, content in self.app.files.items()}
             document |= {"files": sizes, "packages": self.app.packages()}
             document |= {"origins": list(self.origins), "unusualLines": list(self.unusual_lines)}
         if self.last_approved is not None:
-            difference = None if self.difference is None else list(self.difference)
-            document |= {"lastApproved": self.last_approved.manifest(), "difference": difference}
+            changes = None if self.difference is None else list(self.difference)
+            document |= {"lastApproved": self.last_approved.manifest(), "difference": changes}
         return document | {"gaps": list(self.gaps)}
 
 
@@ -194,7 +219,10 @@ async def _with_apps(edge: access.Edge, review: Review, policy: client.Object) -
     if app is not None:
         unusual_lines = await asyncio.to_thread(hidden_text.lines_to_look_at, app.files)
         origins = await asyncio.to_thread(_origins, app, request, policy)
-        review = dataclasses.replace(review, origins=origins, unusual_lines=tuple(unusual_lines))
+        template = await asyncio.to_thread(known_templates.closest, app)
+        review = dataclasses.replace(
+            review, origins=origins, template=template, unusual_lines=tuple(unusual_lines)
+        )
     if terms.image and "@sha256:" not in terms.image:
         gaps.append("the image is not named by digest, so its code can change after an approval")
     if cut := [name for name, value in terms.manifest().items() if approvals.is_cut(str(value))]:

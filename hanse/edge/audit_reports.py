@@ -54,8 +54,9 @@ class Sent:
             int(stated) if stated.isdecimal() and len(stated) < 20 else event.size_bytes or 0
         )
         self.replies += 1
+        plain = "arrays" if event.message_type.startswith("train") else "metrics"
         self.kinds.update(
-            {"masks", "privacy"}.intersection(event.filters) or ["arrays" if event.filters else ""]
+            {"masks", "privacy"}.intersection(event.filters) or [plain if event.filters else ""]
         )
 
 
@@ -275,7 +276,8 @@ def _readable(use: Use) -> str:
         "masks": "The model's numbers left masked in {}. The hub could read only their sum with those "
         "of other edges. Metrics and the declared number of examples were not masked.",
         "privacy": "The gate added noise to {}, which limits what the hub can learn about one person.",
-        "arrays": "The hub could read the numbers that the rule allows in {}.",
+        "arrays": "The hub could read the model's numbers and the metrics that the rule allows in {}.",
+        "metrics": "The hub could read the metrics that the rule allows in {}.",
         "": "The hub could read all that the app sent in {}.",
     }
     return " ".join(

@@ -108,6 +108,9 @@ def review(asked: approvals.Review) -> dict[str, Any]:
             alias_generators.to_camel(part.term): [part.label, part.if_empty, part.is_verbatim]
             for part in behaviour.PARTS
         },
+        "answer": asked.answer(),
+        "templateDifference": asked.template
+        and code_lines.of_changes(asked.template.template, asked.template.app),
         "origins": asked.origins,
         "unusualLines": asked.unusual_lines,
         "lastApproved": asked.last_approved and asked.last_approved.manifest(),

@@ -157,7 +157,8 @@ def _text(asked: Sequence[approvals.Review]) -> str:
 def _lines(review: approvals.Review) -> Iterator[str]:
     yield f"{review.training} waits for an approval in EdgePolicy {review.policy}"
     if (request := review.request) is not None:
-        yield from _section("In short", request.answer)
+        yield from _section("In short", review.answer())
+        yield from _section("Differences from the template", _as_code(review.template_difference()))
         yield "What it asks for:"
         facts = {"Request": request.terms.id, "Use": request.terms.use, "Rule": request.rule}
         facts |= {part.label: value or f"({part.if_empty})" for part, value in review.parts()}
@@ -175,8 +176,14 @@ def _lines(review: approvals.Review) -> Iterator[str]:
     if (last := review.last_approved) is not None:
         changes = [f"{name}: {old!r} is now {new!r}" for name, (old, new) in review.changed_terms().items()]
         title = f"Changes since the approval by {last.by or 'an unknown user'} at {last.at:%Y-%m-%d %H:%M %Z}"
-        yield from _section(title, [*(changes or ["none; it has expired"]), *(review.difference or ())])
+        yield from _section(
+            title, [*(changes or ["none; it has expired"]), *_as_code(review.difference or ())]
+        )
     yield from _section("Note", [sentences.sentence(gap) for gap in review.gaps])
+
+
+def _as_code(lines: Sequence[str]) -> list[str]:
+    return [hidden_text.visible(line, is_code=True) for line in lines]
 
 
 def _section(title: str, lines: Sequence[str]) -> Iterator[str]:

@@ -6,7 +6,8 @@ import { el, list } from "./dom.js";
 import { addressOf, bullets, confirm, download, faint, prose, USES } from "./owner-parts.js";
 import * as words from "./words.js";
 
-const DIFFERENCE = "difference";
+/** The comparisons in a review, with their titles. The first one that has lines is shown first. */
+const DIFFERENCES = { difference: "All changes", templateDifference: "Changes to the template" };
 const REASON_CHARACTERS = 300;
 const SPANS = [["30", "30 days"], ["1", "1 day"], ["7", "7 days"], ["90", "90 days"], ["365", "1 year"], ["", "until I withdraw it"]];
 
@@ -28,15 +29,19 @@ export class ReviewView {
     const lacksCode = !this.review || (!this.review.files && this.review.terms.appDigest);
     if (waits && lacksCode) {
       this.review = await ask("owner/review", { key: this.key, request: this.request });
-      const { files, difference } = this.review;
-      if (files) await this.choose(difference?.lines.length ? DIFFERENCE : String(Math.max(files.findIndex(({ path }) => /client[^/]*\.py$/.test(path)), 0)));
+      const { files } = this.review;
+      if (files) await this.choose(this.differences()[0] ?? String(Math.max(files.findIndex(({ path }) => /client[^/]*\.py$/.test(path)), 0)));
     }
     return { waits, successor: edge.waiting.find((row) => row.request && row.training === this.review?.terms.training) };
   }
 
+  differences() {
+    return Object.keys(DIFFERENCES).filter((name) => this.review[name]?.lines.length > 0);
+  }
+
   async choose(name) {
     this.chosen = name;
-    if (name === DIFFERENCE || this.contents.get(name)?.lines) return;
+    if (name in DIFFERENCES || this.contents.get(name)?.lines) return;
     this.contents.set(name, await ask("owner/file", { key: this.key, request: this.request, number: name }).catch((error) => ({ problem: error.message })));
   }
 
@@ -78,7 +83,7 @@ export class ReviewView {
     if (!this.review) return [back, gone];
     const { terms, rule, policy, parts, answer, gaps, leaves, signatures, packages, origins, unusualLines, forbidden } = this.review;
     const shown = Object.keys(parts).filter((name) => terms[name] || parts[name][1]);
-    const isCompared = this.review.difference?.lines.length > 0;
+    const isCompared = this.differences().length > 0;
     const isClosed = !waits || Boolean(forbidden);
     return [
       el("div", { class: "heading" }, back, el("h1", {}, terms.training), el("p", { class: "facts" }, `It wants to ${USES[terms.use]} ${terms.dataset}. The rule ${rule} of your policy ${policy} asks for your approval.`)),
@@ -131,10 +136,10 @@ export class ReviewView {
   }
 
   code() {
-    const { files, difference } = this.review;
+    const { files } = this.review;
     if (!files) return el("section", { class: "card", id: "code" }, el("h2", {}, "The code"), el("p", { class: "note" }, "The code cannot be shown. The note at the top says why."));
     const choice = (name, ...content) => el("li", {}, el("button", { "data-do": "choose", "data-name": name, "aria-pressed": name === this.chosen }, content));
-    const content = this.chosen === DIFFERENCE ? difference : this.contents.get(this.chosen);
+    const content = this.chosen in DIFFERENCES ? this.review[this.chosen] : this.contents.get(this.chosen);
     return el(
       "section",
       { class: "card", id: "code" },
@@ -145,7 +150,7 @@ export class ReviewView {
         el(
           "ul",
           { class: "paths", "aria-label": "Files" },
-          difference?.lines.length > 0 && choice(DIFFERENCE, el("b", {}, "All changes")),
+          this.differences().map((name) => choice(name, el("b", {}, DIFFERENCES[name]))),
           files.map(({ path, bytes, change }, number) => choice(String(number), el("span", {}, path), change ? el("span", { class: "flag late" }, change) : faint(words.bytes(bytes)))),
         ),
         content?.lines ? this.listing(content) : el("p", { class: "note" }, prose(content?.problem ?? "Reading…")),
@@ -157,13 +162,13 @@ export class ReviewView {
   /** The lines are made once. `data-keep` and the id leave them alone while the same file is chosen. */
   listing({ lines }) {
     const id = `listing-${this.chosen}`;
-    const isDifference = this.chosen === DIFFERENCE;
+    const isDifference = this.chosen in DIFFERENCES;
     const number = (value) => el("span", { class: "at", "aria-hidden": true }, value ? String(value) : "");
     const ofFile = (pieces, index) => el("div", {}, number(index + 1), el("code", {}, pieces.map(([look, text]) => (look ? el("span", { class: look }, text) : text))));
     const ofDifference = ([kind, before, after, text]) =>
       ["file", "gap"].includes(kind) ? el("div", { class: kind }, text) : el("div", { class: kind }, number(before), number(after), el({ added: "ins", removed: "del" }[kind] ?? "code", {}, text));
     const rows = document.getElementById(id) ? [] : lines.length ? lines.map(isDifference ? ofDifference : ofFile) : el("div", { class: "gap" }, "This file has no lines to show.");
-    const label = isDifference ? "All changes" : this.review.files[this.chosen].path;
+    const label = DIFFERENCES[this.chosen] ?? this.review.files[this.chosen].path;
     return el("div", { class: isDifference ? "listing compared" : "listing", id, "data-keep": true, tabindex: 0, role: "region", "aria-label": label }, rows);
   }
 }
