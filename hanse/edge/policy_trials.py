@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from coordinator.hub.planning import desired, snapshot
-from edge_agent.policy import decision, private_data, reviews
+from edge_agent.policy import answers, decision, private_data, reviews
 from edge_agent.policy.privacy import accountant, budget
 from federation.api import manifests, meta, policy, reasons, release_words, validation
 from federation.api.dataset import EdgeDataset
@@ -159,15 +159,16 @@ async def _from_edge(api: client.Client, namespace: str) -> _Edge:
 
 
 def _document(
-    assignment: assignments.Assignment, decided: decision.Decision, eventual: decision.Decision
+    request: decision.Request, decided: decision.Decision, eventual: decision.Decision
 ) -> dict[str, Any]:
     """eventual: the decision after all waiting."""
     if isinstance(eventual, decision.Refused):
         decided = eventual
     document: dict[str, Any] = {
-        "training": assignment.training,
-        "dataset": assignment.dataset,
-        "appDigest": assignment.proven_digest,
+        "training": f"{request.namespace}/{request.training}",
+        "dataset": request.dataset,
+        "appDigest": request.app_digest,
+        "terms": request.terms.manifest(),
         "decision": type(decided).__name__,
         "rule": eventual.rule,
     }
@@ -175,19 +176,19 @@ def _document(
         document |= {"reason": decided.reason, "message": decided.message}
     if not isinstance(eventual, decision.Allowed):
         return document
-    leaves = reviews.what_leaves(eventual, states_rounds=assignment.rounds > 0)
-    if eventual.masks is not None and eventual.masks.has_all_metrics:
-        eventual = dataclasses.replace(eventual, release=None)  # the owner has set none
+    leaves = reviews.what_leaves(eventual, states_rounds=request.rounds > 0)
+    release = eventual.owners_release
     return document | {
         "policy": eventual.policy,
         "otherRules": eventual.other_rules,
         "queue": eventual.queue and eventual.queue.manifest(),
         "signatures": [signature.description for signature in eventual.signed_by],
-        "release": eventual.release and eventual.release.manifest(),
-        "bytesPerRound": eventual.release and release_words.bytes_per_round(eventual.release),
+        "release": release and release.manifest(),
+        "bytesPerRound": release and release_words.bytes_per_round(release),
         "egressBytesPerDay": eventual.egress_bytes_per_day,
         "attested": eventual.attestation is not None,
         "reviewedTrainer": eventual.trusts_trainer,
+        "answer": answers.of(eventual, dataset_bytes=None, examples=request.declared_examples),
         "leaves": leaves,
     }
 
@@ -253,7 +254,7 @@ def run(
         )
     if machine is not None:
         eventual = machine.situation().abilities.restrict(assignment, eventual, eventual)
-    return _document(assignment, decided, eventual) | _brought(session, trial, fetches_licences)
+    return _document(request, decided, eventual) | _brought(session, trial, fetches_licences)
 
 
 def _brought(session: Session, trial: _Trial, fetches_licences: bool) -> dict[str, Any]:

@@ -8,10 +8,11 @@ from typing import Annotated, Any
 
 import typer
 
-from federation.api import sentences
+from edge_agent.policy import behaviour
+from federation.api import approvals, sentences
 from hanse.cli.common import groups, options, output
 from hanse.display import tables
-from hanse.edge import access, edge_manifests, policy_trials, stops
+from hanse.edge import access, edge_manifests, hidden_text, policy_trials, stops
 
 app = groups.group(
     "policy", "An edge's rules: try them on a training, or stop one.", "hanse policy test -f training.yaml"
@@ -105,6 +106,12 @@ def _lines(document: dict[str, Any]) -> Iterator[str]:
         yield f"Also selected by {', '.join(other_rules)}. Any release and all daily limits apply."
     if queue := document.get("queue"):
         yield f"Queue: {queue['name']}, priority class: {queue.get('priorityClass', 'none')}"
+    if "answer" in document:
+        yield "In short:"
+        yield from (f"  {tables.plain(sentence)}" for sentence in document["answer"])
+    yield "What it asks for:"
+    for part, value in behaviour.shown(approvals.Terms.model_validate(document["terms"])):
+        yield f"  {part.label + ':':<12}{hidden_text.visible(value) or f'({part.if_empty})'}"
     if "packages" in document:
         yield "What the app brings:"
         for package in document["packages"]:

@@ -124,3 +124,9 @@ def test_it_tells_what_leaves_with_masks_and_no_release(policy_test):
     text = policy_test([{"name": "all"}], "--set=spec.privacy.secureAggregation=Required")
     assert "Metrics of any name leave in each round, with 15 decimal places." in text
     assert "Everything that the app sends leaves" not in text
+
+
+def test_it_answers_the_owners_question_and_shows_what_an_approval_would_cover(policy_test):
+    text = policy_test([FILTERED | {"approval": "Manual"}], "--set", "spec.purpose=Risk\u3164study")
+    assert "In short:\n  Rows of persons can leave if" in text and "for each of your 123 examples" in text
+    assert "Purpose:    Risk\\u3164study\n" in text and "in the 50 replies" in text
