@@ -42,6 +42,8 @@ from tests.fakes import filtered_edge, gates_in_memory, trainers
 GATES = (0, 1, 2)
 PERSONS, ROUNDS, TURN_SECONDS = 10_000, 40, 10
 QUICK_SECONDS, SLOW_SECONDS = 0.73, 7.3
+MOMENT_SECONDS = 0.010_007
+"""Between two acts of the hub. No multiple meets a tick, where the order of the timers would decide."""
 VALUES = 4000
 """With so many, a measured noise is within 8 % of the true one in all but one of 10^12 cases."""
 STEP = mechanism.step_of(1.0, PERSONS)
@@ -110,7 +112,7 @@ class Hub:
         header.message_id = message_id or f"m{len(self.sent)}"
         self.sent.append(codec.OutgoingMessage(header, message.arrays))
         await (await self.edges[gate].connected()).send(self.sent[-1])
-        await asyncio.sleep(0.01)
+        await asyncio.sleep(MOMENT_SECONDS)
         return header.message_id
 
     async def step(
@@ -241,7 +243,7 @@ class AnyHub(stateful.RuleBasedStateMachine):
     ) -> None:
         async def act() -> None:
             await asyncio.gather(*map(action, self.hubs))
-            await asyncio.sleep(then_seconds + 0.01)
+            await asyncio.sleep(then_seconds + MOMENT_SECONDS)
 
         self.runner.run(act())
 
@@ -301,7 +303,7 @@ class AnyHub(stateful.RuleBasedStateMachine):
             for edge in (hub.edges[gate] for gate in gates):
                 (routes.state_of(edge.state, "client-a") / "masks.json").unlink(missing_ok=True)
                 await edge.restart()
-            await asyncio.sleep(0.01)
+            await asyncio.sleep(MOMENT_SECONDS)
             await hub.introduce()
 
         self.in_both(replace)
