@@ -192,6 +192,6 @@ def _last_error(since: float) -> str:
             ValueError, LookupError, TypeError
         ):  # a line of systemd, or without an error
             entry = json.loads(line)
-            if entry["event"] == "join failed" or entry["level"] == "error":
+            if entry["event"] == "join failed" or entry["logger"] == "edge_agent.agent.app":
                 return str(entry["error"])
     return ""

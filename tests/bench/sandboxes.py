@@ -1,0 +1,92 @@
+"""What the sandbox of a machine costs: at a client's start, in a round, and in an idle agent's memory."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import statistics
+import sys
+import time
+from pathlib import Path
+
+import psutil
+
+from federation.runtime import port, processes
+from federation.runtime.sandboxes import runtime as sandboxes
+from tests.bench import figures, hanse, parts
+from tests.bench.figures import MB
+from tests.fakes import waiting
+from tests.process import federations, hubs, machines
+
+
+async def _start_seconds(directory: Path, starts: int) -> list[float]:
+    """Return the median times of an empty program, without and with a sandbox. The two take turns."""
+    runtimes = processes.Processes(directory), sandboxes.Sandboxes(directory, sandboxes.Settings())
+    workload = port.Workload("empty", (sys.executable, "-S", "-c", ""), directory / "work")
+    times: list[list[float]] = [[], []]
+    for _ in range(starts):
+        for runtime, measured in zip(runtimes, times, strict=True):
+            began = time.monotonic()
+            await runtime.start(workload)
+            async for event in runtime.events():
+                if isinstance(event, port.Exited):
+                    assert event.succeeded, event
+                    break
+            measured.append(time.monotonic() - began)
+    return list(map(statistics.median, times))
+
+
+def _train(place: Path, rounds: int, *, has_sandbox: bool) -> tuple[list[float], list[int]]:
+    """Return the seconds of each round but the first, and the bytes of the idle agent and its gate."""
+    timings = place / "timings.jsonl"
+    files = federations.SimulationFiles(federations.honest(1)).write(place / "scenario")
+    config = hanse.no_op_config(timings, model_bytes=10 * MB, rounds=rounds)
+    spec = {"app": {"source": {"path": str(hanse.APP)}, "runConfig": config}, "clusters": {"minimum": 1}}
+    federations.write_yaml(files / "training.yaml", federations.training_manifest(spec))
+    resources, memory = files / "edges" / "edge-1", []
+    with machines.federation(place, files) as (hub, site):
+        if has_sandbox:
+            site.join(hub.invitation())
+            waiting.until(site.at.socket.exists)
+            agent = psutil.Process(site.agent.pid)
+            memory = [process.memory_info().rss for process in (agent, *agent.children())]
+            for manifest in resources.glob("*.yaml"):
+                manifest.replace(site.at.resources / manifest.name)
+        else:
+            plain = hub.do(hubs.start_agent(place, resources, hub.endpoints, hub.tokens["edge-1"], place))
+        while hub.status().get("phase") not in ("Completed", "Failed"):
+            time.sleep(1)
+        if not has_sandbox:
+            hub.do(plain.stop(10))
+    return [json.loads(line)["seconds"] for line in timings.read_text().splitlines()[1:]], memory
+
+
+def _measure(run: parts.Run) -> None:
+    starts, rounds, memory = None, ([], []), []
+    with run.step("starts") as directory:
+        starts = asyncio.run(_start_seconds(directory, 3 if run.quick else 40))
+    for has_sandbox in (False, True) if run.quick else (False, True, True, False) * 2:
+        with run.step("rounds in a sandbox" if has_sandbox else "rounds in a process") as directory:
+            seconds, sizes = _train(directory, 4 if run.quick else 60, has_sandbox=has_sandbox)
+            rounds[has_sandbox].extend(seconds)
+            memory = sizes or memory
+    medians = list(map(statistics.median, rounds)) if all(rounds) else None
+    run.target("what the sandbox adds to a start", 0.2, starts and starts[1] - starts[0], "s")
+    run.target(
+        "a round in a sandbox, against one without", 1.05, medians and medians[1] / medians[0], "times"
+    )
+    rows = (
+        ("an empty Python starts and ends", starts),
+        ("a round of 10 MB in which nothing is trained", medians),
+    )
+    run.table(
+        ("median", "process", "sandbox"),
+        [(title, *map(figures.duration, pair)) for title, pair in rows if pair],
+    )
+    names = ("the agent", "its gate")
+    run.table(
+        ("idle", "memory"), [(name, f"{size / MB:.0f} MB") for name, size in zip(names, memory, strict=False)]
+    )
+
+
+PART = parts.Part("sandbox", "The sandbox of a machine", 150, _measure)

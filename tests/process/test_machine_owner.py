@@ -1,0 +1,169 @@
+"""The owner of a machine joins, offers data, approves, stops, audits and leaves, with the commands of a
+cluster.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import signal
+import socket
+from pathlib import Path
+
+import numpy as np
+import pytest
+from safetensors.numpy import load_file
+
+from federation.api import reasons
+from hanse.edge import access, machine_access, machines
+from hanse.session.session import Session
+from hanse.ui import owner_views
+from tests.process import federations
+from tests.process import machines as sites
+from tests.process.machines import TRAINING
+
+pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.machine]
+
+Reason = reasons.ClusterReason
+
+
+@pytest.fixture
+def place(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return tmp_path_factory.mktemp("m")
+
+
+@pytest.fixture
+def data(place: Path) -> Path:
+    (place / "data").mkdir()
+    (place / "data" / "rows.csv").write_text("age\n63\n")
+    return place / "data"
+
+
+def faults(site: sites.Site) -> dict[str, str]:
+    findings = site.document("doctor", status=1)
+    return {finding["name"]: finding["found"] for finding in findings if finding["result"] == "failed"}
+
+
+def page_problems(site: sites.Site) -> str:
+    edge = machine_access.OnMachine(Session(), machines.in_directory(site.directory))
+    views = [
+        *map(owner_views.policy, asyncio.run(edge.objects(access.POLICY))),
+        *map(owner_views.dataset, asyncio.run(edge.objects(access.DATASET))),
+    ]
+    return " ".join(view["problem"] for view in views).strip()
+
+
+@pytest.mark.promise(
+    "A machine without Kubernetes trains after its owner's approval, and resumes after a kill"
+)
+def test_an_owner_from_joining_to_leaving(place: Path, data: Path) -> None:
+    scenario = sites.write_training(place / "scenario", rounds=3, hold=2)
+    with sites.federation(place, scenario) as (hub, site):
+        site.join(hub.invitation())
+        assert "This creates or updates" in site.log.read_text()
+        assert "$(MOUNT_PATH)/rows.csv" in site.hanse("datasets", "offer", "numbers", data)
+        manifests = (site.at.resources / "numbers.yaml").read_text()
+        site.until(lambda: site.document("approve"))
+        assert site.document("policy", "test", "-f", scenario)["decision"] == "Waiting"
+        site.until(lambda: "tiny/client_app.py" in site.hanse("approve", TRAINING, "--show"))
+        assert not site.sandboxes()
+
+        site.hanse("approve", TRAINING)
+        (state,) = site.held()
+        assert [verdict["result"] for verdict in site.document("approve", "--decided")] == ["Approved"]
+        assert (site.at.resources / "numbers.yaml").read_text() == manifests
+        assert {finding["result"] for finding in site.document("doctor")} <= {"ok", "warning"}
+
+        (state / "seen.json").unlink()
+        site.end(signal.SIGKILL)
+        site.until(lambda: not site.sandboxes())
+        assert "does not run" in faults(site)["agent"]
+        site.join()
+        site.held()
+        (state / "go").touch()
+        site.until(lambda: hub.status()["phase"] == "Completed")
+        assert np.all(load_file(hub.model())["bias"] == 1 + 2 + 3)
+
+        key = site.hanse("gate", "key").strip()
+        replaced = site.document("gate", "replace-keys")
+        assert replaced["gateKey"] != key
+        site.until(lambda: site.hanse("gate", "key").strip() == replaced["gateKey"])
+        site.hanse("audit", "verify")
+
+        left = site.document("leave")
+        assert left["hubTold"] is True
+        assert (
+            not any(map(os.path.exists, left["deleted"])) and str(site.at.agent.identity) in left["deleted"]
+        )
+        assert site.agent.wait() == 3
+        assert TRAINING in site.hanse("audit", "show")
+        site.hanse("audit", "verify")
+        assert "add --yes" in site.hanse("leave", "--purge", status=2)
+        assert (site.at.resources / "numbers.yaml").exists()
+        site.hanse("leave", "--purge", "--yes")
+        assert not list(site.at.resources.iterdir()) and (data / "rows.csv").exists()
+        assert TRAINING in site.hanse("audit", "show")
+
+
+@pytest.mark.promise("On a machine, no earlier rule stays in force because a manifest is invalid")
+def test_an_invalid_manifest_and_a_stop_each_end_the_client(place: Path, data: Path) -> None:
+    with sites.federation(place, sites.write_training(place / "scenario", hold=2)) as (hub, site):
+        site.join(hub.invitation())
+        site.declare("data", federations.dataset(data, {}))
+        site.declare("rules", federations.policy([federations.allow_all()]))
+        site.held()
+
+        site.declare("rules", federations.policy([federations.allow_all() | {"efect": "Deny"}]))
+        site.until(
+            lambda: not site.sandboxes() and "manifests have a fault" in hub.entry().get("message", "")
+        )
+        assert "rules.yaml" in faults(site)["manifests"] and "efect" in faults(site)["manifests"]
+        assert "efect" in page_problems(site)
+        assert "efect" not in json.dumps(hub.status())
+
+        site.hanse("policy", "stop", TRAINING)
+        site.declare("rules", federations.policy([federations.allow_all()]))
+        site.until(lambda: "stopped-by-owner" in hub.entry().get("message", ""))
+        assert not site.sandboxes()
+        site.until(lambda: not page_problems(site))
+
+
+def test_what_a_machine_cannot_do_is_refused_before_an_approval(place: Path, data: Path) -> None:
+    scenario = sites.write_training(place / "scenario", client={"image": "example.org/own:1"})
+    rule = federations.allow_all() | {"approval": "Manual"}
+    with sites.federation(place, scenario) as (hub, site):
+
+        def is_refused(reason: Reason, words: str) -> None:
+            site.until(lambda: words in hub.entry().get("message", ""))
+            assert hub.entry()["reason"] == reason
+            assert not site.sandboxes()
+
+        site.join(hub.invitation())
+        site.declare("data", federations.dataset(data, {}))
+        site.declare("rules", federations.policy([rule]))
+        is_refused(Reason.IMAGE_NOT_ALLOWED, "runs no images")
+        assert site.document("approve") == []
+        assert "runs no images" in site.hanse("policy", "test", "-f", scenario, status=1)
+
+        site.declare("rules", federations.policy([rule | {"limits": {"memory": "1Gi"}}]))
+        hub.change(client=None)
+        is_refused(Reason.LIMIT_EXCEEDED, "limits memory, and this machine cannot enforce that")
+
+
+@pytest.mark.promise("A machine gives no client a data set with a socket in it")
+def test_a_socket_in_the_data_set_keeps_the_client_from_starting(place: Path, data: Path) -> None:
+    with (
+        sites.federation(place, sites.write_training(place / "scenario")) as (hub, site),
+        socket.socket(socket.AF_UNIX) as listener,
+    ):
+        site.join(hub.invitation())
+        listener.bind(str(data / "anna.sock"))
+        assert "anna.sock is a socket" in site.hanse("datasets", "offer", "numbers", data, status=2)
+        site.declare("data", federations.dataset(data, {}))
+        site.declare("rules", federations.policy([federations.allow_all()]))
+        site.until(lambda: hub.entry().get("reason") == Reason.DATASET_UNAVAILABLE)
+        assert "anna" not in json.dumps(hub.status())
+        assert "anna.sock is a socket" in faults(site)["manifests"]
+        site.until(lambda: "anna.sock is a socket" in page_problems(site))
+        assert not list(site.at.agent.logs.glob("client-*"))

@@ -1,0 +1,212 @@
+"""`hanse join --machine` on a Debian with a real systemd."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import numpy as np
+import pytest
+from safetensors.numpy import load_file
+
+from hanse.edge import joining
+from tests.cluster import manual
+from tests.fakes import guests, waiting
+from tests.process import hubs, running, wheels
+from tests.process import machines as sites
+
+pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.machine, pytest.mark.timeout(3600)]
+
+
+@pytest.fixture
+def place() -> Iterator[Path]:
+    """On a disk, because a guest has device files and programs with the set-user-ID bit."""
+    directory = Path(subprocess.check_output(["mktemp", "-d", "/var/tmp/hanse-XXXXXX"], text=True).strip())
+    yield directory
+    shutil.rmtree(directory)
+
+
+def with_this_hanse(place: Path) -> guests.Guest:
+    """Return a guest whose command `hanse` is that of the tests, which saves installing it."""
+    uv_cache = Path(
+        subprocess.check_output([Path(sys.prefix, "bin", "uv"), "cache", "dir"], text=True).strip()
+    )
+    uv_cache.mkdir(parents=True, exist_ok=True)
+    shared = {running.ROOT, Path(sys.prefix), Path(sys.base_prefix), uv_cache} - {Path("/usr")}
+    guest = guests.Guest(place, ("bubblewrap", "python3"), sorted(shared))
+    guest.variables["UV_CACHE_DIR"] = str(uv_cache)
+    guest.path("/usr/local/bin/hanse").symlink_to(Path(sys.prefix, "bin", "hanse"))
+    guest.path("/srv/numbers").mkdir(mode=0o700)
+    guest.path("/srv/numbers/rows.csv").write_text("age\n63\n")
+    return guest
+
+
+def until(guest: guests.Guest, holds: object) -> None:
+    waiting.until(holds, lambda: guest.run("sudo journalctl -u hanse-agent -n 40 -o cat"))
+
+
+def held(guest: guests.Guest) -> Path:
+    clients = guest.path("/var/lib/hanse/clients")
+    until(guest, lambda: list(clients.glob("*/state/seen.json")))
+    (seen,) = clients.glob("*/state/seen.json")
+    seen.unlink()
+    return seen.parent
+
+
+def test_a_machine_without_bubblewrap_is_told_what_to_install_and_stays_as_it_is(place: Path) -> None:
+    guest = with_this_hanse(place)
+    guest.path("/usr/bin/bwrap").unlink()
+    with guest.booted():
+        assert "`sudo apt install bubblewrap libseccomp2`" in guest.run("sudo hanse join --machine", status=2)
+    assert not guest.path("/etc/hanse").exists() and not guest.path("/opt/hanse").exists()
+
+
+@pytest.mark.promise("The service of a machine resumes a training after a restart and after an upgrade")
+def test_the_service_from_joining_to_leaving(place: Path) -> None:
+    guest = with_this_hanse(place)
+    hub = sites.Hub(place / "hub", sites.write_training(place / "scenario", rounds=3, hold=2))
+    try:
+        with guest.booted():
+            wrong = hub.invitation().replace(hub.tokens["edge-1"][-8:], "a" * 8)
+            refused = guest.run(f"sudo hanse join --machine {wrong}", status=1)
+            assert refused.index("/etc/systemd/system/hanse-agent.service") < refused.index("installing")
+            assert "the hub refused to let edge-1 join" in refused
+            assert "edge-1 is connected" in guest.run(f"sudo hanse join --machine {hub.invitation()}")
+            guest.run("systemd-analyze verify /etc/systemd/system/hanse-agent.service")
+            modes = guest.run("sudo stat -c '%U:%G %a' /etc/hanse /etc/hanse/token /var/lib/hanse /run/hanse")
+            assert modes.splitlines() == ["root:hanse 2750", "root:hanse 640", *["hanse:hanse 700"] * 2]
+            (first,) = guest.path("/opt/hanse").iterdir()
+            assert "with sudo" in guest.run(f"/opt/hanse/{first.name}/bin/hanse approve", status=2)
+
+            assert "setfacl" in guest.run("sudo hanse datasets offer numbers /srv/numbers", status=2)
+            guest.run(
+                "sudo chmod 755 /srv/numbers; umask 077; sudo hanse datasets offer numbers /srv/numbers"
+            )
+            until(guest, lambda: sites.TRAINING in guest.path("/var/lib/hanse/report.json").read_text())
+            until(guest, lambda: list(guest.path("/var/lib/hanse/reviews").glob("*.fab")))
+            guest.run(f"umask 077; sudo hanse approve {sites.TRAINING}")
+            assert guests.OWNER in guest.run("sudo hanse approve --decided")
+            held(guest)
+
+        with guest.booted():
+            held(guest)
+            # An earlier build has another directory. This one is a copy, which saves installing all again.
+            unit = "/etc/systemd/system/hanse-agent.service"
+            guest.run(
+                f"cp -al /opt/hanse/{first.name} /opt/hanse/0.0.1-00000000; "
+                f"sed -i s/{first.name}/0.0.1-00000000/ {unit}; systemctl daemon-reload; "
+                "systemctl restart hanse-agent",
+                user="root",
+            )
+            held(guest)
+            upgraded = guest.run("sudo hanse join --machine")
+            assert "deletes the earlier copy /opt/hanse/0.0.1-00000000" in upgraded and "again" in upgraded
+            assert list(guest.path("/opt/hanse").iterdir()) == [first]
+            (held(guest) / "go").touch()
+            until(guest, lambda: hub.status()["phase"] == "Completed")
+            assert np.all(load_file(hub.model())["bias"] == 1 + 2 + 3)
+
+            guest.run("sudo hanse doctor; sudo hanse gate replace-keys")
+            assert not guest.run("sudo find /var/lib/hanse ! -user hanse")
+            left = guest.run("sudo systemctl stop hanse-agent; sudo hanse leave")
+            assert "the hub knows that edge-1 left" in left
+            assert not any(
+                guest.path(path).exists() for path in (unit, "/opt/hanse", "/var/lib/hanse/identity")
+            )
+            states = guest.run("systemctl show --value -p LoadState -p ActiveState hanse-agent", user="root")
+            assert sorted(states.split()) == ["inactive", "not-found"]
+            assert sites.TRAINING in guest.run("sudo hanse audit verify; sudo hanse audit show")
+    finally:
+        hub.close()
+
+
+IN_THE_VIRTUAL_MACHINE = """
+state=/var/lib/hanse
+for start in first second; do
+    until grep -qs gate_key $state/situation.json; do sleep 2; done
+    echo "$start: $(tr -d '\\n' < $state/situation.json | grep -o '"abilities[^}]*}')"
+    pid=$(systemctl show --value -p MainPID hanse-agent)
+    echo "cgroup: $(cat /proc/$pid/cgroup)"
+    kill -KILL $pid
+    while [ -e /proc/$pid ]; do sleep 1; done
+    rm $state/situation.json
+done
+systemctl stop hanse-agent
+mkdir /etc/systemd/system/hanse-agent.service.d
+cat > /etc/systemd/system/hanse-agent.service.d/limits.conf << END
+[Service]
+Type=oneshot
+Restart=no
+ExecStart=
+ExecStart=$(echo /opt/hanse/*/bin/python) /srv/limits.py
+END
+systemctl daemon-reload
+systemctl start hanse-agent || journalctl -u hanse-agent -n 30 -o cat
+echo "outcomes: $(cat $state/limits/outcomes)"
+"""
+
+
+@pytest.mark.full
+@pytest.mark.promise("The tutorial takes an empty Debian to its first approval in ten commands")
+def test_the_tutorial_works_as_written(place: Path) -> None:
+    page = "edge/one-machine.md"
+    headings = re.findall(r"^## (.*)$", (running.ROOT / "docs" / page).read_text(), re.MULTILINE)
+    commands = [
+        line for title in headings for block in manual.blocks(page, title) for line in block.splitlines()
+    ]
+    assert len(commands) <= 10
+    guest = guests.Guest(place)
+    home = guest.path(f"/home/{guests.OWNER}")
+    example = shutil.copytree(running.ROOT / "simulations" / "hospitals", place / "hospitals")
+    training = example / "training.yaml"
+    training.write_text(training.read_text().replace("minimum: 3", "minimum: 1"))
+    shutil.copy(example / "edges" / "zurich" / "data" / "zurich.csv", home)
+    shutil.copy(wheels.build(place / "wheel"), home)
+    hub = sites.Hub(place / "hub", example, ("zurich",))
+    hub.key = hub.key._replace(name="hospitals", namespace="cardiology")
+    try:
+        with guest.booted():
+            printed = ""
+            for command in commands:
+                if command == "sudo hanse approve":
+                    until(guest, lambda: list(guest.path("/var/lib/hanse/reviews").glob("*.fab")))
+                if command == "sudo hanse audit show":
+                    until(guest, lambda: hub.status()["phase"] == "Completed")
+                printed += guest.run(command.replace("hanse_…", hub.invitation("zurich")))
+    finally:
+        hub.close()
+    for sample in re.findall(
+        r"^```\n(.*?)^```$", (running.ROOT / "docs" / page).read_text(), re.MULTILINE | re.DOTALL
+    ):
+        for line in sample.replace("hub.example.org:443", "…").splitlines():
+            assert re.search(".*".join(map(re.escape, line.split("…"))), printed), line
+
+
+@pytest.mark.full
+@pytest.mark.promise("The service of a machine limits a client's memory, processors and processes")
+def test_limits_under_cgroup_v2(place: Path) -> None:
+    guest = with_this_hanse(place)
+    invitation = joining.as_one_word("127.0.0.1:1", hubs.token("edge-1")[0], f"sha256:{'5c' * 32}", "edge-1")
+    with guest.booted():
+        assert "it keeps trying" in guest.run(
+            f"sudo hanse join --machine {invitation} --timeout 1s", status=1
+        )
+    check_limits(guest)
+
+
+def check_limits(guest: guests.Guest) -> None:
+    shutil.copy(Path(__file__).with_name("limits_in_a_service.py"), guest.path("/srv/limits.py"))
+    console = guest.run_virtual_machine(IN_THE_VIRTUAL_MACHINE)
+    print(console)
+    assert len(re.findall(r'"sandbox_problem": "", +"limits_problem": ""', console)) == 2
+    assert console.count("cgroup: 0::/system.slice/hanse-agent.service/agent") == 2
+    outcomes = json.loads(re.search(r"outcomes: (.*)", console)[1])
+    assert (outcomes["within-memory"], outcomes["above-memory"]) == ("20000000", "OutOfMemory")
+    assert float(outcomes["processor"]) < 0.2  # a busy machine only lowers it
+    assert 55 < int(outcomes["processes"]) < 64
+    assert outcomes["cgroups"] == ["agent"]

@@ -1,0 +1,103 @@
+"""What a machine refuses: trainings that it cannot confine, directories, and unusable manifests."""
+
+from __future__ import annotations
+
+import dataclasses
+import os
+import sys
+from pathlib import Path
+
+import pytest
+
+from edge_agent.agent.datasets import offers
+from edge_agent.agent.machine import abilities, data_checks, owner_rules, places
+from edge_agent.policy import decision
+from federation.api import queues, reasons
+from federation.wire import assignments
+from tests.process import federations
+
+ASSIGNMENT = assignments.Assignment("uid", "lab", "tiny", "numbers", f"sha256:{'5c' * 32}")
+GPU = "nvidia.com/gpu"
+WAITING = decision.Waiting(reasons.ClusterReason.APPROVAL_NEEDED, "rule", None, "it waits")
+
+
+@pytest.mark.parametrize(
+    ("has", "asked", "allowed", "words"),
+    [
+        ({}, {}, {"limits": {"memory": "1Gi", "cpu": "2"}}, ""),
+        ({"limits_problem": "no cgroup"}, {"requests": {"cpu": "2"}}, {}, ""),
+        ({"limits_problem": "no cgroup"}, {}, {"limits": {"cpu": "2"}}, "cannot enforce"),
+        ({"sandbox_problem": "of /secret"}, {}, {}, "cannot set up a sandbox"),
+        ({}, {"image": "own:1"}, {}, "runs no images"),
+        ({}, {}, {"queue": queues.Queue(name="shared")}, "has no queues"),
+        ({}, {"requests": {"amd.com/gpu": "1"}}, {}, "cannot give or limit amd.com/gpu"),
+        ({}, {}, {"limits": {GPU: "2"}}, ""),  # the rule would grant GPUs, and the training asks for none
+        ({"gpus": 1}, {"limits": {GPU: "1"}}, {"limits": {GPU: "1"}}, ""),
+        ({"gpus": 1}, {"requests": {GPU: "2"}}, {}, "this machine has 1"),
+    ],
+)
+def test_a_refusal_comes_before_the_approval(has: dict, asked: dict, allowed: dict, words: str) -> None:
+    assignment, eventual = dataclasses.replace(ASSIGNMENT, **asked), decision.Allowed("rule", **allowed)
+    for decided in (WAITING, eventual):
+        outcome = abilities.Abilities(**has).restrict(assignment, decided, eventual)
+        if words:
+            assert isinstance(outcome, decision.Refused) and words in outcome.message
+            assert "secret" not in outcome.message
+        else:
+            assert outcome is decided
+
+
+@pytest.fixture
+def at(tmp_path: Path) -> places.Places:
+    made = places.Places(*(tmp_path / "edge" / name for name in ("etc", "etc/resources", "state", "run")))
+    for directory in (made.resources, made.state / "identity", tmp_path / "data" / "below"):
+        directory.mkdir(parents=True)
+    return made
+
+
+def test_a_directory_that_would_show_keys_or_that_all_clients_see(at: places.Places, tmp_path: Path) -> None:
+    (tmp_path / "link").symlink_to(at.state / "identity")
+    assert data_checks.of_place(tmp_path / "data", at) == ""
+    for directory in (tmp_path, at.state / "identity", tmp_path / "link", at.resources):
+        assert "an app must not see" in data_checks.of_place(directory, at)
+    assert "every client can read" in data_checks.of_place(Path(sys.prefix, "lib"), at)
+    assert "is no directory" in data_checks.of_place(tmp_path / "absent", at)
+    inside = offers.Offer("rows", directory=tmp_path / "data", results=tmp_path / "data" / "below")
+    assert "among the data" in data_checks.of_offer(inside, at)
+
+
+@pytest.mark.linux
+def test_a_pipe_among_the_files(at: places.Places, tmp_path: Path) -> None:
+    (tmp_path / "data" / "dangling").symlink_to("absent")
+    (tmp_path / "link").symlink_to("data")
+    assert data_checks.of_files(tmp_path / "link") == ""
+    os.mkfifo(tmp_path / "data" / "below" / "-ü\n")
+    assert "-ü\n is a pipe" in data_checks.of_files(tmp_path / "link")
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "words"),
+    [
+        ("resources/stop.yaml", "kind: EdgePolicy\n  spec: {", "stop.yaml"),
+        ("resources/kustomization.yaml", "resources: [data.yaml]", "rules.yaml is not read"),
+        ("resources/twin.yaml", None, "data set numbers is declared twice"),
+        ("decisions.json", '{"policies": {', "decisions.json is damaged"),
+    ],
+)
+def test_an_unusable_file_leaves_no_offer_usable(
+    at: places.Places, name: str, text: str | None, words: str
+) -> None:
+    dataset = federations.dataset(at.state, {})
+    federations.write_yaml(at.resources / "data.yaml", dataset)
+    federations.write_yaml(at.resources / "rules.yaml", federations.policy([federations.allow_all()]))
+    rules = owner_rules.Rules(at)
+    assert [offer.unavailable for offer in rules.read().offers] == [None]
+    if text is None:
+        federations.write_yaml(at.owner / name, dataset | {"metadata": {"name": "other"}})
+    else:
+        (at.owner / name).write_text(text)
+    (offer,) = rules.read().offers
+    assert offer.unavailable and offer.pending and words in rules.problem
+    assert owner_rules.Rules(at).read().offers == ()
+    (at.owner / name).unlink()
+    assert [offer.unavailable for offer in rules.read().offers] == [None] and not rules.problem
