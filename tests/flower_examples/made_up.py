@@ -53,7 +53,7 @@ def _pictures(column: str, *shape: int) -> Callable[[np.random.Generator], _Colu
 def _table(**kinds: Any) -> Callable[[np.random.Generator], _Columns]:
     """kinds: for each column `float`, or the values among which it chooses."""
     return lambda random: {
-        name: (random.uniform(1, 8, ROWS) if kind is float else random.choice(list(kind), ROWS)).tolist()
+        name: (random.uniform(2, 8, ROWS) if kind is float else random.choice(list(kind), ROWS)).tolist()
         for name, kind in kinds.items()
     }
 
