@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import statistics
 import sys
 import time
 from pathlib import Path
-
-import psutil
 
 from federation.runtime import port, processes
 from federation.runtime.sandboxes import runtime as sandboxes
@@ -36,6 +35,10 @@ async def _start_seconds(directory: Path, starts: int) -> list[float]:
     return list(map(statistics.median, times))
 
 
+def _resident_bytes(pid: str) -> int:
+    return int(Path("/proc", pid, "statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+
+
 def _train(place: Path, rounds: int, *, has_sandbox: bool) -> tuple[list[float], list[int]]:
     """Return the seconds of each round but the first, and the bytes of the idle agent and its gate."""
     timings = place / "timings.jsonl"
@@ -48,8 +51,10 @@ def _train(place: Path, rounds: int, *, has_sandbox: bool) -> tuple[list[float],
         if has_sandbox:
             site.join(hub.invitation())
             waiting.until(site.at.socket.exists)
-            agent = psutil.Process(site.agent.pid)
-            memory = [process.memory_info().rss for process in (agent, *agent.children())]
+            assert site.agent is not None
+            pid = site.agent.pid
+            gates = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+            memory = [_resident_bytes(process) for process in (str(pid), *gates)]
             for manifest in resources.glob("*.yaml"):
                 manifest.replace(site.at.resources / manifest.name)
         else:
@@ -62,7 +67,9 @@ def _train(place: Path, rounds: int, *, has_sandbox: bool) -> tuple[list[float],
 
 
 def _measure(run: parts.Run) -> None:
-    starts, rounds, memory = None, ([], []), []
+    starts: list[float] = []
+    rounds: list[list[float]] = [[], []]
+    memory: list[int] = []
     with run.step("starts") as directory:
         starts = asyncio.run(_start_seconds(directory, 3 if run.quick else 40))
     for has_sandbox in (False, True) if run.quick else (False, True, True, False) * 2:
@@ -70,10 +77,13 @@ def _measure(run: parts.Run) -> None:
             seconds, sizes = _train(directory, 4 if run.quick else 60, has_sandbox=has_sandbox)
             rounds[has_sandbox].extend(seconds)
             memory = sizes or memory
-    medians = list(map(statistics.median, rounds)) if all(rounds) else None
-    run.target("what the sandbox adds to a start", 0.2, starts and starts[1] - starts[0], "s")
+    medians = list(map(statistics.median, rounds)) if all(rounds) else []
+    run.target("what the sandbox adds to a start", 0.2, starts[1] - starts[0] if starts else None, "s")
     run.target(
-        "a round in a sandbox, against one without", 1.05, medians and medians[1] / medians[0], "times"
+        "a round in a sandbox, against one without",
+        1.05,
+        medians[1] / medians[0] if medians else None,
+        "times",
     )
     rows = (
         ("an empty Python starts and ends", starts),

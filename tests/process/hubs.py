@@ -106,7 +106,7 @@ async def federation(
         "strategy": federations.strategy(rounds),
         "clusters": {"minimum": minimum},
     }
-    policies = {
+    policies: dict[str, list[Mapping[str, Any]] | None] = {
         edge: [federations.allow_all() | {"limits": {"rounds": most}}]
         for edge, most in (limits or {}).items()
     }

@@ -84,7 +84,7 @@ class Run:
         argv = interpreter.command(module, *self.arguments)
         variables = {"TMPDIR": str(self.temporary), "PYTHONPATH": str(ROOT), "COLUMNS": "200"}
         variables["XDG_STATE_HOME"] = str(place / "user-state")
-        variables |= os.environ | variables | (environment or {})
+        variables |= os.environ | variables | dict(environment or {})
         server = "" if as_installed else server or os.environ.get(forkserver.VARIABLE, "")
         if as_installed:
             variables.pop(forkserver.VARIABLE, None)
