@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import functools
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -17,8 +16,7 @@ from federation.apps import bundle, lock_summary
 from federation.apps import lock as locks
 from federation.kube import client
 from federation.models.training_view import KIND
-from hanse.apps import locking, on_clusters, readiness, server_data, signature_files, stock_images
-from hanse.session import suggestions
+from hanse.apps import bare_apps, locking, on_clusters, readiness, server_data, signature_files, stock_images
 from hanse.session.errors import Error, Refused
 from hanse.session.session import Session
 
@@ -164,7 +162,7 @@ def training_names(objects: Sequence[client.Object]) -> list[str]:
 
 def read_manifest(place: Path, settings: Sequence[str]) -> list[meta.Resource | api_manifests.ConfigMap]:
     """Return the resources of a manifest that has a training, changed by `--set`. Raises: ManifestError."""
-    refuse_bare_app(place)
+    bare_apps.refuse(place)
     resources = api_manifests.load_file(_file(place))
     if not any(isinstance(resource, FederatedTraining) for resource in resources):
         raise Refused(f"{_file(place)}: there is no {KIND} in it")
@@ -172,12 +170,6 @@ def read_manifest(place: Path, settings: Sequence[str]) -> list[meta.Resource | 
         overrides.apply(resource, settings) if isinstance(resource, FederatedTraining) else resource
         for resource in resources
     ]
-
-
-def refuse_bare_app(place: Path) -> None:
-    if (place / bundle.PROJECT_FILE).is_file() and not api_manifests.manifest_files(place):
-        new_command = suggestions.command("new", "DIR", "--app", shlex.quote(str(place)))
-        raise Refused(f"{place} is a Flower app without a training; `{new_command}` writes one for it")
 
 
 def _file(place: Path) -> Path:

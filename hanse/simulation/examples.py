@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from federation.api import manifests
-from hanse.apps import packing
+from hanse.apps import bare_apps
 from hanse.session import bundled
 from hanse.session.session import Session
 from hanse.simulation.local import scenario
@@ -21,7 +21,7 @@ def federation(session: Session, place: Path | None) -> Path:
         return bundled.SIMULATIONS / "hospitals"
     if place.is_file() and place == manifests.training_file(place.parent):  # as `hanse apply` accepts it
         return place.parent
-    packing.refuse_bare_app(place)
+    bare_apps.refuse(place)
     installed = bundled.SIMULATIONS / place.name
     is_named = place == Path(bundled.SIMULATIONS.name, place.name)
     if is_named and not place.exists() and (installed / manifests.TRAINING_FILE).is_file():

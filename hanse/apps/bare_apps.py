@@ -1,0 +1,18 @@
+"""Tells the user of a Flower app without a training how to get one."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+
+from federation.api import manifests
+from federation.apps import bundle
+from hanse.session import suggestions
+from hanse.session.errors import Refused
+
+
+def refuse(place: Path) -> None:
+    """Raises: Refused if the place is an app's directory without manifests."""
+    if (place / bundle.PROJECT_FILE).is_file() and not manifests.manifest_files(place):
+        new_command = suggestions.command("new", "DIR", "--app", shlex.quote(str(place)))
+        raise Refused(f"{place} is a Flower app without a training; `{new_command}` writes one for it")
