@@ -29,6 +29,7 @@ nav:
   - Tutorials:
       - guide/first-training.md
       - guide/csv-to-report.md
+      - guide/study.md
       - guide/pytorch-app.md
       - guide/three-clusters.md
       - edge/first-approval.md
@@ -96,6 +97,7 @@ nav:
       - reference/details/signatures.md
       - reference/details/simulations.md
       - reference/details/storage.md
+      - reference/details/studies.md
       - reference/details/tables.md
       - reference/details/tracking.md
       - reference/details/trainings.md

@@ -6,6 +6,7 @@ import dataclasses
 import functools
 from pathlib import Path
 
+from federation.models import data_use
 from federation.models.runs import Record
 from federation.system import durable, scratch
 from hanse.display import model_matrix, report_page, report_sentence
@@ -70,7 +71,7 @@ def write(
             if isinstance(source, Path)
             else _fetched(session, source, place, hub_namespace)
         )
-        if not alone:
+        if not alone or data_use.of_card(run.card).summary:  # a study has no model to compare
             rivals = model_matrix.Rivals()
         elif isinstance(source, Path):
             rivals = training_alone.compare(

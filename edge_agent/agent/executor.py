@@ -462,7 +462,10 @@ class Agent:
             offer = self._offer(order.assignment.dataset)
             if offer is None or (offer.protection is None) != (order.decision.privacy is None):
                 raise offers.DatasetUnavailable(f"data set {order.assignment.dataset} is no longer offered")
-            offer = offers.under(offer, order.decision.privacy)
+            masks = order.decision.masks
+            offer = offers.under(
+                offer, order.decision.privacy, demands_masks=bool(masks and masks.known_members)
+            )
             await self._ensure_app(order.assignment)
             await self._ensure_environment(order.assignment)
             workload = await self._backend.workload(self._hub, order.assignment, order.decision, offer)

@@ -44,7 +44,7 @@ class Group:
 
 @dataclasses.dataclass(frozen=True)
 class Exhibit:
-    """A table or a picture among the ServerApp's files that the report shows under its own heading."""
+    """A table, a picture or a text among the ServerApp's files, for a section of the report."""
 
     file: str
     title: str
@@ -53,7 +53,10 @@ class Exhibit:
 
 @dataclasses.dataclass(frozen=True)
 class DataUse:
-    """warnings: what may make the model or its figures wrong. A report has them at its top."""
+    """warnings: what may make the model or its figures wrong. A report has them at its top.
+
+    summary: with which a report begins, if the result is no model that predicts.
+    """
 
     task: str = ""
     columns: tuple[Group, ...] = ()
@@ -61,6 +64,7 @@ class DataUse:
     notes: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
     exhibits: tuple[Exhibit, ...] = ()
+    summary: str = ""
 
 
 def written_in(directory: Path) -> dict[str, Any]:
@@ -106,6 +110,7 @@ def lines(use: DataUse, *, all_in: str = "`hanse report`") -> Iterator[tuple[str
     unused = (group for group in (*use.columns, *use.files) if not group.used)
     texts_by_label = {
         "task": [use.task] if use.task else [],
+        "result": [use.summary] if use.summary else [],
         "columns": _summaries(group for group in use.columns if group.used),
         "files": _summaries(group for group in use.files if group.used),
         "not used": _summaries(unused),
@@ -134,6 +139,7 @@ def _parsed(document: object) -> DataUse:
         task=_text(document.get("task", "")),
         columns=groups(document.get("columns", ())),
         files=groups(document.get("files", ())),
+        summary=_text(document.get("summary", "")),
         notes=_texts(document.get("notes", ())),
         warnings=_texts(document.get("warnings", ())),
         exhibits=tuple(map(_exhibit, _list(document.get("exhibits", ())))),

@@ -6,7 +6,8 @@ It runs in the app's process, from the installation of that edge or hub.
   `summaries` describes the columns, and `measuring` measures a model.
 - At the hub: `survey` asks the edges, `agreement` chooses a `schema` from their summaries, `disagreements`
   compares them, and `usage` writes down what the model uses. `newton` finds the optimum from sums.
-- On both sides: `settings` has what training.yaml says, and `serving` answers requests.
+- On both sides: `settings` has what training.yaml says, and `serving` answers requests. `exact_sums`
+  carries the sums of a study.
 
 An app that knows its columns needs only `numbers`.
 """

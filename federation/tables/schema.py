@@ -13,6 +13,7 @@ from __future__ import annotations
 import datetime as dt
 import json
 import math
+from collections.abc import Sequence
 from typing import Annotated, Any, Final
 
 import numpy as np
@@ -25,8 +26,33 @@ from federation.tables import settings as table_settings
 
 DAY_ZERO: Final = dt.datetime.fromisoformat("1970-01-01")
 
-_POSITIVE: Final = {"yes", "y", "true", "positive", "ja", "oui", "ill", "sick", "dead", "died", "malignant"}
-_NEGATIVE: Final = {"no", "n", "false", "negative", "nein", "none", "healthy", "well", "normal", "alive"}
+_POSITIVE: Final = {
+    "yes",
+    "y",
+    "true",
+    "positive",
+    "ja",
+    "oui",
+    "ill",
+    "sick",
+    "dead",
+    "died",
+    "death",
+    "malignant",
+}
+_NEGATIVE: Final = {
+    "no",
+    "n",
+    "false",
+    "negative",
+    "nein",
+    "none",
+    "healthy",
+    "well",
+    "normal",
+    "alive",
+    "censored",
+}
 _Scale = tuple[float, Annotated[float, pydantic.Field(gt=0)]]
 _Name = Annotated[str, pydantic.AfterValidator(table_settings.name)]
 
@@ -78,17 +104,9 @@ class Schema(pydantic.BaseModel):
 
     def positive(self, named: str = "") -> int:
         """Return which of two classes is looked for: the named one, one such as yes, or the rarer one."""
-        names = [cells.category(name) for name in self.classes]
-        if named and cells.category(named) not in names:
-            raise NoResult(
-                f"positive is {named}, and {self.label} has {' and '.join(self.classes)}; name one"
-            )
-        for place, (name, other) in enumerate((names, names[::-1])):
-            if name == cells.category(named) if named else name in _POSITIVE or other in _NEGATIVE:
-                return place
-        if names == ["0", "1"]:
-            return 1
-        return int(not self.shares or self.shares[1] <= self.shares[0])
+        is_rarer = not self.shares or self.shares[1] <= self.shares[0]
+        usual = 1 if self.classes == ["0", "1"] else int(is_rarer)
+        return positive_of(self.label, self.classes, named, "positive", usual)
 
     def numbers_in(self, table: reading.Table, name: str) -> cells.Floats:
         """Return a column of numbers or dates without its scale; NaN for a gap. Raises: ValueError."""
@@ -119,6 +137,17 @@ class Schema(pydantic.BaseModel):
                 "training.yaml"
             )
         return places.astype(np.int64)
+
+
+def positive_of(label: str, values: Sequence[str], named: str, setting: str, otherwise: int) -> int:
+    """Return the place of the named one of two values, or of one such as yes. Raises: NoResult."""
+    names = [cells.category(value) for value in values]
+    if named and cells.category(named) not in names:
+        raise NoResult(f"{setting} is {named}, and {label} has {' and '.join(values)}; name one of these")
+    for place, (name, other) in enumerate((names, names[::-1])):
+        if name == cells.category(named) if named else name in _POSITIVE or other in _NEGATIVE:
+            return place
+    return otherwise
 
 
 def day(text: str) -> float:

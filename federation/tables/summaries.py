@@ -88,6 +88,7 @@ class Summary:
 
 
 JSON: Final = pydantic.TypeAdapter(Summary)
+COLUMN_JSON: Final = pydantic.TypeAdapter(ColumnSummary)
 
 
 def summarize(table: reading.Table, settings: table_settings.Settings) -> Summary:

@@ -15,7 +15,17 @@ from hanse.results import earlier_runs, outcomes, records, run_finder, run_notes
 from hanse.session import suggestions
 from hanse.session.errors import Refused
 from hanse.session.session import Session
-from hanse.simulation import examples, local_run, projects, resuming, summary, sweeps, templates, tracking
+from hanse.simulation import (
+    examples,
+    local_run,
+    projects,
+    resuming,
+    study_template,
+    summary,
+    sweeps,
+    templates,
+    tracking,
+)
 from hanse.simulation.local import checkpoints, scenario
 from hanse.simulation.partitions import schemes
 
@@ -23,7 +33,7 @@ from hanse.simulation.partitions import schemes
 def new(
     directory: calls.PathLike,
     *,
-    template: Literal["sklearn", "torch", "xgboost"] | None = None,
+    template: Literal["sklearn", "torch", "xgboost", "images", "study"] | None = None,
     app: calls.PathLike | None = None,
     partition: calls.PathLike | calls.DataFrame | None = None,
     edges: int | None = None,
@@ -33,6 +43,9 @@ def new(
     seed: int = 0,
     private: bool = False,
     person: str = "",
+    formula: str = "",
+    family: str = "",
+    group: str = "",
 ) -> Path:
     """Create a federation in a new directory, and return that directory.
 
@@ -44,6 +57,7 @@ def new(
     dirichlet: alpha of a distribution that divides each class of `label` unevenly; 0.5 is usual.
     private: with the template torch, a trainer that clips each person's gradient, and edges that add noise.
     person: the column that names a row's person. A template holds out all rows of a person, or none.
+    formula, family, group: for a study, such as "death ~ age + sex", "binomial" and "sex".
     """
     with calls.session() as session, scratch.directory("table") as temporary:
         if template is not None and template not in list(templates.Template):
@@ -59,6 +73,7 @@ def new(
             schemes.Scheme(edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed, person=person),
             reporter=session.reporter,
             is_private=private,
+            question=study_template.Question(formula, family, group),
         )
         if parts := created.partition:
             task = [f"the template predicts {parts.label!r} by {parts.task}"] if parts.task else []

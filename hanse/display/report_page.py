@@ -105,7 +105,8 @@ def _result(matrix: model_matrix.Matrix) -> _Section:
                 for metric in _metric_names(run, metrics)
             )
             yield element("div", *tiles, look="tiles")
-    if run.card and not run.kept_phases.keys() & {"Evaluate", "ServerEvaluate"}:
+    predicts = run.card and not data_use.of_card(run.card).summary
+    if predicts and not run.kept_phases.keys() & {"Evaluate", "ServerEvaluate"}:
         yield element("p", "The app has not evaluated this model.", look="warning")
 
 
@@ -143,6 +144,9 @@ def _exhibit(run: Record, exhibit: data_use.Exhibit) -> _Section:
         yield element("p", f"{exhibit.file} is too large for the report. It is stored with the model.")
     elif media_type := app_files.image_type(path):
         yield element("div", _image(path.read_bytes(), exhibit.title, media_type), look="exhibit")
+    elif path.suffix == ".txt":
+        text = path.read_text("utf-8", "replace").replace("{app digest}", run.card.get("app_digest", ""))
+        yield element("p", text.replace("{hanse version}", run.card.get("hanse_version", "")))
     elif rows := app_files.rows_of(path, MAXIMUM_EXHIBIT_ROWS + 2):
         cells = [[label, *map(_shortened, values)] for label, *values in rows[1 : MAXIMUM_EXHIBIT_ROWS + 1]]
         yield element("div", table_of(rows[0], cells), look="exhibit")

@@ -17,7 +17,7 @@ from hanse.apps import local_wheels, public_data
 from hanse.session import bundled
 from hanse.session.errors import Refused
 from hanse.session.reporter import Reporter
-from hanse.simulation import example_images, private_template, templates
+from hanse.simulation import example_images, private_template, study_template, templates
 from hanse.simulation.partitions import image_parts, schemes, table_parts
 
 STARTER = bundled.SIMULATIONS / "starter"
@@ -101,10 +101,17 @@ def create(
     *,
     reporter: Reporter,
     is_private: bool = False,
+    question: study_template.Question | None = None,
 ) -> Created:
     """Write the whole federation, or refuse and leave nothing. Raises: SimulationError."""
     if app is not None and template is not None:
         raise Refused("--app and --template both name the app; leave one out")
+    question = question or study_template.Question()
+    if question != study_template.Question() and app is None:
+        template = template or templates.Template.STUDY
+    is_study = template is templates.Template.STUDY
+    if (question != study_template.Question() and not is_study) or (is_study and scheme.label):
+        raise Refused("--formula, --family and --group are for --template study, and --label is not")
     if is_private and template is not templates.Template.TORCH:
         raise Refused(
             "--private creates a reviewed trainer, and needs --template torch; any other app trains with "
@@ -129,14 +136,13 @@ def create(
             raise Refused(f"{directory} exists already; choose a new directory")
         if has_images:
             return Created(name, template, _create_for_images(directory, name, app, table, scheme))
-        partition = (
-            table_parts.Partition(table, scheme, reporter, for_template=template is not None)
-            if table
-            else None
-        )
+        predicts = template is not None and not is_study
+        partition = table_parts.Partition(table, scheme, reporter, for_template=predicts) if table else None
         with _removed_on_failure(target):
             if is_private:
                 _make_trainer(directory, name, partition)
+            elif is_study:
+                _make_study(directory, name, partition, question)
             elif template is not None:
                 _make_from(template, directory, name, partition)
             elif app is None:
@@ -205,6 +211,32 @@ def _make_from(
     training = _TRAINING.format(name=name, run_config=template.run_config(partition)) + template.further_spec
     edges = list(partition.rows) if partition else templates.EDGES
     _write_manifests(directory, training, _plain_sites(edges, templates.SPLIT_SEED))
+    if partition is None:
+        _write_example_tables(directory)
+
+
+def _make_study(
+    directory: Path, name: str, partition: table_parts.Partition | None, question: study_template.Question
+) -> None:
+    if partition is None and question != study_template.Question():
+        raise Refused("--formula needs a table; add --partition TABLE, or write it into training.yaml later")
+    question = question.checked(partition.header) if partition else study_template.EXAMPLE
+    (source,) = templates.Template.STUDY.directories
+    _copy(source, directory, frozenset({directory.resolve()}))
+    rows = partition.rows if partition else dict.fromkeys(templates.EDGES, templates.EXAMPLE_ROWS)
+    training = _TRAINING.format(
+        name=name, run_config=question.run_config(partition.person if partition else "")
+    )
+    rule = study_template.RULE.replace("EDGES", str(len(rows)))
+    sites = {
+        edge: _EDGE.format(
+            number=number, edges=len(rows), further=study_template.NODE_CONFIG.format(rows=count)
+        )
+        + rule
+        for number, (edge, count) in enumerate(rows.items())
+    }
+    # A study that starts without a site would answer another question.
+    _write_manifests(directory, training.replace("minimum: 2", f"minimum: {len(rows)}"), sites)
     if partition is None:
         _write_example_tables(directory)
 

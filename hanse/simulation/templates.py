@@ -45,17 +45,18 @@ _GROWING_ARRAYS = """\
 
 
 class Template(enum.StrEnum):
-    """For tables, the value is the name of a library's module."""
+    """For a predictor of tables, the value is the name of a library's module."""
 
     SKLEARN = "sklearn"
     TORCH = "torch"
     XGBOOST = "xgboost"
     IMAGES = "images"
+    STUDY = "study"
 
     @property
     def directories(self) -> tuple[Path, ...]:
         own = _SOURCES / self.value
-        return (own,) if self is Template.IMAGES else (_SOURCES / "common", own)
+        return (own,) if self in (Template.IMAGES, Template.STUDY) else (_SOURCES / "common", own)
 
     @property
     def further_spec(self) -> str:
@@ -66,7 +67,8 @@ class Template(enum.StrEnum):
         """What the first run has to fetch; empty if the library is there."""
         if self is Template.IMAGES:
             return "a pretrained network of 47 MB, with torchvision,"
-        return "" if self is Template.SKLEARN or importlib.util.find_spec(self.value) else self.value
+        package = "formulaic" if self is Template.STUDY else self.value
+        return "" if self is Template.SKLEARN or importlib.util.find_spec(package) else package
 
     def run_config(self, table: table_parts.Partition | None) -> str:
         """Return the lines below spec.app.runConfig."""

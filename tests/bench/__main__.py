@@ -28,6 +28,7 @@ from tests.bench import (
     sandboxes,
     slow_lines,
     start,
+    studies,
     tables,
 )
 from tests.bench.realistic import comparison
@@ -47,6 +48,7 @@ PARTS = (
     packages.PART,
     hospitals.PART,
     tables.PART,
+    studies.PART,
     many_edges.PART,
     many_edges.TORCH_PART,
     planning.PART,

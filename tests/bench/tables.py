@@ -43,12 +43,12 @@ _READERS = {
 }
 
 
-def _python(*words: object) -> str:
+def python(*words: object) -> str:
     return subprocess.run([PYTHON, *map(str, words)], check=True, capture_output=True, text=True).stdout
 
 
 def _medians(program: str, table: Path, times: int) -> list[float]:
-    samples = [json.loads(_python("-c", program, table)) for _ in range(times)]
+    samples = [json.loads(python("-c", program, table)) for _ in range(times)]
     return [figures.spread(values).median for values in zip(*samples, strict=True)]
 
 
@@ -57,7 +57,7 @@ def _measure(run: parts.Run) -> None:
     for rows in (100_000,) if run.quick else (500_000, 5_000_000):
         with run.step(f"{rows:,} rows") as directory:
             directory.mkdir()
-            _python("-c", _WRITE, table := directory / "table.csv", rows)
+            python("-c", _WRITE, table := directory / "table.csv", rows)
             costs = {name: _medians(code, table, 1 if run.quick else 3) for name, code in _READERS.items()}
             seconds, memory = (ours / theirs for ours, theirs in zip(*costs.values(), strict=True))
             run.target(f"processor time for {rows:,} rows, against pandas", 3, seconds, "times")
@@ -67,7 +67,7 @@ def _measure(run: parts.Run) -> None:
                     [f"{name}, {rows:,} rows", figures.duration(seconds), f"{memory / figures.MB:.0f} MB"]
                 )
             began = time.monotonic()
-            _python("-m", "hanse.cli.main", "new", directory / "study", "--partition", table)
+            python("-m", "hanse.cli.main", "new", directory / "study", "--partition", table)
             lines.append(
                 [f"all of `hanse new`, {rows:,} rows", figures.duration(time.monotonic() - began), ""]
             )

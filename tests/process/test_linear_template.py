@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import csv
 import json
-import os
 import re
 import shutil
 import subprocess
@@ -18,12 +17,10 @@ from safetensors.numpy import load_file
 import hanse
 from hanse import reports
 from hanse.session.session import Session
-from tests.fakes import earlier_releases, linear_model
+from tests.fakes import earlier_releases, linear_model, studies
 from tests.process import running
 
 pytestmark = pytest.mark.process
-
-ROOT = Path(__file__).parents[2]
 
 
 def rows(count: int, seed: int) -> str:
@@ -190,14 +187,8 @@ def test_the_pooled_model_is_the_federated_one_and_each_edge_can_be_left_out(
 
 @pytest.mark.promise("The templates agree with scikit-learn on public tables")
 def test_public_tables_get_the_answer_of_scikit_learn() -> None:
-    python = ROOT / ".venv-real-tables/bin/python"
-    if not python.exists():
-        (pytest.fail if os.environ.get("CI") else pytest.skip)(
-            "the tables are not installed: python3 tools/environment.py .venv-real-tables base real-tables"
-        )
     tables = [
         word for name in ("Stat2Data/Titanic", "datasets/iris", "MASS/birthwt") for word in ("--table", name)
     ]
-    command = [python, "-m", "tools.real_tables", "--template", "sklearn", "--seed", "0", *tables]
-    ended = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    ended = studies.run(studies.ROOT, "tools.real_tables", "--template", "sklearn", "--seed", "0", *tables)
     assert "seed 0: 3 agrees" in ended.stdout, ended.stdout + ended.stderr

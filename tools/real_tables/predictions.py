@@ -23,7 +23,7 @@ from federation.tables.settings import Settings
 from tools.real_tables import commands
 from tools.real_tables.commands import AGREES, DIFFERS, SENTENCE, Verdict
 
-SPLITS = 20
+SPLITS = 12
 SPREADS = 4
 """A figure agrees if it is within so many standard deviations of the splits' mean."""
 TOLERANCE = 1e-6

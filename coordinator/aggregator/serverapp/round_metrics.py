@@ -79,7 +79,7 @@ def average(replies: Iterable[Message]) -> dict[str, float | list[float]]:
                 if isinstance(value, list):
                     # One number beyond the limit is enough to have the list left out by name.
                     lists.setdefault(name, []).append((weight, value[: app_metrics.MAXIMUM_LIST_NUMBERS + 1]))
-                elif name != WEIGHT and math.isfinite(value):
+                elif name != WEIGHT and math.isfinite(value) and not name.startswith(app_metrics.AUXILIARY):
                     scalars.setdefault(name, []).append((weight, value))
     averages: dict[str, float | list[float]] = {name: _mean(terms) for name, terms in scalars.items()}
     for name, rows in lists.items():

@@ -24,6 +24,9 @@ Scalar = bool | int | float | str
 
 _MOST_COUNTED_FILES = 200
 
+MASKED = "hanse.masked"
+"""In a client's node config: its arrays leave only in a sum with those of members that the owner knows."""
+
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Offer:
@@ -79,8 +82,13 @@ def declared(spec: api.EdgeDatasetSpec) -> Offer:
     )
 
 
-def under(offer: Offer, terms: budget.Terms | None) -> Offer:
-    """Return the offer as one training gets it. The node config tells a trainer what the gate expects."""
+def under(offer: Offer, terms: budget.Terms | None, *, demands_masks: bool = False) -> Offer:
+    """Return the offer as one training gets it. The node config tells a trainer what the gate expects.
+
+    demands_masks: the owner does, among known members. Masks that only the hub asks for prove nothing.
+    """
+    if demands_masks:
+        offer = dataclasses.replace(offer, node_config={**offer.node_config, MASKED: True})
     if terms is None or not terms.has_trainer:
         return offer
     ranges = {metric.name: [float(metric.minimum), float(metric.maximum)] for metric in terms.privacy.metrics}

@@ -12,7 +12,7 @@ import typer
 from hanse.cli.common import options, output
 from hanse.display import tables
 from hanse.session import suggestions
-from hanse.simulation import projects, templates
+from hanse.simulation import projects, study_template, templates
 from hanse.simulation.partitions import image_parts, schemes, table_parts
 
 
@@ -35,7 +35,8 @@ def new(
         typer.Option(
             help="Create an app that predicts a class or a number from any tables, with this library. It "
             "takes texts, dates, units, gaps, and several CSV, Parquet or Excel files for each edge. "
-            "`images` creates an app for one folder of images for each class."
+            "`images` creates an app for one folder of images for each class. `study` creates one for the "
+            "regression table of a paper."
         ),
     ] = None,
     private: Annotated[
@@ -90,6 +91,15 @@ def new(
             "(default: that of --by, with --edges).",
         ),
     ] = "",
+    formula: Annotated[
+        str, typer.Option(help='For a study: its model, such as "death ~ age + sex + C(stage)".')
+    ] = "",
+    family: Annotated[
+        str, typer.Option(help=f"For a study: one of {', '.join(study_template.FAMILIES)}.")
+    ] = "",
+    group: Annotated[
+        str, typer.Option(metavar="COLUMN", help="For a study: divides Table 1 and the survival curves.")
+    ] = "",
     seed: Annotated[int, typer.Option(help="The same seed gives the same parts.")] = 0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
@@ -107,7 +117,14 @@ def new(
             directory = Path(f"{table.resolve().name}-federated")
     scheme = schemes.Scheme(edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed, person=person)
     created = projects.create(
-        directory, app, template, table, scheme, reporter=options.session().reporter, is_private=private
+        directory,
+        app,
+        template,
+        table,
+        scheme,
+        reporter=options.session().reporter,
+        is_private=private,
+        question=study_template.Question(formula, family, group),
     )
     template, partition = created.template, created.partition
     document: dict[str, object] = {"path": str(directory), "training": created.name}
@@ -124,7 +141,7 @@ def new(
     elif partition:
         sizes = partition.rows.values()
         document |= {"rows": partition.rows, "notes": partition.notes}
-        document |= {"label": partition.label, "task": partition.task} if template else {}
+        document |= {"label": partition.label, "task": partition.task} if partition.task else {}
         settings = f"{directory / 'training.yaml'} sets label, task and ignore"
         if private:
             settings = f"{directory / 'app' / 'columns.json'} lists the columns"
@@ -134,6 +151,8 @@ def new(
             *(f"note      {tables.plain(note)}" for note in partition.notes),
             run,
             f"next      it predicts {partition.label!r} by {partition.task}; {settings}"
+            if partition.task
+            else f"next      an owner can let only the sums leave, with release: {study_template.RELEASE}"
             if template
             else 'next      the ClientApp finds its part in the directory context.node_config["data"]',
         ]

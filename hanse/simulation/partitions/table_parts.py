@@ -76,10 +76,11 @@ class Partition:
         self.rows: dict[str, int] = dict(zip(names, np.bincount(self._owners).tolist(), strict=True))
         self.notes = [f"{path.name}: {text}" for text in self._content.left_out]
         self.ignored, self.task, self.coefficients = [self.by] if self.by else [], "", 0
-        if for_template and self.by and scheme.edges and not self.person:
+        self.header = self._layout.header
+        if self.by and scheme.edges and not self.person:
             if len(values) >= _LEAST_PERSONS:
                 self.person = self.by
-            else:
+            elif for_template:
                 self.notes.append(
                     f"{self.by} has too few values to be the person, so single rows are held out"
                 )

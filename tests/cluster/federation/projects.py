@@ -77,10 +77,13 @@ class Project:
         report = json.loads(hanse("simulate", self.directory, "--keep", run, "-o", "json"))
         return str(report["model"]["sha256"])
 
+    def offer(self, clusters: Clusters, edge: str) -> None:
+        clusters.offer(edge, self.name, self.node_config, files={"data.csv": self.tables[edge]})
+
     def train(self, clusters: Clusters) -> str:
         """Return the SHA-256 of the model that one `hanse apply` leads to."""
-        for edge, table in self.tables.items():
-            clusters.offer(edge, self.name, self.node_config, files={"data.csv": table})
+        for edge in self.tables:
+            self.offer(clusters, edge)
         clusters.kubectl(HUB, "delete", "ft", self.name, "-n", NAMESPACE, "--ignore-not-found")
         hanse("apply", self.directory, "--no-watch", "--yes", "--kubeconfig", clusters.lab.kubeconfig(HUB))
         status = self._follow(clusters)

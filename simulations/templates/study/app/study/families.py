@@ -1,0 +1,124 @@
+"""The sums that one site's rows add to a regression. The sums of all sites are those of the pooled rows."""
+
+import dataclasses
+import functools
+
+import numpy as np
+from scipy import special
+
+
+@dataclasses.dataclass(frozen=True)
+class Rows:
+    """matrix: rows x coefficients. outcome: 1 for an event. persons: each row's, if one may have several."""
+
+    matrix: np.ndarray
+    outcome: np.ndarray
+    offset: np.ndarray
+    time: np.ndarray | None
+    persons: np.ndarray | None
+
+    def moments(self):
+        """Return the sums from which the hub chooses scales and a first guess."""
+        time = np.zeros(1) if self.time is None else self.time
+        columns = [*self.matrix.T, self.outcome, time]
+        persons = len(self.outcome) if self.persons is None else len(np.unique(self.persons))
+        return {
+            "sizes": [len(self.outcome), persons],
+            "moments": [[column.sum(), column @ column] for column in columns],
+            "exposure": [np.exp(self.offset.clip(-60, 60)).sum()],
+        }
+
+    def scaled(self, centres, spreads, outcome_spread):
+        """Columns of very different sizes would spoil the hub's solution of the equations."""
+        matrix, outcome, offset = (self.matrix - centres) / spreads, self.outcome, self.offset
+        return dataclasses.replace(
+            self, matrix=matrix, outcome=outcome / outcome_spread, offset=offset / outcome_spread
+        )
+
+    @functools.cached_property
+    def by_time(self):
+        order = np.argsort(self.time, kind="stable")
+        return Rows(*(None if own is None else own[order] for own in dataclasses.astuple(self)))
+
+
+def sums(family, rows, point, time_scale=None):
+    """Return the loss at `point`, its gradient and its matrix. The loss is the negative log-likelihood.
+
+    time_scale: if given, also the sums for robust errors and for the test of proportional hazards.
+    """
+    if family == "cox":
+        return _cox(rows.by_time, point, time_scale)
+    scores, outcome = rows.matrix @ point + rows.offset, rows.outcome
+    if family == "gaussian":
+        means, variances, losses = scores, 1.0, np.square(scores - outcome) / 2
+    elif family == "binomial":
+        means = special.expit(scores)
+        variances, losses = (
+            (means * special.expit(-scores))[:, None],
+            np.logaddexp(0, scores) - outcome * scores,
+        )
+    else:
+        means = np.exp(scores.clip(max=50))
+        variances, losses = means[:, None], means - outcome * scores.clip(max=50)
+    result = {
+        "loss": [losses.sum()],
+        "gradient": (means - outcome) @ rows.matrix,
+        "curvature": rows.matrix.T @ (rows.matrix * variances),
+    }
+    if time_scale and rows.persons is not None:
+        result["products"] = _products(rows.matrix * (means - outcome)[:, None], rows.persons)
+    return result
+
+
+def _products(gradients, persons):
+    """Return the middle of the sandwich: the outer products of each person's gradient."""
+    by_person = np.column_stack([np.bincount(persons, column) for column in gradients.T])
+    return by_person.T @ by_person
+
+
+def _cox(rows, point, time_scale):
+    """The site has its own risk sets, so no time leaves it. The rows ascend in time.
+
+    Efron's method: of d events at one time, the k-th has a risk set without k/d of each of the d.
+    """
+    matrix, events = rows.matrix, np.flatnonzero(rows.outcome)
+    if not len(events):
+        return {"loss": [0.0], "gradient": 0 * point, "curvature": 0 * np.outer(point, point)}
+    scores = matrix @ point + rows.offset
+    scores = (scores - scores.max()).clip(min=-300)
+    risks, times = np.exp(scores), rows.time[events]
+    _, first, tie, tied = np.unique(times, return_index=True, return_inverse=True, return_counts=True)
+    shares = ((np.arange(len(events)) - first[tie]) / tied[tie])[:, None]
+
+    def of_ties(values):
+        return np.add.reduceat(values, first)[tie]
+
+    def of_risk_sets(values):
+        return np.cumsum(values[::-1], axis=0)[::-1][np.searchsorted(rows.time, times)] - shares * of_ties(
+            values[events]
+        )
+
+    totals = of_risk_sets(risks[:, None])
+    means = of_risk_sets(risks[:, None] * matrix) / totals
+
+    def expected(weights):
+        """Return for each row its share of each event, times that event's weights, summed over the events."""
+        hazards = np.cumsum(np.vstack([np.zeros(weights.shape[1]), weights / totals]), axis=0)
+        own = hazards[np.searchsorted(times, rows.time, side="right")]
+        own[events] -= of_ties(shares * weights / totals)
+        return own * risks[:, None]
+
+    def information(weights):
+        return matrix.T @ (matrix * expected(weights)) - means.T @ (means * weights)
+
+    ones, residuals = np.ones_like(totals), matrix[events] - means
+    loss = np.log(totals).sum() - scores[events].sum()
+    result = {"loss": [loss], "gradient": -residuals.sum(axis=0), "curvature": information(ones)}
+    if time_scale:  # the score test of coefficients that change with time, as in R's cox.zph
+        trend = times[:, None] / time_scale
+        result |= {"trend": trend[:, 0] @ residuals, "trends": [information(trend), information(trend**2)]}
+    if time_scale and rows.persons is not None:
+        gradients = expected(means) - matrix * expected(ones)
+        gradients[events] += matrix[events] - of_ties(means) / tied[tie, None]
+        result["products"] = _products(gradients, rows.persons)
+    return result

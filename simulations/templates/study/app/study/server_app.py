@@ -1,0 +1,192 @@
+"""Runs at the hub: agrees on the levels, fits the model from the sites' sums, and writes the results."""
+
+import json
+import math
+
+import numpy as np
+from flwr.app import ConfigRecord, Context, Message, RecordDict
+from flwr.serverapp import Grid, ServerApp
+
+from federation.apps.comparison.dataset_statistics import notation
+from federation.apps.errors import NoResult
+from federation.tables import cells, disagreements, exact_sums, records, schema, settings, summaries
+
+from . import descriptions, fitting, formulas, results
+from .site import REASONS
+
+app = ServerApp()
+
+
+class Study:
+    """levels: by a factor's label. The reference is the first, and an event the second."""
+
+    def __init__(self, grid, config):
+        self.grid, self.config, self.formula = (
+            grid,
+            config,
+            formulas.parse(config["formula"], config["family"]),
+        )
+        self.sites, self.group = (
+            exact_sums.Sites(grid, config["num-server-rounds"]),
+            settings.name(config["group"]),
+        )
+        self.levels, self.groups, self.rows, self.warnings = {}, [], None, []
+
+    def ask(self, step, question, counts, reals):
+        subjects = self.formula.subjects
+        counts = {"rows": (1,), "refusals": (len(REASONS), len(subjects)), **counts}
+        total = self.sites.ask(self._question({"step": step, **question}), counts, reals)
+        for reason, subject in np.argwhere(total["refusals"]):
+            refusing = ", ".join(name for name, own in self.sites.metrics.items() if own.get("hanse.refused"))
+            sentence = list(REASONS.values())[reason].format(subjects[subject])
+            raise NoResult(f"{refusing or 'a site'} refused: {sentence}")
+        if self.rows not in (None, total["rows"][0]):
+            raise NoResult("a site's rows have changed during the study; start it again")
+        self.rows = total["rows"][0]
+        return total
+
+    def ask_each(self, action):
+        """Return the answers that the owners' rules let leave unmasked, by site."""
+        content = RecordDict({"config": ConfigRecord({"question": json.dumps(self._question({}))})})
+        replies = self.grid.send_and_receive([Message(content, node, action) for node in self.sites.names])
+        answers = ((reply, reply.has_content() and reply.content.get("answer")) for reply in replies)
+        return dict(
+            sorted((self.sites.names[reply.metadata.src_node_id], own) for reply, own in answers if own)
+        )
+
+    def _question(self, own):
+        return {"sites": self.sites.names, "group": self.group, "levels": self.levels, **own}
+
+    def compare_sites(self):
+        answers = self.ask_each("query")
+        for name in self.formula.columns:
+            parts = {
+                site: summaries.COLUMN_JSON.validate_json(own[name])
+                for site, own in answers.items()
+                if name in own
+            }
+            if problem := disagreements.about_units(parts):
+                raise NoResult(f"{name} {problem}")
+            self.warnings += disagreements.about_numbers(name, parts) + disagreements.about_categories(
+                name, parts
+            )
+        return sorted({*self.sites.names.values()} - {*answers})
+
+    def agree_on_levels(self):
+        factors = self.formula.factors
+        kinds = self.ask("kinds", {}, {"texts": (len(factors),), "group": (1,)}, {})
+        if self.group and kinds["group"][0] < len(self.sites.names):
+            raise NoResult(f"a site lacks the column {self.group}; correct group in training.yaml")
+        known = {factor.label: {} for factor, count in zip(factors, kinds["texts"], strict=True) if count}
+        known |= {"": {}} if self.group else {}
+        waiting = list(known)
+        while waiting:
+            question = {"known": {label: list(known[label]) for label in waiting}, "seed": self.sites.rounds}
+            total = self.ask("levels", question, {"levels": (len(waiting), *exact_sums.TEXT_CELLS)}, {})
+            for label, own in zip(list(waiting), total["levels"], strict=True):
+                texts, is_complete = exact_sums.texts_in(own)
+                known[label] |= {cells.category(text): text for text in sorted(texts, reverse=True)}
+                waiting = [other for other in waiting if other != label or not is_complete]
+        ordered = {label: sorted(texts.values(), key=_order) for label, texts in known.items()}
+        self.groups = ordered.pop("", [])
+        self.levels = {
+            factor.label: self._ordered(factor, ordered[factor.label])
+            for factor in factors
+            if factor.label in ordered
+        }
+
+    def _ordered(self, factor, levels):
+        names, first = [cells.category(level) for level in levels], factor.reference
+        listed = ", ".join(levels) or "none"
+        if factor == self.formula.outcome:
+            if self.formula.time and names == [cells.category(self.config["event"])]:
+                return ["(no row is censored)", *levels]
+            if len(levels) != 2:
+                problem = "there are no events, or only events" if len(levels) < 2 else "an event needs two"
+                raise NoResult(
+                    f"{factor.label} has the values {listed}, so {problem}; check it, or map it with values"
+                )
+            # R takes the later of two values for the event.
+            first = levels[1 - schema.positive_of(factor.label, levels, self.config["event"], "event", 1)]
+        elif len(levels) < 2:
+            raise NoResult(f"{factor.label} has only the level {listed}; leave it out")
+        if first and cells.category(first) not in names:
+            raise NoResult(
+                f"no site has the level {first} of {factor.label}, only {listed}; name one of these"
+            )
+        return sorted(levels, key=lambda level: cells.category(level) != cells.category(first))
+
+    def fit(self):
+        one_row = {factor.label: np.zeros(1, int) for factor in self.formula.factors}
+        _, names, _ = self.formula.matrix(one_row, self.levels)
+        size, is_robust = len(names), bool(self.config["person"])
+        shapes = {"moments": (size + 2, 2), "exposure": (1,), "columns": (len(self.formula.columns), 3)}
+        self.moments = self.ask("moments", {}, {"sizes": (2,)}, shapes)
+
+        def ask(scales, point, time_scale):
+            shapes = {"loss": (1,), "gradient": (size,), "curvature": (size, size)}
+            shapes |= {"products": (size, size)} if time_scale and is_robust else {}
+            shapes |= (
+                {"trend": (size,), "trends": (2, size, size)} if time_scale and self.formula.time else {}
+            )
+            return self.ask("fit", {"scales": scales, "point": point, "time-scale": time_scale}, {}, shapes)
+
+        return fitting.fit(self.formula.family, names, self.moments, ask, is_robust=is_robust)
+
+    def describe(self):
+        """Return the levels and the scale of each column, the grid of times, and the sites' sums."""
+        levels = {
+            factor.column: self.levels[factor.label]
+            for factor in self.formula.factors
+            if factor.label in self.levels
+        }
+        for name, (total, squares, fractions) in zip(
+            self.formula.columns, self.moments["columns"], strict=True
+        ):
+            if total == squares and not fractions:
+                levels.setdefault(name, ["0", "1"])
+        scales = np.transpose(fitting.mean_and_spread(self.moments["columns"][:, :2], self.rows)).tolist()
+        columns = [
+            (levels.get(name), scale) for name, scale in zip(self.formula.columns, scales, strict=True)
+        ]
+        times, rows, counts, reals = self._times(), len(self.groups) + 2, {}, {}
+        for place, (own, _) in enumerate(columns):
+            counts[f"counts-{place}"] = rows, (descriptions.BINS if own is None else len(own)) + 3
+            reals[f"moments-{place}"] = rows, 2
+        counts |= {"survival": (len(self.groups) or 1, 2, len(times) + 1), "withheld": (1,)} if times else {}
+        return (
+            columns,
+            times,
+            self.ask("describe", {"columns": columns, "groups": self.groups, "times": times}, counts, reals),
+        )
+
+    def _times(self):
+        if not self.formula.time:
+            return []
+        if self.config["times"]:
+            times = [notation.number(text.strip()) for text in str(self.config["times"]).split(",")]
+            if None in times or len(times) > descriptions.MAXIMUM_TIMES:
+                raise NoResult(f'times needs up to {descriptions.MAXIMUM_TIMES} numbers; write "30, 90, 365"')
+            return sorted(set(times))
+        means, spreads = fitting.mean_and_spread(self.moments["moments"], self.rows)
+        width = (means[-1] + 3 * spreads[-1]) / 40
+        unit = 10.0 ** math.floor(math.log10(width))
+        step = next(unit * factor for factor in (1, 2, 5, 10) if unit * factor >= width)
+        return [float(f"{step * number:.6g}") for number in range(1, math.ceil(40 * width / step) + 1)]
+
+
+@app.main()
+def main(grid: Grid, context: Context) -> None:
+    study = Study(grid, context.run_config)
+    uncompared = study.compare_sites()
+    study.agree_on_levels()
+    fit = study.fit()
+    description = study.describe()
+    own = {site: json.loads(answer["json"]) for site, answer in study.ask_each("query.estimate").items()}
+    results.write(study, fit, description, own, uncompared)
+    context.state["hanse.model"] = records.of({"estimate": fit.estimates, "standard_error": fit.errors})
+
+
+def _order(level):
+    number = notation.number(level)
+    return (1, 0, cells.category(level)) if number is None else (0, number, "")

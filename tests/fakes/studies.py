@@ -1,0 +1,98 @@
+"""Runs the template `study` with all sites in one process, in the environment that has its packages.
+
+As a program, it reads one study from each line of its input, and prints one line with the result.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+PYTHON = ROOT / ".venv-real-tables/bin/python"
+APP = ROOT / "simulations/templates/study/app"
+
+
+def python() -> Path:
+    import pytest
+
+    if not PYTHON.exists():
+        advice = "install the public tables: python3 tools/environment.py .venv-real-tables base real-tables"
+        (pytest.fail if os.environ.get("CI") else pytest.skip)(advice)
+    return PYTHON
+
+
+def run(place: Path, module: str, *words: str) -> subprocess.CompletedProcess:
+    """Run a module in that environment, and so without the tests' fork server."""
+    variables = {name: value for name, value in os.environ.items() if name != "HANSE_FORK_SERVER"}
+    return subprocess.run(
+        [python(), "-m", module, *words], cwd=place, env=variables, capture_output=True, text=True
+    )
+
+
+@contextlib.contextmanager
+def runner() -> Iterator[Callable[..., dict]]:
+    """Yield a function of the sites' tables, their node config and the run config.
+
+    It returns the ServerApp's files by name, or its sentence as `error`. `sent` has the first site's sums.
+    """
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+    with subprocess.Popen([python(), "-P", "-B", __file__], **pipes) as process:
+
+        def study(tables: dict[str, str], node_config: dict | None = None, **config: str) -> dict:
+            print(json.dumps([tables, node_config or {}, config]), file=process.stdin, flush=True)
+            return json.loads(process.stdout.readline())
+
+        yield study
+
+
+def _run(tables: dict[str, str], node_config: dict, config: dict) -> dict:
+    from study import client_app, server_app
+
+    from edge_agent.client import worker
+    from federation.apps import config as app_config
+    from federation.apps.errors import NoResult
+    from federation.flower import host
+    from hanse.simulation.rehearsal import edges, grid
+
+    run_config, nodes, sent = app_config.merge(app_config.load(APP).defaults, config), {}, {}
+
+    def recorded(message, context):
+        reply = client_app.app(message, context)
+        if context.node_id == 2 and "sums" in reply.content:
+            sent.update({name: array.numpy().tolist() for name, array in reply.content["sums"].items()})
+        return reply
+
+    for node, (name, text) in enumerate(tables.items(), start=2):
+        (table := Path(f"{name}.txt").resolve()).write_text(text)
+        context = host.make_context(grid.RUN_ID, node, {"data": str(table), **node_config}, run_config)
+        nodes[node] = edges.plain(worker.Worker(recorded, context))
+    sites = grid.DirectGrid(nodes, dict(zip(nodes, tables, strict=True)))
+    try:
+        server_app.app(sites, host.make_context(grid.RUN_ID, host.SERVER_NODE_ID, {}, run_config))
+        outcome = {}
+    except NoResult as refusal:
+        outcome = {"error": str(refusal)}
+    return outcome | {"sent": sent} | {path.name: path.read_text() for path in Path().iterdir()}
+
+
+def main() -> None:
+    from federation.flower import host
+
+    sys.path.insert(0, str(APP))
+    output, sys.stdout = sys.stdout, sys.stderr
+    with tempfile.TemporaryDirectory() as place:
+        host.prepare_process(1, host.SERVER_NODE_ID, home=Path(place))
+        for line in sys.stdin:
+            os.chdir(tempfile.mkdtemp(dir=place))
+            print(json.dumps(_run(*json.loads(line))), file=output, flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,309 @@
+"""The template `study`: its tables, its refusals, and its owners' limits."""
+
+from __future__ import annotations
+
+import csv
+import json
+import re
+import subprocess
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+import hanse
+from tests.fakes import studies
+
+pytestmark = pytest.mark.process
+
+SITES = ("bern", "chur", "sion")
+
+
+@pytest.fixture(scope="module")
+def study() -> Iterator[Callable[..., dict]]:
+    with studies.runner() as run:
+        yield run
+
+
+def patients(rows: int = 360) -> dict[str, np.ndarray]:
+    draw = np.random.default_rng(0)
+    age, arm = draw.integers(30, 90, rows), draw.choice(["Drug", "placebo"], rows)
+    risk = 0.03 * (age - 60) - 0.7 * (arm == "Drug")
+    return {
+        "id": np.arange(rows) // 6 * 3 + np.arange(rows) % 3,  # two rows of each person, at one site
+        "age": age,
+        "arm": arm,
+        "income": draw.lognormal(18, 1, rows).round(),
+        "dose": draw.normal(2e-7, 1e-8, rows),
+        "days": draw.exponential(100 * np.exp(-risk)),
+        "died": np.where(draw.random(rows) < 1 / (1 + np.exp(-risk - 1)), 2, 1),
+    }
+
+
+def tables(columns: dict[str, np.ndarray]) -> dict[str, str]:
+    lines = [",".join(map(str, row)) for row in zip(*(own.tolist() for own in columns.values()), strict=True)]
+    return {site: "\n".join([",".join(columns), *lines[place::3]]) for place, site in enumerate(SITES)}
+
+
+def rows_of(text: str) -> dict[str, list[str]]:
+    return {first: rest for first, *rest in csv.reader(text.splitlines())}
+
+
+def numbers(result: dict, column: int) -> np.ndarray:
+    return np.array(
+        [float(row[column]) for term, row in rows_of(result["coefficients.csv"]).items() if term != "term"]
+    )
+
+
+def test_columns_of_any_size_give_the_least_squares_of_the_pooled_rows(study) -> None:
+    table = patients()
+    result = study(
+        tables(table), formula="days ~ income + dose + C(arm, ref='PLACEBO') + site", family="gaussian"
+    )
+
+    site = np.arange(360) % 3
+    matrix = np.column_stack(
+        [np.ones(360), table["income"], table["dose"], table["arm"] == "Drug", site == 1, site == 2]
+    )
+    scales = np.abs(matrix).max(axis=0)
+    estimates, (squares,), *_ = np.linalg.lstsq(matrix / scales, table["days"], rcond=None)
+    errors = np.sqrt(np.diag(np.linalg.inv((matrix / scales).T @ (matrix / scales))) * squares / 354)
+    assert list(rows_of(result["coefficients.csv"])) == [
+        *("term", "Intercept", "income", "dose", "C(arm)[T.Drug]", "site[T.chur]", "site[T.sion]")
+    ]
+    assert numbers(result, 0) == pytest.approx(estimates / scales, rel=1e-8)
+    assert numbers(result, 1) == pytest.approx(errors / scales, rel=1e-8)
+
+
+def test_cox_has_the_robust_errors_and_the_test_of_proportional_hazards_of_their_definitions(study) -> None:
+    table = patients()
+    result = study(tables(table), formula="Surv(days, died) ~ age + arm", family="cox", person="id")
+
+    assert "The event is died = 2" in result["method.txt"]
+    matrix, estimates = np.column_stack([table["age"], table["arm"] == "placebo"]), numbers(result, 0)
+    score, information, residuals = np.zeros(4), np.zeros((4, 4)), np.zeros((360, 2))
+    for event in np.flatnonzero(table["died"] == 2):
+        at_risk = (table["days"] >= table["days"][event]) & (np.arange(360) % 3 == event % 3)
+        shares = at_risk * np.exp(matrix @ estimates)
+        shares /= shares.sum()
+        centred = np.hstack([matrix, matrix * table["days"][event]])
+        centred = centred - shares @ centred
+        score, information = score + centred[event], information + centred.T @ (centred * shares[:, None])
+        residuals += centred[:, :2] * ((np.arange(360) == event) - shares)[:, None]
+    by_person = np.column_stack([np.bincount(table["id"], column) for column in residuals.T])
+    influence = by_person @ np.linalg.inv(information[:2, :2])
+    assert score[:2] == pytest.approx([0, 0], abs=1e-7)
+    assert numbers(result, 1) == pytest.approx(np.sqrt(np.square(influence).sum(axis=0)))
+    printed = float(rows_of(result["proportional-hazards.csv"])["all terms"][0])
+    assert printed == pytest.approx(score @ np.linalg.solve(information, score), rel=1e-3)
+
+
+def test_table_one_the_curves_and_the_sites_own_estimates(study) -> None:
+    table = patients(900)
+    table["age"] = np.where(np.arange(900) < 30, "", table["age"])
+    config = {"formula": "Surv(days, died) ~ age + arm", "family": "cox", "group": "arm", "times": "50, 100"}
+
+    result = study(tables(table), **config)
+
+    drug, described = table["arm"] == "Drug", rows_of(result["table-1.csv"])
+    ages = table["age"][30:][drug[30:]].astype(float)
+    assert described[""] == ["all", "arm Drug", "arm placebo"]
+    assert described["age: mean (SD)"][1] == f"{ages.mean():.2f} ({ages.std(ddof=1):.2f})"
+    quartiles = map(float, re.findall(r"[\d.]+", described["age: median (quartiles)"][1]))
+    assert list(quartiles) == pytest.approx(np.percentile(ages, [50, 25, 75]), abs=1.5)
+    assert (described["age: gaps"][0], rows_of(result["sites.csv"])["bern"]) == ("30", ["290", "10"])
+    days, died = table["days"][30:][drug[30:]], table["died"][30:][drug[30:]] == 2
+    survival = np.prod(
+        [1 - died[(days > start) & (days <= start + 50)].sum() / (days > start).sum() for start in (0, 50)]
+    )
+    second = list(csv.DictReader(result["survival.csv"].splitlines()))[1]
+    assert (float(second["survival"]), int(second["at_risk"])) == (pytest.approx(survival), (days > 50).sum())
+    assert "Log-rank test on these times" in result["data-use.json"]
+    alone = study({"bern": tables(table)["bern"]}, **config)
+    assert rows_of(result["site-estimates.csv"])["age"][0] == f"{np.exp(numbers(alone, 0)[0]):#.4g}"
+
+
+def test_many_levels_are_agreed_and_stay_text(study) -> None:
+    table = patients(1800)
+    table["ward"] = np.array([f"=<b>Süd {row % 3}-{row // 3 % 12}" for row in range(1800)])
+    result = study(tables(table), formula="age ~ ward", family="gaussian", group="ward")
+    assert len(numbers(result, 0)) == 36
+    assert "<b>" not in result["forest.svg"]
+    cells = [
+        cell
+        for name in result
+        if name.endswith(".csv")
+        for row in csv.reader(result[name].splitlines())
+        for cell in row
+    ]
+    assert not any(cell.startswith("=") for cell in cells)
+
+
+def changed(**columns: Callable[[dict, np.ndarray], np.ndarray]) -> dict[str, str]:
+    table = patients()
+    return tables(table | {name: make(table, np.arange(360)) for name, make in columns.items()})
+
+
+@pytest.mark.promise("A study that has no result says why, and names the term")
+@pytest.mark.parametrize(
+    ("formula", "column", "sentence"),
+    [
+        (
+            "died ~ age + x",
+            lambda t, n: (t["died"] == 2) & (n % 2 == 0),
+            "x[T.True] predicts the outcome perfectly",
+        ),
+        ("died ~ age + x", lambda t, n: t["died"] + n / 1000, "x predicts the outcome perfectly"),
+        ("died ~ age + arm + x", lambda t, n: 2 * t["age"] + 5, "x follows from age (they are collinear)"),
+        ("died ~ C(arm, ref='aspirin')", None, "no site has the level aspirin of C(arm), only Drug, placebo"),
+        (
+            "died ~ arm * x",
+            lambda t, n: (t["arm"] == "Drug") & (n % 2 == 0),
+            "arm[T.placebo]:x[T.True] does not vary",
+        ),
+        ("x ~ age", lambda t, n: 0 * n, "x has the values 0, so there are no events"),
+        ("died ~ log(x)", lambda t, n: n, "bern refused: log(x) is not finite"),
+        ("died ~ x", lambda t, n: np.where(n == 4, "<2", n), "chur refused: x has cells that are no number"),
+        ("died ~ weight", None, "a site lacks the column of weight"),
+        ("Surv(days, died) ~ age + site", None, "site[T.chur] does not vary within a site"),
+        ("died ~ age +", None, "the formula cannot be used"),
+    ],
+)
+def test_a_model_without_a_result_gets_a_sentence_and_no_table(study, formula, column, sentence) -> None:
+    family = "cox" if "Surv" in formula else "binomial"
+    result = study(changed(**{"x": column} if column else {}), formula=formula, family=family)
+    assert sentence in result["error"]
+    assert "coefficients.csv" not in result
+
+
+@pytest.mark.promise("A study's formula runs no code of the hub")
+@pytest.mark.parametrize(
+    "term",
+    [
+        "{open('made', 'w')}",
+        "I(open('made', 'w').fileno())",
+        "log(age.tofile('made'))",
+        "I([open('made', 'w') for _ in age])",
+        "offset(__import__('os').mkdir('made'))",
+        "C(open('made', 'w'))",
+        "I(age == 83)",
+        "I(age ** 99)",
+    ],
+)
+def test_a_formula_has_only_columns_and_a_few_functions(study, term: str) -> None:
+    result = study(changed(), formula=f"days ~ arm + {term}", family="gaussian")
+    assert "the formula cannot be used" in result["error"]
+    assert "made" not in result
+
+
+@pytest.mark.promise("A site refuses a study's term that singles out fewer than five persons")
+@pytest.mark.parametrize(
+    ("formula", "column", "person", "subject"),
+    [
+        ("age ~ x", lambda t, n: np.where(n < 12, "secret", np.where(n % 2, "a", "b")), "", "x singles out"),
+        ("age ~ x", lambda t, n: 1.0 * (n < 12), "", "x singles out"),
+        ("age ~ x", lambda t, n: 1.0 * (n < 24), "id", "x singles out"),
+        (
+            "age ~ arm:x",
+            lambda t, n: np.where((n < 6) | (t["arm"] == "Drug") & (n % 2 == 0), "a", "b"),
+            "",
+            "arm:x singles",
+        ),
+        ("age ~ I(1 / (id - 30.000001) ** 2)", None, "", "singles out"),
+        ("age ~ income + x", lambda t, n: t["income"] + 1e7 * (n == 0), "", "singles out"),
+        ("age ~ C(x) * (income + dose + days)", lambda t, n: n // 3 % 12, "", "too many terms"),
+    ],
+)
+def test_a_site_refuses_what_would_show_a_few_persons(study, formula, column, person, subject) -> None:
+    result = study(
+        changed(**{"x": column} if column else {}), formula=formula, family="gaussian", person=person
+    )
+    assert result["error"].startswith("bern")
+    assert subject in result["error"]
+    assert not np.any(result["sent"]["moments"])
+    assert int.from_bytes(b"secr") not in np.ravel(result["sent"].get("levels", []))
+
+
+@pytest.mark.parametrize(
+    ("rare", "usual", "row"), [("a", "b", "x: a"), (1, 0, "x: 1"), (2, 1, "x: mean (SD)")]
+)
+def test_small_counts_leave_only_under_masks_that_the_owner_demands(study, rare, usual, row) -> None:
+    sites = changed(x=lambda t, n: np.where((n < 12) | (t["arm"] == "Drug") & (n % 2 == 0), rare, usual))
+    config = {"formula": "age ~ x", "family": "gaussian", "group": "arm"}
+
+    plain, masked = study(sites, **config), study(sites, {"hanse.masked": True}, **config)
+
+    assert rows_of(plain["table-1.csv"])[row][1:] == ["hidden", "hidden"]
+    counts = np.concatenate([np.array(plain["sent"][f"counts-{place}"])[:, :-1].ravel() for place in (0, 1)])
+    assert counts[counts > 0].min() >= 5
+    is_placebo = patients()["arm"] == "placebo"
+    small = is_placebo[:12].sum()
+    cell = f"{1 + small / is_placebo.sum():.3f} (" if "mean" in row else f"{small} ("
+    assert rows_of(masked["table-1.csv"])[row][2].startswith(cell)
+
+
+def test_a_misspelt_column_is_refused_with_the_nearest_name(tmp_path: Path) -> None:
+    (tmp_path / "t.csv").write_text(tables(patients())["bern"].replace("income", "Net income", 1))
+    options = {"partition": tmp_path / "t.csv", "family": "gaussian"}
+    with pytest.raises(hanse.Error, match="no column aeg; did you mean age"):
+        hanse.new(tmp_path / "trial", formula="days ~ log(`net income`) + aeg", **options)
+    assert hanse.new(
+        tmp_path / "trial", formula="days ~ np.log(Age + 1e3) + C(arm, ref='Drug') - 1", **options
+    )
+
+
+def command(place: Path, *words: str) -> subprocess.CompletedProcess:
+    return studies.run(place, "hanse.cli.main", *words)
+
+
+@pytest.fixture
+def trial(tmp_path: Path) -> Path:
+    header, *_ = (texts := tables(patients()))["bern"].splitlines()
+    lines = [f"{site},{line}" for site, text in texts.items() for line in text.splitlines()[1:]]
+    (tmp_path / "t.csv").write_text("\n".join([f"hospital,{header}", *lines]))
+    options = {"by": "hospital", "formula": "died ~ age + arm + income", "family": "binomial", "group": "arm"}
+    return hanse.new(tmp_path / "trial", partition=tmp_path / "t.csv", **options)
+
+
+@pytest.mark.promise("A study gives the same table with masks and the release that its template prints")
+def test_masks_a_release_and_a_restart_change_no_estimate(study, trial: Path, tmp_path: Path) -> None:
+    for site in trial.glob("edges/*/site.yaml"):
+        text = re.sub("# (release|privacy):", r"\1:", site.read_text())
+        site.write_text(text.replace("release: {", "release: {replyIntervalSeconds: 0, "))
+    masks = "spec.privacy.secureAggregation=Required"
+
+    ended = command(
+        tmp_path, "simulate", "trial", "--pool", "--keep", "run", "--set", masks, "--drill", "aggregator@4"
+    )
+
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    plain = study(changed(), formula="died ~ age + arm + income", family="binomial")
+    files = {path.name: path.read_text() for path in (tmp_path / "run/files").iterdir()}
+    assert numbers(files, 0) == pytest.approx(numbers(plain, 0), rel=1e-10)
+    assert files["sites.csv"] == plain["sites.csv"]
+    assert "site-estimates.csv" not in files
+    assert "hidden" not in files["table-1.csv"]
+    assert command(tmp_path, "report", "run").returncode == 0
+    page = (tmp_path / "run/report.html").read_text()
+    digest = json.loads((tmp_path / "run/card.json").read_text())["app_digest"]
+    for text in (
+        "This is the logistic regression",
+        "Odds ratios",
+        "Table 1",
+        "image/svg+xml",
+        f"digest is {digest}",
+    ):
+        assert text in page
+
+
+def test_a_private_data_set_is_refused(trial: Path, tmp_path: Path) -> None:
+    (trial / "edges/privacy.yaml").write_text("{unit: Record, parts: 2, replyTime: WhenReady}")
+    ended = command(tmp_path, "simulate", "trial", "--private", "-o", "json")
+    assert "it cannot use a private data set" in json.loads(ended.stdout)["message"], ended.stdout
+
+
+def test_public_tables_get_the_answer_of_statsmodels() -> None:
+    words = ["--template", "study", "--seed", "0", "--table", "survival/gbsg", "--table", "MASS/epil"]
+    ended = studies.run(studies.ROOT, "tools.real_tables", *words)
+    assert "seed 0: 2 agrees" in ended.stdout, ended.stdout + ended.stderr
