@@ -221,7 +221,7 @@ def test_a_site_refuses_what_would_show_a_few_persons(study, formula, column, pe
     )
     assert result["error"].startswith("bern")
     assert subject in result["error"]
-    assert not np.any(result["sent"]["moments"])
+    assert not np.any(result["sent"].get("moments", 0))
     assert int.from_bytes(b"secr") not in np.ravel(result["sent"].get("levels", []))
 
 

@@ -77,7 +77,7 @@ def study_of(table: pd.DataFrame) -> Study | None:
         is_usable = name not in ("class", "lambda", "site", "in", "return") and table[
             name
         ].count() > 0.8 * len(table)
-        terms += [name] * (is_usable and (is_common or (is_number and len(counts) > 10)))
+        terms += [name] * bool(is_usable and (is_common or (is_number and len(counts) > 10)))
     return Study(f"{outcome} ~ {' + '.join(terms[:5])}", family) if terms else None
 
 
