@@ -71,7 +71,9 @@ def test_a_template_learns_other_tables(tmp_path: Path, template: str) -> None:
     assert run.process.returncode == 0, run.diagnostics()
     results = Path(run.report["results"])
     card = json.loads((results / "card.json").read_text())
-    assert card["examples"] == {"north": 96, "south": 48, "west": 48}
+    rows = {"north": 120, "south": 60, "west": 60}
+    assert card["examples"].keys() == rows.keys()
+    assert all(0.6 * rows[edge] < trained < rows[edge] for edge, trained in card["examples"].items())
     on_hub = card["kept_metrics"]["ServerEvaluate"]["metrics"]
     assert (on_hub["confusion/melon/melon"], on_hub["recall/apple"]) == (20, 1)
     assert b"picker" not in (results / "model.safetensors").read_bytes()

@@ -11,7 +11,7 @@ import dataclasses
 import functools
 import pathlib
 from collections.abc import AsyncIterator, Callable, Collection, Coroutine
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import Any, Final, Protocol
 
 from coordinator.aggregator import config, final_report
 from coordinator.hub import config as hub_config
@@ -25,9 +25,6 @@ from federation.runtime import port as runtimes
 from federation.system import failpoints
 from federation.telemetry import logs
 from federation.trust import identity as identities
-
-if TYPE_CHECKING:  # importing aiohttp takes a fifth of a second
-    from coordinator.hub.trainings import index_fetches
 
 _log = logs.get_logger(__name__)
 
@@ -89,6 +86,12 @@ class Launcher(Protocol):
         ...
 
 
+class Fetches(Protocol):
+    """Follows the workloads that fetch packages from an index."""
+
+    def observe(self, event: runtimes.WorkloadEvent) -> None: ...
+
+
 class Workloads:
     """The aggregators of one hub."""
 
@@ -103,7 +106,7 @@ class Workloads:
         on_change: Callable[[str], None],
         trackers: exports.Exports | None = None,
         renew: Callable[[snapshot.Training], Coroutine[Any, Any, None]] | None = None,
-        fetches: index_fetches.IndexFetches | None = None,
+        fetches: Fetches | None = None,
     ) -> None:
         """Nothing happens before `watch`.
 
