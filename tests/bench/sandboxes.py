@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import os
 import statistics
@@ -12,6 +13,7 @@ from pathlib import Path
 
 from federation.runtime import port, processes
 from federation.runtime.sandboxes import runtime as sandboxes
+from federation.telemetry import logs
 from tests.bench import figures, hanse, parts
 from tests.bench.figures import MB
 from tests.fakes import waiting
@@ -42,14 +44,23 @@ def _resident_bytes(pid: str) -> int:
 def _train(place: Path, rounds: int, *, has_sandbox: bool) -> tuple[list[float], list[int]]:
     """Return the seconds of each round but the first, and the bytes of the idle agent and its gate."""
     timings = place / "timings.jsonl"
-    files = federations.SimulationFiles(federations.honest(1)).write(place / "scenario")
+    files = federations.SimulationFiles(federations.honest(2)).write(place / "scenario")
     config = hanse.no_op_config(timings, model_bytes=10 * MB, rounds=rounds)
-    spec = {"app": {"source": {"path": str(hanse.APP)}, "runConfig": config}, "clusters": {"minimum": 1}}
+    spec = {"app": {"source": {"path": str(hanse.APP)}, "runConfig": config}}
     federations.write_yaml(files / "training.yaml", federations.training_manifest(spec))
-    resources, memory = files / "edges" / "edge-1", []
-    with machines.federation(place, files) as (hub, site):
-        if has_sandbox:
-            site.join(hub.invitation())
+    memory: list[int] = []
+    with contextlib.ExitStack() as running:
+        hub = machines.Hub(place / "hub", files, list(federations.honest(2)))
+        running.callback(hub.close)
+        for edge, token in hub.tokens.items():
+            resources = files / "edges" / edge
+            if not has_sandbox:
+                agent = hub.do(hubs.start_agent(place, resources, hub.endpoints, token, place))
+                running.callback(hub.do, agent.stop(10))
+                continue
+            site = machines.Site(place / edge)
+            running.callback(site.end)
+            site.join(hub.invitation(edge))
             waiting.until(site.at.socket.exists)
             assert site.agent is not None
             pid = site.agent.pid
@@ -57,24 +68,21 @@ def _train(place: Path, rounds: int, *, has_sandbox: bool) -> tuple[list[float],
             memory = [_resident_bytes(process) for process in (str(pid), *gates)]
             for manifest in resources.glob("*.yaml"):
                 manifest.replace(site.at.resources / manifest.name)
-        else:
-            plain = hub.do(hubs.start_agent(place, resources, hub.endpoints, hub.tokens["edge-1"], place))
         while hub.status().get("phase") not in ("Completed", "Failed"):
             time.sleep(1)
-        if not has_sandbox:
-            hub.do(plain.stop(10))
     return [json.loads(line)["seconds"] for line in timings.read_text().splitlines()[1:]], memory
 
 
 def _measure(run: parts.Run) -> None:
+    logs.configure("bench", "ERROR")  # the hub is in this process
     starts: list[float] = []
     rounds: list[list[float]] = [[], []]
     memory: list[int] = []
     with run.step("starts") as directory:
         starts = asyncio.run(_start_seconds(directory, 3 if run.quick else 40))
-    for has_sandbox in (False, True) if run.quick else (False, True, True, False) * 2:
+    for has_sandbox in (False, True) if run.quick else (False, True, True, False):
         with run.step("rounds in a sandbox" if has_sandbox else "rounds in a process") as directory:
-            seconds, sizes = _train(directory, 4 if run.quick else 60, has_sandbox=has_sandbox)
+            seconds, sizes = _train(directory, 4 if run.quick else 100, has_sandbox=has_sandbox)
             rounds[has_sandbox].extend(seconds)
             memory = sizes or memory
     medians = list(map(statistics.median, rounds)) if all(rounds) else []
@@ -87,7 +95,7 @@ def _measure(run: parts.Run) -> None:
     )
     rows = (
         ("an empty Python starts and ends", starts),
-        ("a round of 10 MB in which nothing is trained", medians),
+        ("a round of two edges that only return 10 MB", medians),
     )
     run.table(
         ("median", "process", "sandbox"),
