@@ -29,7 +29,7 @@ class Preparations:
     def explained(self, uid: str, aggregator: snapshot.Aggregator) -> snapshot.Aggregator:
         if not self._progress.get(uid) or aggregator.address or aggregator.recovering or aggregator.waiting:
             return aggregator
-        message = sentences.sentence(f"the hub is {self._progress[uid]}")
+        message = sentences.sentence(f"The hub is {self._progress[uid]}")
         return dataclasses.replace(
             aggregator, recovering=snapshot.Problem(reasons.TrainingReason.STARTING, message)
         )
