@@ -94,7 +94,8 @@ real-tables:  ## compare the templates with scikit-learn and statsmodels on publ
 
 flower-examples:  ## lock and simulate Flower's own examples (FLOWER=CLONE ARGS='--made-up quickstart-jax')
 	@$(ENVIRONMENT) .venv base dev
-	$(BIN)/python -m tests.flower_examples $(FLOWER) $(ARGS)
+	$(BIN)/uv pip install --quiet --python $(BIN)/python --target build/pyarrow pyarrow
+	PYTHONPATH=$(CURDIR)/build/pyarrow $(BIN)/python -m tests.flower_examples $(FLOWER) $(ARGS)
 
 promises:  ## list what Hanse promises its users, the tests that show it, and the lane that runs each
 	@$(ENVIRONMENT) .venv base dev
