@@ -27,6 +27,7 @@ from federation.tables import settings as table_settings
 DAY_ZERO: Final = dt.datetime.fromisoformat("1970-01-01")
 
 _POSITIVE: Final = {
+    "case",
     "yes",
     "y",
     "true",

@@ -35,7 +35,7 @@ _RUN_CONFIG = """
       group: {group}  # a column by which Table 1 and the survival curves are divided
       person: {person}  # a column such as a patient's number, if a person has several rows
       # event: "dead"  # the value that counts as the event (default: one such as yes, or the later one)
-      # times: "30, 90, 365"  # the grid of the survival curves (default: about 30 equal steps)
+      # times: "7, 14, 21, 28"  # the grid of the survival curves (default: about 30 equal steps)
       # gaps: "-999; glucose: 0"  # values that mean "not measured", in all columns or in one
       # values: "stage: 4=3; sex: w=f"  # merges levels, or spellings"""
 _NO_NAMES = re.compile(r""""[^"]*"|'[^']*'|[\w.]+\s*(?=\(|=)|(?<![\w.])[\d.]+(?:e\d+)?(?![\w.])""")

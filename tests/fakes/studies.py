@@ -70,7 +70,9 @@ def _run(tables: dict[str, str], node_config: dict, config: dict) -> dict:
         return reply
 
     for node, (name, text) in enumerate(tables.items(), start=2):
-        (table := Path(f"{name}.txt").resolve()).write_text(text)
+        (table := Path(name).resolve()).mkdir()
+        for file, content in (text if isinstance(text, dict) else {"data.csv": text}).items():
+            (table / file).write_text(content)
         context = host.make_context(grid.RUN_ID, node, {"data": str(table), **node_config}, run_config)
         nodes[node] = edges.plain(worker.Worker(recorded, context))
     sites = grid.DirectGrid(nodes, dict(zip(nodes, tables, strict=True)))
@@ -79,7 +81,11 @@ def _run(tables: dict[str, str], node_config: dict, config: dict) -> dict:
         outcome = {}
     except NoResult as refusal:
         outcome = {"error": str(refusal)}
-    return outcome | {"sent": sent} | {path.name: path.read_text() for path in Path().iterdir()}
+    return (
+        outcome
+        | {"sent": sent}
+        | {path.name: path.read_text() for path in Path().iterdir() if path.is_file()}
+    )
 
 
 def main() -> None:

@@ -167,6 +167,7 @@ def changed(**columns: Callable[[dict, np.ndarray], np.ndarray]) -> dict[str, st
         ("died ~ x", lambda t, n: np.where(n == 4, "<2", n), "chur refused: x has cells that are no number"),
         ("died ~ weight", None, "a site lacks the column of weight"),
         ("Surv(days, died) ~ age + site", None, "site[T.chur] does not vary within a site"),
+        ("died ~ C(arm, Sum)", None, "may name only a reference"),
         ("died ~ age +", None, "the formula cannot be used"),
     ],
 )
@@ -211,6 +212,9 @@ def test_a_formula_has_only_columns_and_a_few_functions(study, term: str) -> Non
             "arm:x singles",
         ),
         ("age ~ I(1 / (id - 30.000001) ** 2)", None, "", "singles out"),
+        ("I(1 / (id - 30.000001) ** 2) ~ age", None, "", "singles out"),
+        ("x ~ age", lambda t, n: 1.0 * (n < 3), "", "x singles out"),
+        ("age ~ arm + offset(x)", lambda t, n: 1.0 * (n < 3), "", "offset(x) singles out"),
         ("age ~ income + x", lambda t, n: t["income"] + 1e7 * (n == 0), "", "singles out"),
         ("age ~ C(x) * (income + dose + days)", lambda t, n: n // 3 % 12, "", "too many terms"),
     ],
@@ -241,6 +245,28 @@ def test_small_counts_leave_only_under_masks_that_the_owner_demands(study, rare,
     small = is_placebo[:12].sum()
     cell = f"{1 + small / is_placebo.sum():.3f} (" if "mean" in row else f"{small} ("
     assert rows_of(masked["table-1.csv"])[row][2].startswith(cell)
+
+
+def test_an_id_names_no_groups_even_under_masks(study) -> None:
+    result = study(changed(), {"hanse.masked": True}, formula="age ~ arm", family="gaussian", group="id")
+    assert "the group has too many values" in result["error"]
+    assert "counts-0" not in result["sent"]
+
+
+@pytest.mark.parametrize("term", ["C(x, ref=-1)", "C(x, Treatment(-1))", "C(x, Treatment(reference=-1))"])
+def test_a_reference_keeps_its_sign(study, term: str) -> None:
+    result = study(changed(x=lambda t, n: n // 3 % 4 - 2), formula=f"age ~ {term}", family="gaussian")
+    assert list(rows_of(result["coefficients.csv"]))[2:] == ["C(x)[T.-2]", "C(x)[T.0]", "C(x)[T.1]"]
+
+
+def test_files_and_sites_that_add_nothing_are_named(study) -> None:
+    sites = changed(age=lambda t, n: np.where(n % 3 == 2, "", t["age"]))
+    without_last = "\n".join(line.rpartition(",")[0] for line in sites["bern"].splitlines())
+    sites["bern"] = {"a.csv": sites["bern"], "b.csv": without_last, "c.csv": "ward,beds\nnorth,20\nsouth,30"}
+    use = json.loads(study(sites, formula="days ~ age", family="gaussian")["data-use.json"])
+    assert "of 360 rows at 2 sites" in use["summary"]
+    assert "At 1 of the sites, files without the outcome are left out" in " ".join(use["warnings"])
+    assert "At 1 of the sites, each row has a gap" in " ".join(use["warnings"])
 
 
 def test_a_misspelt_column_is_refused_with_the_nearest_name(tmp_path: Path) -> None:

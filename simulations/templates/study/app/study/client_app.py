@@ -8,8 +8,7 @@ from flwr.app import ConfigRecord, Context, Message, RecordDict
 from flwr.clientapp import ClientApp
 
 from federation.apps.errors import NoResult
-from federation.tables import cells, exact_sums, summaries
-from federation.tables.settings import Settings
+from federation.tables import cells, exact_sums, settings, summaries
 
 from . import descriptions, families, fitting, formulas
 from .site import REASONS, SITE, Refusal, Site
@@ -60,25 +59,27 @@ def estimate(message: Message, context: Context) -> Message:
 
 
 def _kinds(site, question):
-    """Which factors have categories, and whether the column of the groups is there."""
+    """Which factors have categories, whether the groups' column is there, and what the model leaves out."""
+    others = {file: why for file, why in site.table.unused.items() if why.startswith("no column")}
+    for file, why in others.items():
+        print(f"left out {file.name}: {why}", flush=True)
     return {
         "texts": [site.has_texts(factor) for factor in site.formula.factors],
-        "group": [question["group"] in site.table.columns],
+        "group": [site.group in site.table.columns],
+        "left-out": [bool(others), not site.included.any()],
     }
 
 
 def _levels(site, question):
     """The names of the levels that enough persons have, and that the hub does not know yet."""
-    subjects = {factor.label: (factor.column, factor.label, site.included) for factor in site.formula.factors}
-    subjects[""] = question["group"], site.formula.outcome.label, np.ones(len(site.table), bool)
-    texts = []
+    columns, texts = {factor.label: factor.column for factor in site.formula.factors}, []
     for label, known in question["known"].items():
-        names = [
-            name
-            for name in site.common_levels(*subjects[label], needs_all=bool(label))
-            if cells.category(name) not in known
-        ]
-        texts.append(exact_sums.text_cells(names, question["seed"]))
+        levels = site.common_levels(columns[label], label) if label else site.common_groups()
+        texts.append(
+            exact_sums.text_cells(
+                [own for own in levels if cells.category(own) not in known], question["seed"]
+            )
+        )
     return {"levels": texts}
 
 
@@ -98,7 +99,7 @@ def _fit(site, question):
 def _describe(site, question):
     """The counts and moments of Table 1, and the events and censored patients in each interval of time."""
     rows, count = _design(site, question), len(question["groups"])
-    groups, sums = descriptions.groups_of(site, question["group"], question["groups"]), {}
+    groups, sums = descriptions.groups_of(site, question["groups"]), {}
     for place, column in enumerate(site.formula.columns):
         levels, scale = question["columns"][place]
         sums[f"counts-{place}"], sums[f"moments-{place}"] = descriptions.table_one(
@@ -131,4 +132,4 @@ def _site(context, question):
 def _read(node_items, run_items, name):
     config = dict(run_items)
     formula = formulas.parse(config["formula"], config["family"])
-    return Site(dict(node_items), formula, Settings.of(config), name)
+    return Site(dict(node_items), formula, settings.Settings.of(config), settings.name(config["group"]), name)

@@ -11,9 +11,11 @@ def bounds(mean, spread):
     return mean + spread * np.sinh(np.linspace(-4, 4, BINS + 1)) / 4
 
 
-def groups_of(site, group, levels):
-    """Return each row's group. The last is for a gap and for any other value."""
-    places = site.table[group].indices_in(levels) if group else np.full(len(site.table), -1)
+def groups_of(site, levels):
+    """Return each row's group. The last is for a gap and for any other value. Raises: Refusal."""
+    if site.group:
+        site.common_groups()  # the hub may have skipped that step
+    places = site.table[site.group].indices_in(levels) if site.group else np.full(len(site.table), -1)
     return np.where(places < 0, len(levels), places)
 
 

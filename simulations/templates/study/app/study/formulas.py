@@ -196,6 +196,17 @@ def _factors(text):
         case ast.Call(func=ast.Name("offset"), args=[only], keywords=[]):
             return [factor(only, label(node))]
         case ast.Call(func=ast.Name("C" | "factor"), args=[column, *_]) if is_name(column):
-            named = [str(own.value) for own in ast.walk(node) if isinstance(own, ast.Constant)]
-            return [Factor(f"C({label(column)})", steps(column), True, "".join(named[:1]))]
+            return [Factor(f"C({label(column)})", steps(column), True, _reference(node))]
     return [factor(node)]
+
+
+def _reference(call):
+    """Return the level that `C(x, ref=2)` or `C(x, Treatment(2))` names. Raises: ValueError."""
+    match [*call.args[1:], *(keyword.value for keyword in call.keywords)]:
+        case [] | [ast.Name("Treatment")]:
+            return ""
+        case [ast.Call(func=name) as coding] if ast.unparse(name) in ("Treatment", "contr.treatment"):
+            return _reference(ast.Call(name, [name, *coding.args], coding.keywords))
+        case [ast.Constant() | ast.UnaryOp(op=ast.USub(), operand=ast.Constant()) as level]:
+            return str(ast.literal_eval(level))
+    raise ValueError(f"{ast.unparse(call)} may name only a reference, as C(stage, ref=2) does")

@@ -114,9 +114,8 @@ def write(study, fit, description, own_estimates, uncompared):
 def _summary(study):
     (rows, persons), outcome = study.moments["sizes"], study.formula.outcome.label
     text = f"This is the {MODELS[study.formula.family]} regression {study.config['formula']} of {rows:,} rows"
-    text += (
-        f" from {persons:,} persons" * bool(study.config["person"]) + f" at {len(study.sites.names)} sites."
-    )
+    text += f" from {persons:,} persons" * bool(study.config["person"])
+    text += f" at {len(study.sites.names) - study.empty_sites} sites."
     if outcome in study.levels:
         events = study.moments["moments"][-2, 0]
         text += f" The event is {outcome} = {study.levels[outcome][1]}, which {events:,.0f} rows have."
@@ -203,7 +202,10 @@ def _survival(show, groups, times, counts, time_label):
     )
     listed = ", ".join(f"{time:g}" for time in (times if len(times) < 9 else times[:3]))
     listed += f" … {times[-1]:g}" * (len(times) > 8)
-    note = f"Times are rounded up to the grid {listed}. The bands are 95 % intervals."
+    note = (
+        f"Times are rounded up to the grid {listed}, also those of censored patients. So a coarse grid makes "
+        "the curves too high. The bands are 95 % intervals."
+    )
     if len(groups) > 1:
         total, failures = at_risk.sum(axis=0), events.sum(axis=0)
         shares, weights = (
@@ -215,7 +217,7 @@ def _survival(show, groups, times, counts, time_label):
             np.diag(shares @ weights) - (shares * weights) @ shares.T,
         )
         statistic = excess @ np.linalg.pinv(variance, rcond=1e-10) @ excess
-        p = stats.chi2.sf(statistic, len(groups) - 1)
+        p = stats.chi2.sf(statistic, max(np.linalg.matrix_rank(variance, 1e-10 * variance.max()), 1))
         note += f" Log-rank test on these times: chi-squared {statistic:.2f}, p {_p(p)}."
     picture = figures.survival(groups, times, (curves, lower, upper), at_risk, time_label)
     show("survival.svg", "Kaplan-Meier curves", picture, f"{note} survival.csv has the numbers.")

@@ -55,7 +55,7 @@ class Study:
         )
 
     def _question(self, own):
-        return {"sites": self.sites.names, "group": self.group, "levels": self.levels, **own}
+        return {"sites": self.sites.names, "levels": self.levels, **own}
 
     def compare_sites(self):
         answers = self.ask_each("query")
@@ -74,7 +74,17 @@ class Study:
 
     def agree_on_levels(self):
         factors = self.formula.factors
-        kinds = self.ask("kinds", {}, {"texts": (len(factors),), "group": (1,)}, {})
+        kinds = self.ask("kinds", {}, {"texts": (len(factors),), "group": (1,), "left-out": (2,)}, {})
+        with_other_files, self.empty_sites = kinds["left-out"].tolist()
+        if with_other_files:
+            self.warnings.append(
+                f"At {with_other_files} of the sites, files without the outcome are left out. The sites' "
+                "logs name them."
+            )
+        if self.empty_sites:
+            self.warnings.append(
+                f"At {self.empty_sites} of the sites, each row has a gap, so they add nothing to the model."
+            )
         if self.group and kinds["group"][0] < len(self.sites.names):
             raise NoResult(f"a site lacks the column {self.group}; correct group in training.yaml")
         known = {factor.label: {} for factor, count in zip(factors, kinds["texts"], strict=True) if count}
@@ -166,7 +176,9 @@ class Study:
         if self.config["times"]:
             times = [notation.number(text.strip()) for text in str(self.config["times"]).split(",")]
             if None in times or len(times) > descriptions.MAXIMUM_TIMES:
-                raise NoResult(f'times needs up to {descriptions.MAXIMUM_TIMES} numbers; write "30, 90, 365"')
+                raise NoResult(
+                    f'times needs up to {descriptions.MAXIMUM_TIMES} numbers; write "7, 14, 21, 28"'
+                )
             return sorted(set(times))
         means, spreads = fitting.mean_and_spread(self.moments["moments"], self.rows)
         width = (means[-1] + 3 * spreads[-1]) / 40

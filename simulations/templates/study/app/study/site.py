@@ -1,5 +1,6 @@
 """One site's rows, and the limits below which it refuses. They come from the owner's nodeConfig alone."""
 
+import dataclasses
 import functools
 import math
 
@@ -18,6 +19,7 @@ REASONS = {
     "negative": "{} is a count or a time, and has negative values; correct them, or name them in gaps",
     "levels": f"{{}} has more than {MAXIMUM_LEVELS} levels, or a very long one; merge them with values",
     "few": "{} singles out too few persons; merge levels with values in training.yaml, or leave it out",
+    "group": "the group has too many values, or a very long one; name another in training.yaml",
     "terms": "the model of {} has too many terms for a site's persons; leave terms out, or that site",
 }
 
@@ -27,13 +29,17 @@ class Refusal(Exception):
 
 
 class Site:
-    """table: all rows. included: those without a gap in a column of the formula."""
+    """table: all rows. included: those without a gap in a column of the formula.
 
-    def __init__(self, node_config, formula, settings, name):
+    formula, settings and group come from the run config, which the owner approves, and never from a message.
+    """
+
+    def __init__(self, node_config, formula, settings, group, name):
         self.formula, self.least = formula, int(node_config.get("minimum-persons", 5))
         self.persons_per_term = float(node_config.get("persons-per-term", 3))
         self.is_masked = bool(node_config.get("hanse.masked"))  # the agent says so if the owner demands masks
-        self.table = reading.read(node_config["data"], settings, keeps_all_rows=True)
+        self.table = _table(node_config["data"], settings, formula.outcome.columns[0])
+        self.group = group
         rows = len(self.table)
         self.table.columns.setdefault(SITE, cells.Column.of([name])[np.zeros(rows, int)])
         for column in self.table.columns.keys() & {*formula.columns}:
@@ -70,24 +76,29 @@ class Site:
             raise Refusal("words", factor.label)
         return True
 
-    def common_levels(self, name, label, rows, *, needs_all):
-        """Return the values of a column that enough persons have, in their own spelling. Raises: Refusal."""
+    def common_levels(self, name, label):
+        """Return the values of a factor, each of which enough persons must have. Raises: Refusal."""
+        counts = self._persons_by_value(name, self.included)
+        if self.is_small(np.array([*counts.values()])):
+            raise Refusal("few", label)
+        if _are_too_many(counts):
+            raise Refusal("levels", label)
+        return list(counts)
+
+    def common_groups(self):
+        """Return the groups that enough persons have. An id names no groups. Raises: Refusal."""
+        counts = self._persons_by_value(self.group, np.ones(len(self.table), bool))
+        if _are_too_many(counts) or (self.least > 1 and 2 * len(counts) > sum(counts.values())):
+            raise Refusal("group", self.formula.outcome.label)
+        return [text for text, count in counts.items() if count >= self.least]
+
+    def _persons_by_value(self, name, rows):
+        """The values keep their own spelling."""
         column = self.table[name][rows]
         texts, places = column.categories()
         spellings = {cells.category(text): text for text, _ in reversed(column.text_counts.most_common())}
-        counts = self.count_persons(places, rows, len(texts))
-        if needs_all and self.is_small(counts[1:]):
-            raise Refusal("few", label)
-        levels = [
-            spellings.get(text, text)
-            for text, count in zip(texts, counts, strict=True)
-            if text and count >= self.least
-        ]
-        if len(levels) > MAXIMUM_LEVELS or any(
-            len(text.encode()) > exact_sums.MAXIMUM_TEXT_BYTES for text in levels
-        ):
-            raise Refusal("levels", label)
-        return levels
+        counts = zip(texts, self.count_persons(places, rows, len(texts)), strict=True)
+        return {spellings.get(text, text): count for text, count in counts if text and count}
 
     @functools.lru_cache(maxsize=1)  # noqa: B019 - there is one site
     def design(self, levels):
@@ -110,6 +121,8 @@ class Site:
         persons = np.unique(self.persons[self.included], return_inverse=True)[1]
         if len(persons):
             self._check(matrix, terms, persons)
+            for factor in filter(None, (formula.outcome, formula.time, *formula.offsets)):
+                self._check_variation(values[factor.label], factor.label, persons)
         offset = sum((values[factor.label] for factor in formula.offsets), np.zeros(len(persons)))
         time = values[formula.time.label] if formula.time else None
         outcome = values[formula.outcome.label].astype(float)
@@ -132,17 +145,35 @@ class Site:
         count, varying = persons.max() + 1, np.flatnonzero(np.ptp(matrix, axis=0))
         if count < self.least or (len(varying) + 1) * self.persons_per_term > count:
             raise Refusal("terms", self.formula.outcome.label)
-        for place in varying if self.least > 1 else ():
-            # Nearly all of a column's variation may belong to a few persons, as with a rare 1 among zeros.
-            shares = np.bincount(persons, np.square(matrix[:, place] - np.median(matrix[:, place])))
-            if np.partition(shares, 1 - self.least)[1 - self.least :].sum() > (1 - 1e-4) * shares.sum():
-                raise Refusal("few", terms[place])
+        for place in varying:
+            self._check_variation(matrix[:, place], terms[place], persons)
         # Several terms together can set one row apart. Its leverage is then 1.
         centred = (matrix[:, varying] - matrix[:, varying].mean(axis=0)) / matrix[:, varying].std(axis=0)
         influence = centred @ np.linalg.pinv(centred.T @ centred, rcond=1e-12, hermitian=True)
         leverages = np.einsum("ij,ij->i", influence, centred) + 1 / len(persons)
         if self.least > 1 and leverages.max() > 1 - 1e-6:
             raise Refusal("few", terms[varying[np.abs(influence[leverages.argmax()]).argmax()]])
+
+    def _check_variation(self, values, label, persons):
+        """Nearly all of a column's variation may belong to a few persons, as with a rare 1 among zeros."""
+        if self.least > 1:
+            shares = np.bincount(persons, np.square(values - np.median(values)))
+            if np.partition(shares, 1 - self.least)[1 - self.least :].sum() > (1 - 1e-4) * shares.sum():
+                raise Refusal("few", label)
+
+
+def _are_too_many(texts):
+    return len(texts) > MAXIMUM_LEVELS or any(
+        len(own.encode()) > exact_sums.MAXIMUM_TEXT_BYTES for own in texts
+    )
+
+
+def _table(path, settings, outcome):
+    """Read the files that have the outcome. If none has it, `has_texts` refuses."""
+    try:
+        return reading.read(path, dataclasses.replace(settings, label=outcome), keeps_all_rows=True)
+    except ValueError:
+        return reading.read(path, settings, keeps_all_rows=True)
 
 
 def _without_unit(column):
