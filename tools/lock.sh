@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Writes requirements/*.txt: exact versions with hashes, for Linux, macOS and Python 3.11 and newer, without any address
 # to download from. Each file is complete in itself; all of them agree with base.txt. Usage: lock.sh UV [OPTIONS FOR UV]
+# So they work with any package index. pyproject.toml has ranges, so that `pip install` works beside other packages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 uv=$1

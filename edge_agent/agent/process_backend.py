@@ -1,5 +1,7 @@
 """An edge without Kubernetes: clients are local processes, and the owner's resources are files on
 the same disk.
+
+Simulations use it most. It is in this package because the agent's setting `resource_directory` selects it.
 """
 
 from __future__ import annotations

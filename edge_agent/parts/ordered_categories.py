@@ -4,6 +4,8 @@ pandas takes the categories from a column's dictionary page, and their being ord
 the footer. arro3 writes only the values that occur, as they appear, and drops that flag. So `restore` appends
 its own pages, and lets the footer point to them. The numbers of fields are those of parquet.thrift in
 apache/parquet-format, and of Message.fbs and Schema.fbs in apache/arrow.
+
+pyarrow could write them, but is too large for the image.
 """
 
 from __future__ import annotations

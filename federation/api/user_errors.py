@@ -5,6 +5,9 @@ Error:
     └── Failed     the work began and did not complete
 
 The text of each error is one sentence with the cause and the next step.
+
+The root is in `federation`, because all programs read manifests, apps and models. Errors of the API server
+become an Error only at the top, because the code below acts on their kinds.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """Makes and checks signatures and reviews of apps, without a network. Pure.
 
-Each is a JSON document about an app's digest, so an edge checks it before it fetches the app.
+Each is a JSON document about an app's digest, so an edge checks it before it fetches the app. The documents
+are in the training's spec, because inside the app they would change that digest.
 
 - A Sigstore bundle with `messageSignature`, as from `cosign sign-blob --key`.
 - A Sigstore bundle with `dsseEnvelope` around an in-toto statement of REVIEW_TYPE, as from `cosign

@@ -1,7 +1,8 @@
 """Updates as integers modulo 2^32 or 2^64, in which masks cancel exactly and order does not matter.
 
 A member sends round(weight * (its array - the model's) / step). It may use its weight's part of the range, so
-the sum never wraps. The aggregator divides the sum by the sum of the weights.
+the sum never wraps. The aggregator divides the sum by the sum of the weights. The weights are the declared
+examples: they are known in advance, which lets a sum fit into 32 bits.
 
 An array that is summed has no weight and no model, and the step of its integers is 1.
 """

@@ -1,7 +1,8 @@
 """Recognises a training whose loss or error has grown without bounds. Pure.
 
 Such a training still completes, and its phase stays Completed. The aggregator adds the sentence of this
-module to its message, and terminal and page say *diverged* in place of the phase.
+module to its message, and terminal and page say *diverged* in place of the phase. Programs act on phases, and
+a growing loss is only a judgement about metrics.
 """
 
 from __future__ import annotations

@@ -98,7 +98,8 @@ def placeholders_to_mark(job: Object, pods: Sequence[Object]) -> list[str]:
     """Return the names of a reservation's pods that need `mark_ready`.
 
     These pods only hold quota, and no kubelet ever sees them. Kueue evicts a Job whose pods do not become
-    ready (`waitForPodsReady`, by default after 30 minutes since version 0.19).
+    ready (`waitForPodsReady`, by default after 30 minutes since version 0.19). Pods that ran would take the
+    nodes' resources a second time.
     """
     if not (is_submitted(job) and _is_reservation(job)):
         return []

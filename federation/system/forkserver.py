@@ -3,8 +3,9 @@
 Without it, each process of a simulated federation would need a second of CPU time to import the same
 packages, and each edge has two processes. A fork has them at once. It becomes the same process as `python -m
 MODULE`, with its arguments, environment, directory, standard streams and session. Only `sitecustomize` is not
-run again, and `ps` shows the server's command line. This works only on Linux. On other systems, and if the
-server has ended, processes are started as usual.
+run again, and `ps` shows the server's command line. This works only on Linux: on macOS, a fork crashes in
+system libraries that its parent has used. On other systems, and if the server has ended, processes are
+started as usual.
 
     with running(directory, ["json", "numpy"]) as server:
         process = await forks.start(interpreter.command("json.tool"), ..., server=server)

@@ -9,7 +9,8 @@ so small changes give long runs of zeros. With a width of 1, the part is zstd's 
 that grow, such as boosted trees.
 
 Each block stands alone, and offsets count decoded bytes. So a transfer can resume with or without
-differences, and nothing that is stored depends on them.
+differences, and nothing that is stored depends on them. The price: the hub encodes twice for clients 32 MiB
+apart.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Finds the package indexes that the user has configured, and the passwords for them."""
+"""Finds the package indexes that the user has configured, and the passwords for them.
+
+Hanse adds no index by itself, not even PyTorch's for CPUs: `hanse apply` prints the line that names it.
+"""
 
 from __future__ import annotations
 

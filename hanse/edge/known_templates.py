@@ -1,6 +1,7 @@
 """Recognises an app that was made from a template of this release, so that its owner need not read it.
 
-The templates are read from the directories that `hanse new` copies. Nothing here lists them.
+The templates are read from the directories that `hanse new` copies. A generated list of hashes could be
+stale, and could show no differences.
 """
 
 from __future__ import annotations

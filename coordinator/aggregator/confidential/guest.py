@@ -1,7 +1,9 @@
 """Answers the gates' challenges, and keeps each update among those of gates that its owner knows.
 
 The hub can certify any key as any cluster. So a cluster belongs to the first gate that introduces itself for
-it, and only that gate's TLS key opens its sessions.
+it, and only that gate's TLS key opens its sessions. Each gate brings its owner's known keys, because the hub
+can change roster and quorum. The guest's policy attests app and run config, because a ServerApp cannot change
+it.
 """
 
 from __future__ import annotations

@@ -17,6 +17,7 @@ client that is then running has as much time to connect as at the first start. I
 the next deadline of a batch that waits for such a node ends its grace period, so that a client that never
 starts delays only one round. A node whose agent is lost as well gets no time for a start: its cluster
 is probably down. A wait for quota never fails a training: deadlines that would do so begin again after it.
+A pause would delete the training's Jobs, and with them their places in the queues.
 
 Laws (property-tested):
 

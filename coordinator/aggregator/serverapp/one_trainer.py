@@ -1,7 +1,8 @@
 """The Grid of a training with spec.clusters.trainOnly: one cluster trains, and all clusters evaluate.
 
 The app sees all nodes, so one that waits for several starts as usual. Its queries reach all of them, so the
-model gets the same columns and classes as that of the whole federation, and the others can evaluate it.
+model gets the same columns and classes as that of the whole federation, and the others can evaluate it. Each
+cluster's own model has its own training, so it starts with fresh state.
 """
 
 from __future__ import annotations

@@ -5,6 +5,9 @@ key proves nothing after a leak. A cluster's *own keys* descend from the key wit
 each was requested over a connection that the one before had opened. There are two, because the answer to a
 renewal may be lost.
 
+Any valid certificate may still connect, because a restored hub's record is older than the edges' keys. A key
+that is not an own key loses only its right to a certificate after a leak.
+
 Releases up to 0.2.0 replace the whole record, so no field outlives the certificate that it describes.
 
 Law: only a token, or a caller with an own key, changes the own keys.

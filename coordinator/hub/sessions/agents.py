@@ -93,6 +93,7 @@ def _caller(context: Any) -> identities.ClusterIdentity:
 
 
 def _goodbye_of(deferred: admission.Deferred) -> pb.Goodbye:
+    """A deferral is a goodbye and not a denial, so that it raises no alert."""
     busy = denials.denial(denials.Reason.BUSY, detail=deferred)
     return pb.Goodbye(
         reason=busy.reason, message=busy.message, may_return=True, return_after_seconds=deferred.delay_seconds

@@ -4,6 +4,7 @@ A copied virtual machine or a restored backup has the same keys, so only a rando
 two agents apart. A restarted agent has a new name too, but its predecessor stops sending. So the *holder* of
 the session keeps it while it sends, and the caller waits. If both are still there after OVERLAP_SECONDS, the
 caller is a *duplicate*. It remembers that, so a restart of the hub or the holder does not let it in.
+The price: an agent whose predecessor vanished without closing its connection waits up to 15 s.
 
 All times are Unix seconds.
 """

@@ -1,7 +1,8 @@
 """Gives the pod of an aggregator or a model server the packages and files of its app. Pure.
 
 They are on the claim for models, because a second claim could be bound to another node or zone. A container
-that runs an app, or an image that a user has chosen, can only read them.
+that runs an app, or an image that a user has chosen, can only read them. Checking each file at each start
+would take seconds, and would miss a later change.
 """
 
 from __future__ import annotations

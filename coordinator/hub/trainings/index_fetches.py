@@ -2,7 +2,8 @@
 
 A Job in the training's namespace fetches them, with the hub's own image. So no byte passes through the
 coordinator, and no pod that runs an app can reach an index. The Job starts when the aggregator has found a
-wheel missing, or when a cluster has another processor than the hub.
+wheel missing, or when a cluster has another processor than the hub. An init container would not do, because a
+NetworkPolicy covers the whole pod.
 """
 
 from __future__ import annotations

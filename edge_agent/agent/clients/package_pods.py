@@ -1,8 +1,9 @@
 """Builds the pod that fetches an app's packages. Pure.
 
 The client's image is the training's choice, so it only lists its packages, in an init container without the
-claim and without credentials. The agent's image fetches and unpacks. The pod can connect only to the hub
-and to the owner's mirrors.
+claim and without credentials. The agent's image fetches and unpacks. The pod can connect only to the hub and
+to the owner's mirrors. It is a pod of its own because the agent's disk is small, and a client must not write
+where other apps read.
 """
 
 from __future__ import annotations

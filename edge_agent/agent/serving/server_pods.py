@@ -103,6 +103,7 @@ def callers_policy(name: str, deny: server_objects.Object) -> server_objects.Obj
 
     An egress policy blocks all other connections of the pods that it selects. So it selects only pods that
     `deny`, the namespace's DENY_POLICY, already restricts. Return None if that restricts no egress.
+    The edge's manifests lack this policy, so that the owner's pods have DNS only while a model is served.
     """
     if "Egress" not in deny["spec"]["policyTypes"]:
         return None

@@ -1,7 +1,8 @@
 """Chooses the notices of a reply, which tell the data scientist what a `release` does to the training. Pure.
 
 A notice follows from the rule, the hub's message and the values that the hub reads in the reply. So it
-carries nothing new. What the app sent before the filters must never reach this module.
+carries nothing new. What the app sent before the filters must never reach this module. A flag such as
+"clipped by more than half" would be one more bit that the app controls.
 """
 
 from __future__ import annotations

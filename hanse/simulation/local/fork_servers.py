@@ -5,7 +5,8 @@ own imports. The second loads numpy, which reads its number of threads at that m
 the edges.
 
 A server stays until this process ends, or until a simulation needs other variables. It never imports an app
-or activates an app's environment: only its forks do, and they end with their run.
+or activates an app's environment: only its forks do, and they end with their run. So a notebook's next run
+sees each change of the app. Runs share no hub, so each fails and resumes alone.
 
 The command imports this module first, so it imports little.
 """

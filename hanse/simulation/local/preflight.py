@@ -2,6 +2,9 @@
 
 A simulation that cannot work should report that in one sentence. Faults that only the running system can find
 (a ClientApp that raises, a policy that denies) are not checked here.
+
+Starting hub and edges meanwhile would save half a second, or some seconds with a pool and torch. But a broken
+app would then have two ways to fail, and leave a run behind.
 """
 
 from __future__ import annotations
