@@ -55,6 +55,8 @@ def agree(by_edge: Mapping[str, Summary], settings: Settings) -> Agreement:
     for name in sorted({name for summary in by_edge.values() for name in summary.columns}):
         parts = {edge: summary.columns.get(name, ColumnSummary()) for edge, summary in by_edge.items()}
         agreement.remarks[name] = _add_column(agreement, name, parts, settings)
+    ids = {name for summary in by_edge.values() for name in summary.repeated_ids}
+    agreement.warnings += map(about_repeated_id, sorted(ids))
     if not agreement.schema.inputs:
         reasons = "; ".join(
             f"{name}: {', '.join(texts)}" for name, texts in list(agreement.remarks.items())[:5]

@@ -19,6 +19,7 @@ FAR_FACTOR: Final = 8
 _LEAST_ROWS: Final = 20
 """Fewer rows say little about a spread."""
 _NAMED: Final = 3
+_MAP_THEM: Final = "If some mean the same, map them with values in training.yaml."
 _CURRENCIES: Final = {"€": "eur", "£": "gbp", "$": "usd"}
 
 
@@ -52,6 +53,9 @@ def about_classes(
         raise NoResult(
             f"{label} has {by_value(spelled)}; {example}, or list them in classes if they are all different"
         )
+    if not allowed and _have_other_pairs(own):
+        spelled = {edge: _listed(names) for edge, names in by_edge.items()}
+        return [f"{label} has {by_value(spelled)}. The model tells all these classes apart. {_MAP_THEM}"]
     lacking: dict[str, list[str]] = {}
     for edge, names in own.items():
         if absent := [name for name in classes if cells.category(name) not in names]:
@@ -64,10 +68,10 @@ def about_categories(name: str, parts: Mapping[str, ColumnSummary]) -> list[str]
     own = {
         edge: set(part.categories) for edge, part in parts.items() if part.categories and not part.has_rare
     }
-    if not _have_nothing_in_common(own):
+    if not (_have_nothing_in_common(own) or _have_other_pairs(own)):
         return []
     spelled = by_value({edge: _listed(texts) for edge, texts in own.items() if len(texts) > 1})
-    return [f"{name} has {spelled}. If these mean the same, map them with values in training.yaml."]
+    return [f"{name} has {spelled}. {_MAP_THEM}"]
 
 
 def about_units(parts: Mapping[Any, ColumnSummary]) -> str:
@@ -126,6 +130,11 @@ def _have_nothing_in_common(values: Mapping[str, set[str]]) -> bool:
         connected = connected.union(*joining)
         groups = [group for group in groups if group not in joining]
     return bool(groups)
+
+
+def _have_other_pairs(values: Mapping[str, set[str]]) -> bool:
+    """Whether each edge has two values, but not the same two, as with yes and no beside y and no."""
+    return {len(own) for own in values.values()} == {2} and len(set().union(*values.values())) > 2
 
 
 def _scale(moments: Moments) -> str:

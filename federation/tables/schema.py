@@ -38,6 +38,7 @@ _POSITIVE: Final = {
     "sick",
     "dead",
     "died",
+    "deceased",
     "death",
     "malignant",
 }
@@ -52,6 +53,8 @@ _NEGATIVE: Final = {
     "well",
     "normal",
     "alive",
+    "living",
+    "survived",
     "censored",
 }
 _Scale = tuple[float, Annotated[float, pydantic.Field(gt=0)]]

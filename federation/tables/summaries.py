@@ -77,7 +77,10 @@ class ColumnSummary:
 
 @dataclasses.dataclass
 class Summary:
-    """classes: the rows of each, or 0 for fewer than MINIMUM_ROWS. target: the label, if it has numbers."""
+    """classes: the rows of each, or 0 for fewer than MINIMUM_ROWS. target: the label, if it has numbers.
+
+    repeated_ids: ignored columns that may name a person. Only their names leave the edge.
+    """
 
     label: str
     classes: dict[str, int] | None
@@ -85,6 +88,7 @@ class Summary:
     names: list[str]
     columns: dict[str, ColumnSummary]
     files: list[dict[str, Any]]
+    repeated_ids: list[str] = dataclasses.field(default_factory=list)
 
 
 JSON: Final = pydantic.TypeAdapter(Summary)

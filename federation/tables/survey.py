@@ -42,8 +42,12 @@ def edge_names(grid: Grid) -> dict[int, str]:
 
 def answer(table: reading.Table, settings: Settings) -> RecordDict:
     """Return an edge's reply to `ask`. Raises: ValueError."""
-    summary = summaries.JSON.dump_json(summaries.summarize(table, settings)).decode()
-    return RecordDict({"summary": ConfigRecord({"json": summary})})
+    summary = summaries.summarize(table, settings)
+    for name in () if settings.person else sorted(table.columns.keys() & set(settings.ignore)):
+        parts = [summaries.of_column(table, name)]
+        if agreement.is_id(name, parts) and agreement.is_repeated(parts):
+            summary.repeated_ids.append(name)
+    return RecordDict({"summary": ConfigRecord({"json": summaries.JSON.dump_json(summary).decode()})})
 
 
 def ask(grid: Grid, settings: Settings, columns_file: Path) -> Survey:

@@ -51,8 +51,11 @@ def html(matrix: model_matrix.Matrix) -> str:
     body.extend(_unfinished(run))
     body.extend(report_comparison.cautions(matrix))
     metrics = _metric_names(run, matrix.metrics) if matrix.metrics else []
+    is_study = not matrix.metrics and data_use.of_card(run.card).exhibits
     sections = {
-        "Is federating worth it?": report_comparison.worth(matrix, metrics),
+        "The owners' rules" if is_study else "Is federating worth it?": report_comparison.worth(
+            matrix, metrics
+        ),
         "Without a cluster": report_comparison.left_out(matrix),
         "Result": _result(matrix),
         "How well it ranks and estimates": _scores(matrix),

@@ -32,6 +32,7 @@ def interval(estimate: intervals.Estimate, *, is_signed: bool = False) -> str:
 
 
 def signed(value: float) -> str:
+    value = round(value, 14) + 0.0  # what is left of equal sums is no difference, and has no sign
     return f"{'+' if value > 0 else ''}{sentences.number(value)}"
 
 

@@ -259,6 +259,16 @@ def test_a_reference_keeps_its_sign(study, term: str) -> None:
     assert list(rows_of(result["coefficients.csv"]))[2:] == ["C(x)[T.-2]", "C(x)[T.0]", "C(x)[T.1]"]
 
 
+@pytest.mark.parametrize(("dead", "other", "warnings"), [("DECEASED", "LIVING", 0), ("gone", "at home", 1)])
+def test_an_event_in_words_is_known_or_gets_a_warning(study, dead, other, warnings) -> None:
+    sites = changed(x=lambda t, n: np.where(t["died"] == 2, dead, other))
+    result = study(sites, formula="x ~ age + income", family="binomial")
+    use = json.loads(result["data-use.json"])
+    assert f"The event is x = {dead}" in use["summary"]
+    assert sum("only because it sorts" in text for text in use["warnings"]) == warnings
+    assert len(set(rows_of(result["effects.csv"])["income"][1].split(" to "))) == 2
+
+
 def test_files_and_sites_that_add_nothing_are_named(study) -> None:
     sites = changed(age=lambda t, n: np.where(n % 3 == 2, "", t["age"]))
     without_last = "\n".join(line.rpartition(",")[0] for line in sites["bern"].splitlines())
@@ -310,6 +320,7 @@ def test_masks_a_release_and_a_restart_change_no_estimate(study, trial: Path, tm
     assert files["sites.csv"] == plain["sites.csv"]
     assert "site-estimates.csv" not in files
     assert "hidden" not in files["table-1.csv"]
+    assert "no metric leaves" not in ended.stdout + ended.stderr
     assert command(tmp_path, "report", "run").returncode == 0
     page = (tmp_path / "run/report.html").read_text()
     digest = json.loads((tmp_path / "run/card.json").read_text())["app_digest"]

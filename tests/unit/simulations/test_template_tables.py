@@ -242,7 +242,9 @@ def write_edges(root: Path, usual: Mapping[str, Any], odd: Mapping[str, Any]) ->
         ({"glucose": glucose(1, 0.01)}, "at west, and 6.1"),
         ({"glucose": ["<2.0", *glucose(1)[1:]]}, "glucose has cells that are no number at west"),
         ({"cost": [f"{value}¥" for value in glucose(1)]}, "cost is in $ at north, south and in ¥ at west"),
-        ({"sex": "mw"}, None),
+        ({"sex": "mw"}, "sex has f, m at north, south and m, w at west"),
+        ({"sex": "fmd"}, None),
+        ({"y": ["sick", "well"]}, "y has ill, well at north, south and sick, well at west"),
         ({"sex": ["male", "female"]}, "sex has f, m at north, south and female, male at west"),
         ({"y": ["ill"]}, "No row of west has the y well."),
         ({"glucose": glucose(1)}, None),
@@ -307,6 +309,9 @@ def test_ids_and_row_numbers_are_no_predictors_unless_the_user_asks(tmp_path: Pa
     ]
     assert (asked.schema.inputs, asked.use.warnings) == (["age", "income", "nr", "card", "ward"], ())
     assert asked.schema.texts["ward"] == ["11", "3", "7"]
+    ignoring = Study(tmp_path, ignore="card, nr, patient_id")
+    assert ignoring.use.warnings == guessed.use.warnings
+    assert "K-1" not in ignoring.sent
 
 
 @pytest.mark.parametrize(

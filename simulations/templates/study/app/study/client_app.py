@@ -4,7 +4,7 @@ import json
 from functools import cache, lru_cache
 
 import numpy as np
-from flwr.app import ConfigRecord, Context, Message, RecordDict
+from flwr.app import ConfigRecord, Context, Message, MetricRecord, RecordDict
 from flwr.clientapp import ClientApp
 
 from federation.apps.errors import NoResult
@@ -21,10 +21,9 @@ def add(message: Message, context: Context) -> Message:
     """Send the sums that a step asks for, or the reason for a refusal. Masks hide all but the metrics."""
     question = exact_sums.question_in(message)
     site = _site(context, question)
-    rows = int(site.included.sum())
-    metrics = {"num-examples": len(site.table), "hanse.rows": rows, "hanse.gaps": len(site.table) - rows}
+    metrics = _counts(site)
     try:
-        sums = STEPS[question["step"]](site, question) | {"rows": [rows]}
+        sums = STEPS[question["step"]](site, question) | {"rows": [metrics["hanse.rows"]]}
     except Refusal as refusal:
         reason, subject = refusal.args
         print("refused:", REASONS[reason].format(subject), flush=True)
@@ -43,7 +42,7 @@ def summarize(message: Message, context: Context) -> Message:
         for name in site.formula.columns
         if is_allowed and name in site.table.columns and name != SITE
     }
-    return Message(RecordDict({"answer": ConfigRecord(texts)}), reply_to=message)
+    return _answer(message, site, texts)
 
 
 @app.query("estimate")
@@ -55,7 +54,17 @@ def estimate(message: Message, context: Context) -> Message:
         own = fitting.of_one_site(site.formula.family, _design(site, question))
     except (NoResult, Refusal):
         own = {}
-    return Message(RecordDict({"answer": ConfigRecord({"json": json.dumps(own)})}), reply_to=message)
+    return _answer(message, site, {"json": json.dumps(own)})
+
+
+def _counts(site):
+    rows = int(site.included.sum())
+    return {"num-examples": len(site.table), "hanse.rows": rows, "hanse.gaps": len(site.table) - rows}
+
+
+def _answer(message, site, texts):
+    content = RecordDict({"answer": ConfigRecord(texts), "metrics": MetricRecord(_counts(site))})
+    return Message(content, reply_to=message)
 
 
 def _kinds(site, question):

@@ -119,7 +119,9 @@ def _check_rank(matrix, names, rows, family):
     rest = matrix.copy()
     for place, name in enumerate(names):
         if matrix[place, place] < 1e-12 * rows:
-            where = "within a site" if family == "cox" else "or no site has this level"
+            where = "or no site has this level"
+            if family == "cox":
+                where = "within a site, and each site has its own baseline hazard"
             raise NoResult(f"{name} does not vary {where}; merge levels, or leave it out")
         if rest[place, place] < 1e-10 * matrix[place, place]:
             weights = np.abs(np.linalg.solve(matrix[:place, :place], matrix[:place, place]))

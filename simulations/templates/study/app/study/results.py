@@ -33,10 +33,7 @@ def write(study, fit, description, own_estimates, uncompared):
     ratio, is_ratio = RATIOS[formula.family], formula.family != "gaussian"
     shown = [np.exp(own.clip(-700, 700)) if is_ratio else own for own in (fit.estimates, *fit.limits)]
     effects = [row for row in zip(fit.names, *shown, fit.p, strict=True) if row[0] != fitting.INTERCEPT]
-    lines = [
-        [name, _number(value), f"{_number(low)} to {_number(high)}", _p(p)]
-        for name, value, low, high, p in effects
-    ]
+    printed = [[name, *_with_interval(*values), _p(p)] for name, *values, p in effects]
     references = [
         f"{label}: {own[0]}" for label, own in study.levels.items() if label != formula.outcome.label
     ]
@@ -44,7 +41,7 @@ def write(study, fit, description, own_estimates, uncompared):
         f"The reference levels are {'; '.join(references)}. " * bool(references)
         + "coefficients.csv has all digits."
     )
-    show("effects.csv", f"{ratio.capitalize()}s", [["term", ratio, "95 % interval", "p"], *lines], note)
+    show("effects.csv", f"{ratio.capitalize()}s", [["term", ratio, "95 % interval", "p"], *printed], note)
     if effects:
         show("forest.svg", "Forest plot", figures.forest([row[:4] for row in effects], ratio, is_ratio))
     columns, times, sums = description
@@ -96,13 +93,10 @@ def write(study, fit, description, own_estimates, uncompared):
             note,
         )
     show("method.txt", "Method", _method(study))
-    notes = [
-        f"{name}: {ratio} {_number(value)} ({_number(low)} to {_number(high)}), p {_p(p)}"
-        for name, value, low, high, p in effects[:5]
-    ]
+    notes = [f"{name}: {ratio} {value} ({limits}), p {p}" for name, value, limits, p in printed[:5]]
     notes += [f"The report has {len(effects) - 5} more."] * (len(effects) > 5)
     if uncompared:
-        notes.append(
+        study.warnings.append(
             f"Units and scales were not compared for {', '.join(uncompared)}, whose summaries stay there."
         )
     used = [{"names": formula.columns, "used": True}]
@@ -241,6 +235,12 @@ def _heterogeneity(names, own_estimates, is_ratio):
             f"{100 * max(1 - (len(usable) - 1) / max(q, 1e-300), 0):.0f} %",
             _p(stats.chi2.sf(q, len(usable) - 1)),
         ]
+
+
+def _with_interval(value, low, high):
+    """A ratio for each unit of income is close to 1, and needs more digits."""
+    digits = next((own for own in range(4, 13) if high - low >= abs(value) * 10.0 ** (2 - own)), 13)
+    return _number(value, digits), f"{_number(low, digits)} to {_number(high, digits)}"
 
 
 def _number(value, digits=4):

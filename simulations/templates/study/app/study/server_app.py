@@ -15,6 +15,11 @@ from . import descriptions, fitting, formulas, results
 from .site import REASONS
 
 app = ServerApp()
+NO_EVENTS = "so there are no events, or only events; check it, or map it with values"
+MANY_EVENTS = (
+    "and an event needs two; if sites code it differently, as 0/1 beside 1/2, have them correct their files, "
+    "or else merge values with values in training.yaml"
+)
 
 
 class Study:
@@ -112,12 +117,15 @@ class Study:
             if self.formula.time and names == [cells.category(self.config["event"])]:
                 return ["(no row is censored)", *levels]
             if len(levels) != 2:
-                problem = "there are no events, or only events" if len(levels) < 2 else "an event needs two"
-                raise NoResult(
-                    f"{factor.label} has the values {listed}, so {problem}; check it, or map it with values"
+                problem = NO_EVENTS if len(levels) < 2 else MANY_EVENTS
+                raise NoResult(f"{factor.label} has the values {listed}, {problem}")
+            event = schema.positive_of(factor.label, levels, self.config["event"], "event", -1)
+            if event < 0 and notation.number(levels[1]) is None:
+                self.warnings.append(
+                    f"The event is {factor.label} = {levels[1]} only because it sorts after {levels[0]}. Set "
+                    "event in training.yaml."
                 )
-            # R takes the later of two values for the event.
-            first = levels[1 - schema.positive_of(factor.label, levels, self.config["event"], "event", 1)]
+            first = levels[int(event == 0)]  # R, too, takes the later of two values for the event
         elif len(levels) < 2:
             raise NoResult(f"{factor.label} has only the level {listed}; leave it out")
         if first and cells.category(first) not in names:
