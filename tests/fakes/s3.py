@@ -55,7 +55,7 @@ def serve(*arguments: object, host: str = "127.0.0.1", within: Sequence[str] = (
             yield Server(**json.loads(process.stdout.readline()))
         finally:
             process.stdin.close()
-            process.wait(10)
+            process.wait()
 
 
 @pytest.fixture(scope="module")

@@ -10,7 +10,7 @@ import pathlib
 import secrets
 import socket
 import ssl
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterator
 from typing import Any
 
 import envoy as envoy_server
@@ -22,6 +22,7 @@ from coordinator.hub.enrollment import tokens
 from coordinator.hub.sessions import agents
 from coordinator.hub.sni_router import envoy, files
 from federation.runtime import port as runtimes
+from federation.system import operating_system
 from federation.trust import authorisation, credentials, interceptors, keys, pinning
 from federation.trust import identity as identities
 from federation.wire import hanse_pb2 as pb
@@ -136,11 +137,15 @@ class Scene:
 
 
 @pytest.fixture
-async def scene(tmp_path: pathlib.Path) -> AsyncIterator[Scene]:
+def port() -> Iterator[int]:
+    """It stays reserved, because another server could take it while Envoy starts."""
+    with operating_system.reserved_port() as reserved:
+        yield reserved
+
+
+@pytest.fixture
+async def scene(tmp_path: pathlib.Path, port: int) -> AsyncIterator[Scene]:
     """A hub, and Envoy in front of it."""
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port = free.getsockname()[1]
     scene = Scene(tmp_path, port)
     files.prepare(tmp_path / "door")
     with (tmp_path / "envoy.log").open("wb") as log:
