@@ -121,10 +121,13 @@ async def test_the_page_lists_the_runs_that_it_can_read() -> None:
             address = page.address(run_directories.key_of(run))
             api = f"{address.partition('?')[0]}api"
             async with aiohttp.ClientSession(cookie_jar=aiohttp.CookieJar(unsafe=True)) as browser:
-                await browser.get(address, allow_redirects=False)
-                listed = await (await browser.get(f"{api}/trainings")).json()
+                async with browser.get(address) as opened:
+                    query = {"pass": opened.url.query["pass"]}
+                listed = await (await browser.get(f"{api}/trainings", params=query)).json()
                 (row,), (note,) = listed["trainings"], listed["notes"]
-                detail = await (await browser.get(f"{api}/training", params={"key": row["key"]})).json()
+                detail = await (
+                    await browser.get(f"{api}/training", params=query | {"key": row["key"]})
+                ).json()
         finally:
             await page.stop()
     assert detail["place"] == "hanse-runs/m%FCnster"
