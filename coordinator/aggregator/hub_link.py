@@ -10,15 +10,17 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import random
+import socket
 from collections.abc import Callable
 
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.recording import rounds_file
 from federation.telemetry import logs
 from federation.trust import calls, credentials, directory, following, keys
-from federation.wire import denials, keepalive, protocol, texts
+from federation.wire import addresses, denials, keepalive, protocol, texts
 from federation.wire import hanse_pb2 as pb
 
 import grpc  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
@@ -225,6 +227,18 @@ class HubLink:
                     max(REPORT_INTERVAL_SECONDS, len(report.clusters) * SECONDS_PER_CLUSTER)
                 ):
                     await self._ends.wait()
+
+
+def advertised_address(config: aggregator_config.AggregatorConfig, port: int) -> str:
+    """Return where clients connect. Raises: OSError if there is no route to the hub."""
+    host = config.advertised_host or addresses.split(config.listen_address)[0]
+    if host in addresses.EVERYWHERE:  # take the address that the hub sees; a datagram socket sends nothing
+        hub = addresses.split(config.hub_address)
+        family, kind, number, _, target = socket.getaddrinfo(*hub, type=socket.SOCK_DGRAM)[0]
+        with socket.socket(family, kind, number) as probe:
+            probe.connect(target)
+            host = probe.getsockname()[0]
+    return addresses.join(host, port)
 
 
 def hello(exchange_address: str, server_name: str) -> pb.AggregatorHello:

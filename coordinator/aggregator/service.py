@@ -12,7 +12,6 @@ import contextlib
 import dataclasses
 import datetime as dt
 import random
-import socket
 import threading
 import time
 from collections.abc import Callable, Iterable
@@ -118,19 +117,6 @@ def traffic_settings(
     if encoding is training.Encoding.AUTO and is_local:
         encoding = training.Encoding.PLAIN
     return traffic.Settings(encoding, communication.update_precision is training.UpdatePrecision.ROUNDED)
-
-
-def own_address(peer: str) -> str:
-    """Return this machine's address as a peer (host:port) sees it, without sending anything.
-
-    Raises: OSError if there is no route to the peer.
-    """
-    host, port = addresses.split(peer)
-    for family, kind, protocol, _, target in socket.getaddrinfo(host, port, type=socket.SOCK_DGRAM):
-        with socket.socket(family, kind, protocol) as probe:
-            probe.connect(target)
-            return str(probe.getsockname()[0])
-    raise OSError(f"no address for {peer}")
 
 
 class Service:
@@ -250,10 +236,7 @@ class Service:
         self._exchange.add_to_server(self._server)
         port = self._bind()
         await self._server.start()
-        host = config.advertised_host or addresses.split(config.listen_address)[0]
-        if host in addresses.EVERYWHERE:
-            host = own_address(config.hub_address)
-        address = addresses.join(host, port)
+        address = hub_link.advertised_address(config, port)
         identity = identities.AggregatorIdentity(config.trust_domain, config.namespace, config.name)
         self._follower.hold(_CREDENTIAL, self._credentials.bundle_sha256())
         self._hub = hub_link.HubLink(

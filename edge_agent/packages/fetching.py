@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable, Sequence
 from typing import BinaryIO
 
@@ -23,6 +24,11 @@ SILENCE_SECONDS = 20.0
 
 TRIES = 3
 """How often in a row a call may bring nothing. Then the pod ends, and the agent starts another later."""
+
+HANDOVER_SECONDS = 60.0
+"""How long after its last bytes the hub may be unreachable. The aggregator takes over from its init
+container, and another pod would have to unpack everything again.
+"""
 
 _APPLY_AGAIN = "the training's author must run `hanse apply` again"
 _NAME_BY_HASH = (
@@ -92,7 +98,11 @@ def _unvouched(
 
 
 def _fill(order: orders.Order, store: package_store.Store, needed: contents.Contents, kept: set[str]) -> None:
-    lacking = store.lacking(needed.blobs)
+    # Wheels with modules come first, so that they are compiled while libraries and files arrive.
+    lacking = sorted(
+        store.lacking(needed.blobs),
+        key=lambda blob: "-none-manylinux" in blob.name or blob.name[-4:] != ".whl",
+    )
     wheels = [package.wheels[0] for package in needed.packages]
     unvouched, hashes = _unvouched(order, store, needed), {blob.sha256 for blob in lacking}
     mirrored = [wheel for wheel in wheels if order.mirrors and (wheel in unvouched or wheel.sha256 in hashes)]
@@ -123,7 +133,13 @@ async def _fetch(
         sum(blob.size for blob in locks.distinct([*blobs, *mirrored])),
     )
     identity = credentials.CredentialDirectory(order.credentials)
-    channel = identity.reloading_channel(order.address, order.server_name)
+    channel, patient_until = identity.reloading_channel(order.address, order.server_name), 0.0
+
+    def advance(size: int) -> None:
+        nonlocal patient_until
+        patient_until = time.monotonic() + HANDOVER_SECONDS
+        counter.advance(size)
+
     try:
         for wheel in mirrored:
             await _from_mirrors(order, store, wheel, counter.advance)
@@ -132,7 +148,9 @@ async def _fetch(
         for blob in blobs:
             if not store.has(blob):
                 with store.receiving(blob) as target:
-                    await _fetch_blob(channel, blob, target, counter.advance)
+                    await _fetch_blob(
+                        channel, blob, target, advance, lambda: time.monotonic() < patient_until
+                    )
             on_arrival(blob)
     except errors.InvalidBlob as error:
         raise NotBuilt(Reason.DIGEST_MISMATCH, f"{error}; {_APPLY_AGAIN}") from error
@@ -163,7 +181,11 @@ async def _from_mirrors(
 
 
 async def _fetch_blob(
-    channel: credentials.ReloadingChannel, blob: locks.Blob, target: BinaryIO, advance: Callable[[int], None]
+    channel: credentials.ReloadingChannel,
+    blob: locks.Blob,
+    target: BinaryIO,
+    advance: Callable[[int], None],
+    is_patient: Callable[[], bool],
 ) -> None:
     """Append the rest of a blob, and resume after a lost link. Raises: NotBuilt, OSError."""
     failures = 0
@@ -178,7 +200,7 @@ async def _fetch_blob(
                 step = f"{_APPLY_AGAIN}, with --all-wheels" if is_compiled else _APPLY_AGAIN
                 raise NotBuilt(Reason.FETCHING_PACKAGES, f"the hub lacks {name}; {step}") from error
             failures = 1 if target.tell() > offset else failures + 1
-            if failures >= TRIES:
+            if failures >= TRIES and (denial is not None or not is_patient()):
                 why = "the connection to the hub broke" if denial is None else denial.message
                 raise NotBuilt(Reason.FETCHING_PACKAGES, f"{name} was not received: {why}") from error
             await channel.close()  # a connection that has become silent may never answer again

@@ -16,17 +16,19 @@ from typing import Any
 import numpy as np
 import pytest
 
-from coordinator.aggregator import final_report
+from coordinator.aggregator import config, final_report
 from coordinator.aggregator.packages import preparation, receiver, sending
 from edge_agent.packages import fetching
 from edge_agent.packages import order as orders
 from federation.api import package_indexes
 from federation.apps import bundle, contents, image_probe, layout, package_store
 from federation.apps import lock as locks
+from federation.trust import identity as identities
 from federation.wire import denials
 from tests.chaos import proxy as proxies
 from tests.fakes import disks, http_proxy, package_index, stored_models, wheels
 from tests.fakes import exchange as fakes
+from tests.fakes import hub as fake_hub
 from tests.process import federations
 
 proxy = fakes.proxy
@@ -105,6 +107,52 @@ def test_an_edge_fetches_what_it_lacks_once_and_resumes_after_a_cut(
     assert " of 8.0 MB" in capsys.readouterr().out
     assert fetching.build(order.model_copy(update={"address": "127.0.0.1:1"})) == key
     assert fetching.left(order.model_copy(update={"last_uses": {key: 1.0, "5c" * 32: 1.0}})) == [key]
+
+
+@pytest.mark.promise("Edges fetch an app's packages while the hub unpacks its own")
+async def test_the_init_container_sends_to_the_clusters_of_the_roster(
+    app: App, federation: fakes.Federation, tmp_path: Path
+) -> None:
+    hub = fake_hub.AggregatorsHub(tmp_path, federation.authority)
+    settings = config.AggregatorConfig(
+        namespace=fakes.NAMESPACE,
+        name=fakes.NAME,
+        uid="early",
+        spec={},
+        trust_domain=fakes.DOMAIN,
+        hub_address=await hub.start(),
+        hub_server_name=identities.CoordinatorIdentity(fakes.DOMAIN).server_name,
+        credential_directory=federation.credentials.path,
+        app_bundle=tmp_path / "app.fab",
+        app_digest=bundle.pack(app.directory).digest,
+        work_directory=tmp_path / "work",
+        model_store=tmp_path.as_uri(),
+        package_store=app.hub.directory,
+    )
+    (file := tmp_path / "aggregator.json").write_text(settings.model_dump_json())
+    image = image_probe.Image.here()
+    with app.hub.locked():  # so the hub cannot finish
+        preparing = asyncio.ensure_future(
+            asyncio.to_thread(preparation.for_aggregator, app.hub, app.lock, image, 0.0, config_file=file)
+        )
+        address = await hub.exchange_address
+        hub.expect(["zurich"])
+        with pytest.raises(fetching.NotBuilt, match="geneva does not take part"):
+            await asyncio.to_thread(fetching.build, order_of(app, federation, address, "geneva"))
+        assert await asyncio.to_thread(fetching.build, order_of(app, federation, address))
+        assert not preparing.done()
+    assert ((await preparing) / "files" / "table.bin").read_bytes() == TABLE
+    await hub.until_no_session()
+    await hub.stop()
+
+
+def test_an_edge_waits_for_the_aggregator_that_takes_over(
+    app: App, federation: fakes.Federation, proxy: proxies.Proxy, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(fetching, "TRIES", 1)
+    federation.on_loop(lambda: proxy.cut_after(downward=5_000_000))
+    assert fetching.build(order_of(app, federation, proxy.address))
+    assert proxy.cuts == 1
 
 
 def test_a_blob_with_another_hash_is_not_unpacked(app: App, federation: fakes.Federation) -> None:

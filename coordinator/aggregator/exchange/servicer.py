@@ -19,7 +19,7 @@ from flwr.app import Message
 
 from coordinator.aggregator import driver as driver_module
 from coordinator.aggregator import progress_collector
-from coordinator.aggregator.exchange import client_sessions, traffic
+from coordinator.aggregator.exchange import admission, client_sessions, traffic
 from coordinator.aggregator.journal import database, entries
 from coordinator.aggregator.journal import disk_space as rooms
 from coordinator.aggregator.packages import sending
@@ -31,8 +31,8 @@ from federation.flower import host
 from federation.flower import messages as flower_messages
 from federation.system import allocator, failpoints
 from federation.telemetry import logs
-from federation.trust import certificates, interceptors
 from federation.trust import identity as identities
+from federation.trust import interceptors
 from federation.wire import codec, denials, frames, outbox, protocol, transfers
 from federation.wire import hanse_pb2 as pb
 from federation.wire import hanse_pb2_grpc as pb_grpc
@@ -105,11 +105,10 @@ class Exchange(pb_grpc.ExchangeServicer):
         self._limits = message_limits
         self._chunk_bytes = chunk_bytes
         self._short_wait_seconds = short_wait_seconds
-        self._certified_since = certified_since
+        self._roster = admission.Roster(certified_since)
         self._clients: dict[str, client_sessions.Client] = {}
         self._settings = settings or traffic.Settings()
         self._traffic: dict[str, traffic.Traffic] = {}
-        self._expected: frozenset[str] | None = None
         for record, attachment in journal.partial_replies.read():
             if node_of(record.cluster) == record.node:
                 self._client(record.cluster).resume_reply(record, attachment)
@@ -132,33 +131,21 @@ class Exchange(pb_grpc.ExchangeServicer):
 
     def expect(self, clusters: Iterable[str]) -> None:
         """Set which clusters may open a session. Before the first call all may."""
-        self._expected = frozenset(clusters)
-        allocator.collect_for(len(self._expected))
+        self._roster.expect(clusters)
+        allocator.collect_for(len(self._roster))
 
-    def _admit(self, identity: identities.ClientIdentity, context: Any) -> None:
+    def _admit(self, context: Any) -> None:
         """Raises: Denied unless the caller takes part in this training."""
-        caller = interceptors.peer(context)
-        if caller is not None and certificates.issued_at(caller) < self._certified_since:
-            raise denials.Denied(denials.Reason.REVOKED, identity=identity.uri)
+        self._roster.admit(context)
         if self._guest is not None:
             self._guest.admit(context)
-        if self._expected is not None and identity.cluster not in self._expected:
-            raise denials.Denied(
-                denials.Reason.NOT_EXPECTED,
-                cluster=identity.cluster,
-                training=f"{identity.namespace}/{identity.training}",
-                detail="the hub has not asked it to, or no longer does",
-            )
 
     async def FetchBlob(self, request: pb.FetchBlobRequest, context: Any) -> None:
         """Send a wheel or a file of the app, starting at an offset. Raises: Denied."""
-        identity = interceptors.peer_identity(context)
-        assert isinstance(identity, identities.ClientIdentity)
-        self._admit(identity, context)
+        self._admit(context)
         if self._blobs is None:
             raise denials.Denied(denials.Reason.UNKNOWN_BLOB, sha256=request.sha256[:64])
-        async for data in self._blobs.chunks(request.sha256, request.offset):
-            await context.write(pb.BundleChunk(data=data))
+        await self._blobs.send(request, context)
 
     async def Session(
         self, request_iterator: AsyncIterator[Sequence[pb.ClientFrame | frames.Chunk]], context: Any
@@ -181,7 +168,7 @@ class Exchange(pb_grpc.ExchangeServicer):
             raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="hello comes alone")
         (first,) = opening
         # Check this only after the hello: while a client writes, it could lose the denial.
-        self._admit(identity, context)
+        self._admit(context)
         if isinstance(first, frames.Chunk):
             raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="a session begins with hello")
         if first.WhichOneof("body") == "failure":

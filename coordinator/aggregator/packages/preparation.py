@@ -34,13 +34,21 @@ def for_aggregator(
     upload_seconds: float,
     *,
     has_gpu: bool = False,
+    config_file: pathlib.Path | None = None,
 ) -> pathlib.Path:
-    """Return the environment. Raises: UnfitLock, InvalidBlob, OSError."""
+    """Return the environment. With the aggregator's configuration, serve the edges meanwhile.
+
+    Raises: UnfitLock, InvalidBlob, OSError.
+    """
     needed = contents.choose(lock, image.target, image.packages, has_gpu=has_gpu)
     # Edges may lack what this image has. Wheels for other processors are uploaded before these.
     awaited = locks.distinct([*needed.blobs, *contents.blobs_for(lock, [image.machine], [image.python])])
     _await_upload(store, lock, awaited, upload_seconds)
-    return _built(store, needed)
+    if config_file is None or store.environment(needed.key) is not None:
+        return _built(store, needed)
+    from coordinator.aggregator.packages import early_sending  # a later start does not wait for gRPC
+
+    return early_sending.during(lambda: _built(store, needed), config_file)
 
 
 def for_model(
@@ -97,6 +105,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     source = parser.add_mutually_exclusive_group(required=True)
     source.add_argument("--lock", type=pathlib.Path, help="for an aggregator: pylock.toml")
     source.add_argument("--model", type=pathlib.Path, help="for a model server: the model's directory")
+    parser.add_argument("--config", type=pathlib.Path, help="for an aggregator: its configuration")
     parser.add_argument("--user", default="", help="for a model server: the name of its pin")
     parser.add_argument("--gpu", action="store_true", help="the pod has a GPU")
     parser.add_argument("--upload-seconds", type=float, default=UPLOAD_SECONDS)
@@ -128,7 +137,9 @@ def _prepare(options: argparse.Namespace) -> None:
     else:
         lock = locks.parse(options.lock.read_bytes())
         assert lock is not None  # the coordinator has read it
-        built = for_aggregator(store, lock, image, options.upload_seconds, has_gpu=options.gpu)
+        built = for_aggregator(
+            store, lock, image, options.upload_seconds, has_gpu=options.gpu, config_file=options.config
+        )
     options.link.unlink(missing_ok=True)
     options.link.symlink_to(built)
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import pathlib
-from collections.abc import AsyncIterator
+from typing import Any
 
 from federation.apps import bundle, package_store
 from federation.apps import lock as locks
 from federation.wire import denials
+from federation.wire import hanse_pb2 as pb
 
 CHUNK_BYTES = 256 * 1024
 
@@ -22,13 +23,14 @@ class Blobs:
         lock = locks.of_bundle(bundle.read_file(app_bundle, app_digest))
         self._blobs = {} if lock is None else {blob.sha256: blob for blob in lock.blobs}
 
-    async def chunks(self, sha256: str, offset: int) -> AsyncIterator[bytes]:
-        """Yield a blob from an offset on. Raises: Denied."""
-        blob = self._blobs.get(sha256)
+    async def send(self, request: pb.FetchBlobRequest, context: Any) -> None:
+        """Write a blob to a call, from the request's offset on. Raises: Denied."""
+        blob = self._blobs.get(request.sha256)
         if blob is None or not await asyncio.to_thread(self._store.has, blob):
-            raise denials.Denied(denials.Reason.UNKNOWN_BLOB, sha256=sha256[:64])
-        for start in range(offset, blob.size, CHUNK_BYTES):
-            yield await asyncio.to_thread(_read_chunk, self._store.path(blob), start)
+            raise denials.Denied(denials.Reason.UNKNOWN_BLOB, sha256=request.sha256[:64])
+        for start in range(request.offset, blob.size, CHUNK_BYTES):
+            data = await asyncio.to_thread(_read_chunk, self._store.path(blob), start)
+            await context.write(pb.BundleChunk(data=data))
 
 
 def _read_chunk(path: pathlib.Path, start: int) -> bytes:

@@ -97,7 +97,7 @@ class IndexFetches:
         if not plan.aggregator_wanted or not processors:
             self.forget(training.uid)
             return
-        if snap.aggregator.address:
+        if snap.aggregator.progress != snapshot.NO_PROGRESS:  # an init container reports nothing
             self._preparations.forget(training.uid)
         else:
             self._preparations.follow(training.uid, training.namespace, workloads.workload_name(training.uid))

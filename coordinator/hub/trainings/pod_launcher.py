@@ -133,7 +133,13 @@ class PodLauncher:
         if _brings_packages(training):
             files = {locks.FILE: bundle.read(workload.pod.blobs[APP])[locks.FILE]}
             options = ("--lock", str(runtimes.PREPARATION_FILES / locks.FILE))
-            return package_mounts.with_environment(workload, self.images.own, options, files=files)
+            return package_mounts.with_environment(
+                workload,
+                self.images.own,
+                (*options, "--config", str(CONFIGURATION / "aggregator.json")),
+                files=files,
+                reads=(CONFIGURATION, CREDENTIALS, APP),
+            )
         return workload
 
     async def _data_mounts(

@@ -16,7 +16,7 @@ class Preparations:
     def __init__(self, api: client.Client) -> None:
         self._api = api
         self._jobs: dict[str, tuple[str, str]] = {}
-        """By the training's uid: the namespace and the name of a Job whose aggregator has not connected."""
+        """By the training's uid: the namespace and the name of a Job whose aggregator has not reported."""
         self._progress: dict[str, str] = {}
 
     def follow(self, uid: str, namespace: str, job: str) -> None:
@@ -27,7 +27,7 @@ class Preparations:
         self._progress.pop(uid, None)
 
     def explained(self, uid: str, aggregator: snapshot.Aggregator) -> snapshot.Aggregator:
-        if not self._progress.get(uid) or aggregator.address or aggregator.recovering or aggregator.waiting:
+        if not self._progress.get(uid) or aggregator.recovering or aggregator.waiting:
             return aggregator
         message = sentences.sentence(f"The hub is {self._progress[uid]}")
         return dataclasses.replace(

@@ -122,7 +122,9 @@ def through_a_proxy(clusters: Clusters, site: sites.Site, behind_nat: tuple[str,
 
 
 def write_example(place: Path, name: str, *, has_packages: bool, has_masks: bool) -> Path:
-    example = shutil.copytree(HOSPITALS, place / name, ignore=shutil.ignore_patterns("long-beach", "packed"))
+    example = shutil.copytree(
+        HOSPITALS, place / name, ignore=shutil.ignore_patterns("long-beach", "clusters.yaml", "packed")
+    )
     project, training = example / "app" / "pyproject.toml", example / "training.yaml"
     (example / "app" / "heart" / "held.py").write_text(HELD + ("import brought\n" if has_packages else ""))
     text = project.read_text().replace("heart.client_app:app", "heart.held:app")

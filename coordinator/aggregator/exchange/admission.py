@@ -1,0 +1,38 @@
+"""Decides whether a caller takes part in this training. Its certificate was checked before."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from federation.trust import certificates, interceptors
+from federation.trust import identity as identities
+from federation.wire import denials
+
+
+class Roster:
+    def __init__(self, certified_since: float) -> None:
+        """certified_since: Unix seconds. An older certificate belongs to an earlier training of this name."""
+        self._certified_since = certified_since
+        self._clusters: frozenset[str] | None = None
+
+    def __len__(self) -> int:
+        return len(self._clusters or ())
+
+    def expect(self, clusters: Iterable[str]) -> None:
+        """Set which clusters may call. Before the first call all may."""
+        self._clusters = frozenset(clusters)
+
+    def admit(self, context: Any) -> None:
+        """Raises: Denied."""
+        identity, caller = interceptors.peer_identity(context), interceptors.peer(context)
+        assert isinstance(identity, identities.ClientIdentity)  # the authorisation table admits no other
+        if caller is not None and certificates.issued_at(caller) < self._certified_since:
+            raise denials.Denied(denials.Reason.REVOKED, identity=identity.uri)
+        if self._clusters is not None and identity.cluster not in self._clusters:
+            raise denials.Denied(
+                denials.Reason.NOT_EXPECTED,
+                cluster=identity.cluster,
+                training=f"{identity.namespace}/{identity.training}",
+                detail="the hub has not asked it to, or no longer does",
+            )
