@@ -63,7 +63,8 @@ class MaskedGrid(grid.HanseGrid):
         plain_ids: how many messages an aggregator of release 0.2.0 has sent. Their replies get no stand-ins,
             because the app must compute the same bits again.
         """
-        self.supervisor, self._rounding = supervision.Supervisor(), rounding.Rounding()
+        self.supervisor = supervision.Supervisor(is_resumed=self._history.resumes)
+        self._rounding = rounding.Rounding()
         self._plain_ids = plain_ids
         self._has_flowers_aggregation = False
         if self._is_legacy:
@@ -249,7 +250,8 @@ class MaskedGrid(grid.HanseGrid):
         self._rounding.end_batch(len(arrived), weight)
         are_plain = call_history.number_of(sent[0][1].header.message_id) <= self._plain_ids
         replies = [update.reply for update in arrived.values()]
-        return _by_node([*self.supervisor.replies(replies, combined, are_plain=are_plain), *errors])
+        shown = self.supervisor.replies(replies, combined, are_plain=are_plain, number=phase.number)
+        return _by_node([*shown, *errors])
 
     def _invitation(self, phase: grid.Phase) -> messages.Invitation:
         headers = [outgoing.header for _, outgoing in phase.sent]

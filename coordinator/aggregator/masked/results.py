@@ -1,8 +1,12 @@
 """Judges what a ServerApp has computed from `stand_ins`. Pure.
 
-Only a result that is shown to follow from the average is accepted: the average itself, or a step of the form
-a · average + b · model, such as a server's learning rate. From a sum an app may compute anything, so only
-results that are shown to depend on single stand-ins are refused.
+Only a result that is shown to follow from averages is accepted: the average itself, or one linear combination
+of the average and the model of this round and the last. That covers a server's learning rate and each kind of
+momentum. Running the app twice on other stand-ins would cover more, but would repeat what it writes and logs,
+and Adam would magnify the rounding that differs between the runs.
+
+From a sum an app may compute anything, so only results that are shown to depend on single stand-ins are
+refused.
 """
 
 from __future__ import annotations
@@ -26,10 +30,21 @@ Arrays = Mapping[tuple[str, str], Array]
 _ROUNDINGS = 8
 """How often an app's own average may have been rounded, in units of its type's precision."""
 
-_USUAL_STEPS = (((0, 0), (1, 0)), ((0, 0), (1, 1)), ((0, -1), (1, 1)))
-"""Lines of (rate, growth), each as a point and a direction: a step from the model toward the average, one by
-an average of gradients, and a multiple of the average.
+_RATE, _GROWTH, _MOMENTUM, _LOOK_AHEAD = np.eye(4)
+"""The factors of a step: of average - model, of the model, of its last change, and of the last average - the
+last model.
 """
+
+_STEPS = (
+    (0 * _RATE, [_RATE]),  # from the model toward the average
+    (0 * _RATE, [_RATE + _GROWTH]),  # by an average of gradients
+    (-_GROWTH, [_RATE + _GROWTH]),  # to a multiple of the average
+    (0 * _RATE, [_RATE, _GROWTH]),
+    (0 * _RATE, [_RATE, _MOMENTUM]),
+    (0 * _RATE, [_RATE, _GROWTH, _MOMENTUM]),
+    (0 * _RATE, [_RATE, _GROWTH, _MOMENTUM, _LOOK_AHEAD]),
+)
+"""Families of steps, each as fixed factors and the directions in which they are fitted."""
 
 _LARGEST_GAIN = 16.0
 """A step's factor multiplies rounding errors. Without a bound, a large one would excuse every result."""
@@ -53,8 +68,23 @@ class _Block:
     model: ring.Values
     precision: float
     truncation: ring.Values
+    last_average: ring.Values
+    last_model: ring.Values
 
-    def is_near(self, expected: ring.Values, gain: float = 1.0) -> bool:
+    @property
+    def terms(self) -> ring.Values:
+        """One row for each factor of a step."""
+        last_change, last_step = self.model - self.last_model, self.last_average - self.last_model
+        return np.stack([self.average - self.model, self.model, last_change, last_step])
+
+    def follows_from(self, factors: ring.Values) -> bool:
+        rate, _, momentum, look_ahead = np.minimum(np.abs(factors), _LARGEST_GAIN)
+        # The app's last average had the rounding errors of the last stand-ins.
+        last_errors = np.abs(self.last_model) + stand_ins.WIDEST_SPREAD * np.abs(self.last_average) + 1
+        gain = rate + (momentum + look_ahead) * last_errors
+        return self.is_near(self.model + factors @ self.terms, gain)
+
+    def is_near(self, expected: ring.Values, gain: ring.Values | float = 1.0) -> bool:
         size = gain + np.abs(self.result) + np.abs(self.model)
         tolerance = _ROUNDINGS * self.precision * size + self.truncation
         return bool(np.isfinite(self.result).all() and (np.abs(self.result - expected) <= tolerance).all())
@@ -122,45 +152,49 @@ def _has_numbers(array: Array, shape: tuple[int, ...]) -> bool:
 
 def _blocks(joint: stand_ins.Joint, result: Array) -> Iterator[_Block]:
     results, averages = (ring.blocks(flower_arrays.bytes_of(array)) for array in (result, joint.array))
-    for values, average, model in zip(results, averages, joint.slot.model_blocks(), strict=True):
+    past = joint.previous
+    for values, average, model, last_average, last_model in zip(
+        results,
+        averages,
+        joint.slot.model_blocks(),
+        joint.slot.model_blocks() if past is None else ring.blocks(flower_arrays.bytes_of(past.array)),
+        (past or joint).slot.model_blocks(),
+        strict=True,
+    ):
         spread = stand_ins.spread_of(average).astype(np.float64)
         # An app may compute in float32 also if the type is wider, as PyTorch does.
         floats = [dtype for dtype in (values.dtype, average.dtype, np.dtype("f4")) if dtype.kind == "f"]
         precision = max(float(np.finfo(dtype).eps) for dtype in floats)
         truncation = (values.dtype.kind != "f") / spread
-        yield _Block(values / spread, average / spread, model / spread, precision, truncation)
+        yield _Block(
+            values / spread,
+            average / spread,
+            model / spread,
+            precision,
+            truncation,
+            last_average / spread,
+            last_model / spread,
+        )
 
 
 def _is_step(stepped: Sequence[tuple[stand_ins.Joint, Array]]) -> bool:
-    """Whether one pair of factors makes each result (1 + growth) · model + rate · (average - model)."""
+    """Whether one set of factors gives all results."""
 
     def blocks() -> Iterator[_Block]:
         return (block for joint, result in stepped for block in _blocks(joint, result))
 
-    def explains(rate: float, growth: float) -> bool:
-        gain = min(abs(rate), _LARGEST_GAIN)
-        return all(
-            block.is_near(block.model * (1 + growth) + rate * (block.average - block.model), gain)
-            for block in blocks()
-        )
-
-    products = np.zeros((2, 3))
+    matrix, target = np.zeros((4, 4)), np.zeros(4)  # the normal equations of least squares
     for block in blocks():
         if not np.isfinite(block.result).all():
             return False
-        columns = np.stack([block.average - block.model, block.model, block.result - block.model])
-        products += columns[:2] @ columns.T
+        terms = block.terms
+        matrix, target = matrix + terms @ terms.T, target + terms @ (block.result - block.model)
     value_count = sum(math.prod(joint.slot.shape) for joint, _ in stepped)
-    return any(explains(*factors) for factors in _fitted(products[:, :2], products[:, 2], value_count))
-
-
-def _fitted(matrix: ring.Values, target: ring.Values, value_count: int) -> Iterator[ring.Values]:
-    """Yield rate and growth from the normal equations of least squares.
-
-    As many factors as values would fit every result. So two values allow one factor, and one value none.
-    """
-    if value_count > 2:
-        yield np.linalg.lstsq(matrix, target, rcond=None)[0]
-    for point, direction in np.array(_USUAL_STEPS) if value_count == 2 else ():
-        if (length := direction @ matrix @ direction) > 0:
-            yield point + direction * (direction @ (target - matrix @ point)) / length
+    for fixed, free in _STEPS:
+        if len(free) < value_count:  # as many factors as values would fit every result
+            directions = np.array(free)
+            wanted = directions @ (target - matrix @ fixed)
+            factors = fixed + np.linalg.lstsq(directions @ matrix @ directions.T, wanted)[0] @ directions
+            if all(block.follows_from(factors) for block in blocks()):
+                return True
+    return False

@@ -23,6 +23,8 @@ from federation.flower import serialising
 from federation.masks import ring
 from federation.wire import npy
 
+WIDEST_SPREAD = 16
+
 _WHOLE_OFFSET = 2**15
 """Offsets of integers are up to twice this. Those of 100 members still add up exactly in float32."""
 
@@ -34,12 +36,14 @@ class Joint:
     array: its real average or sum.
     examples: the num-examples of each reply, by which an average is weighted.
     is_spread: False if the stand-ins of an average all have the real value.
+    previous: the same array in the batch before, if the app has read that too.
     """
 
     slot: updates.Slot
     array: Array
     examples: tuple[float, ...]
     is_spread: bool = True
+    previous: Joint | None = None
 
     def values(self, position: int) -> ring.Values:
         """Return the stand-in of the reply at this position."""
@@ -78,7 +82,7 @@ def spread_of(average: ring.Values) -> ring.Values:
     A wide spread also shows strategies that treat only outliers differently. It costs four bits of an average
     that the app computes itself, which float16 cannot spare.
     """
-    factor, least = (1, 2.0**-8) if average.dtype.itemsize < 4 else (16, 2.0**-4)
+    factor, least = (1, 2.0**-8) if average.dtype.itemsize < 4 else (WIDEST_SPREAD, 2.0**-4)
     return np.asarray(factor * np.maximum(np.abs(average), least))
 
 

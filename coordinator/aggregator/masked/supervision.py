@@ -40,7 +40,7 @@ class _Reading:
 class Supervisor:
     """For one training. Its methods raise TrainingOver, on the app's thread."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_resumed: bool = False) -> None:
         self._lock = threading.RLock()
         self._averages: _Reading | None = None
         self._sums: _Reading | None = None
@@ -52,11 +52,22 @@ class Supervisor:
         self._judged_place: str | None = None
         self._unjudged_place: str | None = None
         self._summed_names: dict[str, None] = {}
+        self._read_joints: dict[updates.Slot, stand_ins.Joint] = {}
+        """The averages of the last batch whose stand-ins the app has read."""
+        self._is_resumed, self._lacks_past = is_resumed, False
 
     def replies(
-        self, replies: Sequence[Message], combined: Mapping[updates.Slot, Array], *, are_plain: bool = False
+        self,
+        replies: Sequence[Message],
+        combined: Mapping[updates.Slot, Array],
+        *,
+        are_plain: bool = False,
+        number: int = 1,
     ) -> list[Message]:
-        """Return masked replies with stand-ins. are_plain: with the average itself, as release 0.2.0 did."""
+        """Return masked replies with stand-ins. are_plain: with the average itself, as release 0.2.0 did.
+
+        number: of the round.
+        """
         if are_plain:
             return [
                 updates.with_arrays(reply, {slot: copy.copy(array) for slot, array in combined.items()})
@@ -65,12 +76,21 @@ class Supervisor:
         examples = tuple(float(round_metrics.examples(reply) or 1) for reply in replies)
         # Counters beside floats stay equal: an app's average of 500 could be 499.99…, which it truncates.
         has_floats = any(not slot.is_summed and not slot.is_whole for slot in combined)
-        joints = [
-            stand_ins.Joint(slot, array, examples, is_spread=not (has_floats and slot.is_whole))
-            for slot, array in combined.items()
-        ]
         with self._lock:
             self._forget_readings()
+            past = {
+                slot: dataclasses.replace(joint, previous=None) for slot, joint in self._read_joints.items()
+            }
+            if any(not slot.is_summed for slot in combined):
+                # After a snapshot, momentum comes from rounds that an earlier process has judged.
+                self._lacks_past = self._is_resumed and number > 1
+                self._is_resumed, self._read_joints = False, {}
+        joints = [
+            stand_ins.Joint(
+                slot, array, examples, is_spread=not (has_floats and slot.is_whole), previous=past.get(slot)
+            )
+            for slot, array in combined.items()
+        ]
         return [
             updates.with_arrays(
                 reply, {joint.slot: stand_ins.StandIn(joint, position, self._read) for joint in joints}
@@ -93,6 +113,7 @@ class Supervisor:
                 self._summed_names[joint.slot.name] = None
             else:
                 reading = self._averages = self._averages or _Reading(place)
+                self._read_joints[joint.slot] = joint
             reading.joints[joint] = None
 
     def for_flowers_average(self, records: Sequence[RecordDict], weighted_by: str) -> list[RecordDict]:
@@ -158,7 +179,7 @@ class Supervisor:
         trusted = set(map(id, self._trusted))
         own_arrays = {names: array for names, array in arrays.items() if id(array) not in trusted}
         verdict = results.of_averages(list(reading.joints), own_arrays)
-        if verdict is results.Verdict.WRONG:
+        if verdict is results.Verdict.WRONG and not self._lacks_past:
             _refuse(subject, reading)
         if verdict is results.Verdict.RIGHT or len(own_arrays) < len(arrays):
             self._averages, self._judged_place = None, reading.place

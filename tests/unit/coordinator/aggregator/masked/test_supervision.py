@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import dataclasses
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
@@ -138,6 +139,64 @@ def test_an_own_average_is_accepted_and_every_other_rule_refused(size: int, dtyp
             batch = Batch(singles, examples)
             with pytest.raises(driver.TrainingOver, match=r"Own.aggregate_train reads .* \(test_supervision"):
                 batch.aggregate(Own(rule, batch.model))
+
+
+def with_momentum(combine: Rule, kind: str) -> Rule:
+    velocity = [np.float32(0)]
+
+    def step(singles: list[np.ndarray], examples: list[int], model: np.ndarray) -> np.ndarray:
+        change = (combine(singles, examples, model) - model).astype(model.dtype)
+        velocity.append(0.9 * velocity[-1] + (0.1 if kind == "mean" else 1) * change)
+        rate = 0.7 / len(velocity) ** 0.5
+        return model + rate * (change + 0.9 * velocity[-1] if kind == "Nesterov" else velocity[-1])
+
+    return step
+
+
+def rounds(rule: Rule, size: int, dtype: str, supervisors: Sequence[Any]) -> np.ndarray:
+    """Return the model after a round for each supervisor. None stands for a round without masks."""
+    random = np.random.default_rng(size)
+    model, optimum = (random.normal(0, scale, size).astype(dtype) for scale in (1, 0.1))
+    for number, supervisor in enumerate(supervisors, start=1):
+        singles = (model + 0.3 * (optimum - model) + random.normal(0, 0.01, (3, size))).astype(dtype)
+        batch = Batch(singles)
+        if supervisor is not None:
+            slot, batch.supervisor = dataclasses.replace(batch.slot, model=Array(model).data), supervisor
+            batch.plain = supervisor.replies(batch.plain, {slot: Array(batch.real)}, number=number)
+        model = batch.aggregate(Own(rule, model), batch.plain)[0]["w"].numpy()
+    return model
+
+
+@pytest.mark.promise("A ServerApp that averages by itself and applies momentum runs under masks")
+@pytest.mark.parametrize("kind", ["heavy ball", "mean", "Nesterov"])
+@pytest.mark.parametrize(("size", "dtype"), [(5, "float32"), (14, "float64"), (5000, "float32")])
+def test_momentum_after_an_own_average_is_accepted(kind: str, size: int, dtype: str) -> None:
+    supervisor = supervision.Supervisor()
+    expected = rounds(with_momentum(RIGHT["loop"], kind), size, dtype, [None] * 30)
+    masked = rounds(with_momentum(RIGHT["loop"], kind), size, dtype, [supervisor] * 30)
+    assert masked == pytest.approx(expected, abs=1e-4)
+    assert "Its models follow from that average" in supervisor.notes()[0]
+
+
+@pytest.mark.parametrize("name", WRONG)
+@pytest.mark.parametrize("size", [5, 5000])
+def test_momentum_does_not_hide_a_rule_that_begins_later(name: str, size: int) -> None:
+    rules = iter([RIGHT["numpy"]] * 3 + [WRONG[name]])
+    rule = with_momentum(lambda *replies: next(rules)(*replies), "heavy ball")
+    with pytest.raises(driver.TrainingOver, match="reads single updates"):
+        rounds(rule, size, "float32", [supervision.Supervisor()] * 4)
+    assert next(rules, None) is None
+
+
+def test_after_a_snapshot_only_the_first_step_is_not_checked() -> None:
+    def resumed() -> list[supervision.Supervisor]:
+        return [*[supervision.Supervisor()] * 2, *[supervision.Supervisor(is_resumed=True)] * 3]
+
+    rounds(with_momentum(RIGHT["numpy"], "Nesterov"), 40, "float32", supervisors := resumed())
+    assert "did not see each result" in supervisors[-1].notes()[0]
+    rules = iter([RIGHT["numpy"]] * 3 + [WRONG["median"]] * 2)
+    with pytest.raises(driver.TrainingOver):
+        rounds(lambda *replies: next(rules)(*replies), 40, "float32", resumed())
 
 
 def test_with_equal_examples_a_plain_mean_is_the_average() -> None:
