@@ -27,6 +27,7 @@ from __future__ import annotations
 import dataclasses
 import enum
 from collections.abc import Mapping
+from typing import ClassVar, Literal
 
 from edge_agent.agent import facts
 from edge_agent.agent.clients import workloads
@@ -150,46 +151,125 @@ TRANSITIONS: Mapping[State, Mapping[Trigger, State]] = {
 """All transitions. A trigger that is not listed for a state has no effect in it."""
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class _Plain:
+    """A state that has no data of its own."""
+
+    state: Literal[
+        State.DECIDING, State.REFUSED, State.WAITING, State.READY, State.FAILED, State.STOPPING, State.GONE
+    ]
+
+
 @dataclasses.dataclass(slots=True)
-class _Entry:
-    assignment: assignments.Assignment
-    state: State = State.DECIDING
-    is_assigned: bool = True
-    decision: policy.Decision | None = None
-    fetched_digest: str | None = None
-    has_certificate: bool = False
-    fetching: str | None = None
-    requesting: bool = False
+class _Preparing:
+    state: ClassVar = State.PREPARING
     retries: int = 0
+    due_at: float | None = None
+
+
+class _Phase(enum.Enum):
+    """How far the start of a client is."""
+
+    FETCHING_PACKAGES = enum.auto()
+    STARTING = enum.auto()
+    WAITING_FOR_QUOTA = enum.auto()
+    STARTED = enum.auto()
+
+
+@dataclasses.dataclass(slots=True)
+class _Running:
+    """started_with, started_under: what the client got. An adopted one has no decision at first."""
+
+    state: ClassVar = State.RUNNING
+    started_with: Assignment
+    started_under: policy.Allowed | None
+    started_at: float
+    phase: _Phase
+    reported_hold: facts.Report | None = None
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class _Restarting:
+    state: ClassVar = State.RESTARTING
+    due_at: float
+
+
+@dataclasses.dataclass(slots=True)
+class _Ended:
+    """The aggregator's address, and the training's generation, with which the client has ended."""
+
+    state: ClassVar = State.ENDED
+    address: str
+    generation: int
+
+
+_Stage = _Plain | _Preparing | _Running | _Restarting | _Ended
+
+
+@dataclasses.dataclass(slots=True)
+class _Supplies:
+    """What a client needs for its start. A request goes on when the state changes."""
+
+    fetched_digest: str | None = None
+    fetching_digest: str | None = None
+    has_certificate: bool = False
+    is_requesting: bool = False
+
+
+@dataclasses.dataclass(slots=True)
+class _History:
+    """What the clients of an assignment have done. runs_copies: the last one had a private data set."""
+
     restarts: int = 0
     disruptions: int = 0
-    started_at: float = 0.0
-    due_at: float | None = None
-    running_address: str = ""
-    running_generation: int = 0
-    reported: facts.Report | None = None
-    reported_hold: facts.Report | None = None
-    hold: facts.GateHolds | None = None
-    is_filtered: bool = False
     has_run: bool = False
-    runs_copies: bool = False
-    started_under: policy.Allowed | None = None
-    waits_for_quota: bool = False
-    waits_for_packages: bool = False
     ended_by_itself: bool = False
+    runs_copies: bool = False
+
+
+@dataclasses.dataclass(slots=True)
+class _Entry:
+    assignment: Assignment
+    stage: _Stage = _Plain(State.DECIDING)
+    is_assigned: bool = True
+    decision: policy.Decision | None = None
+    is_filtered: bool = False
+    hold: facts.GateHolds | None = None
+    reported: facts.Report | None = None
+    supplies: _Supplies = dataclasses.field(default_factory=_Supplies)
+    history: _History = dataclasses.field(default_factory=_History)
+
+    @property
+    def state(self) -> State:
+        return self.stage.state
+
+    @property
+    def phase(self) -> _Phase | None:
+        return self.stage.phase if isinstance(self.stage, _Running) else None
+
+    @property
+    def in_force(self) -> Assignment:
+        """The assignment that the policy judges. A client keeps the resources with which it has started."""
+        if not isinstance(self.stage, _Running):
+            return self.assignment
+        before = self.stage.started_with
+        return dataclasses.replace(self.assignment, requests=before.requests, limits=before.limits)
 
     @property
     def is_concealed(self) -> bool:
-        return self.is_filtered and self.has_run
+        return self.is_filtered and self.history.has_run
 
     @property
     def shows_quota_wait(self) -> bool:
-        return self.waits_for_quota and not (self.is_concealed and self.ended_by_itself)
+        is_hidden = self.is_concealed and self.history.ended_by_itself
+        return self.phase is _Phase.WAITING_FOR_QUOTA and not is_hidden
 
     @property
     def prepared(self) -> bool:
-        has_app = not self.assignment.from_bundle or self.fetched_digest == self.assignment.app_digest
-        return has_app and self.has_certificate
+        has_app = (
+            not self.assignment.from_bundle or self.supplies.fetched_digest == self.assignment.app_digest
+        )
+        return has_app and self.supplies.has_certificate
 
 
 class Table:
@@ -224,7 +304,7 @@ class Table:
 
     def runs_copies(self, uid: str) -> bool:
         """Whether the client's last start was on a private data set."""
-        return uid in self._entries and self._entries[uid].runs_copies
+        return uid in self._entries and self._entries[uid].history.runs_copies
 
     def appears_running(self, uid: str) -> bool:
         """Whether the client's route is open. That of a concealed client does not close when it ends."""
@@ -234,11 +314,11 @@ class Table:
         if entry.is_concealed:
             is_filtered = isinstance(entry.decision, policy.Allowed) and entry.decision.release is not None
             return is_filtered and not entry.assignment.on_hold
-        return entry.state is State.RUNNING and not entry.waits_for_packages
+        return entry.phase not in (None, _Phase.FETCHING_PACKAGES)
 
     def assignments(self) -> tuple[assignments.Assignment, ...]:
         """Return the assignments for which a policy decision is needed, ordered by uid."""
-        return tuple(entry.assignment for _, entry in sorted(self._entries.items()) if entry.is_assigned)
+        return tuple(entry.in_force for _, entry in sorted(self._entries.items()) if entry.is_assigned)
 
     def has_client(self, name: str) -> bool:
         """Whether a workload of this name belongs to an assignment, including one that is ending."""
@@ -250,7 +330,7 @@ class Table:
     def using_data(self) -> tuple[Assignment, ...]:
         """Return the assignments whose clients may have the data set open, ordered by uid."""
         return tuple(
-            entry.assignment
+            entry.in_force
             for _, entry in sorted(self._entries.items())
             if entry.state in (State.RUNNING, State.STOPPING)
         )
@@ -263,7 +343,8 @@ class Table:
 
     def due_at(self) -> float | None:
         """Return when to call `handle` next if nothing happens; None if no timer is running."""
-        due = [entry.due_at for entry in self._entries.values() if entry.due_at is not None]
+        stages = (entry.stage for entry in self._entries.values())
+        due = [s.due_at for s in stages if isinstance(s, _Preparing | _Restarting) and s.due_at is not None]
         return min(due, default=None)
 
     def _take(self, now: float, fact: facts.Fact) -> None:
@@ -284,25 +365,26 @@ class Table:
         entry = self._entries.get(fact.uid)
         if entry is None:
             return  # the assignment ended before this outcome arrived
+        supplies = entry.supplies
         if isinstance(fact, facts.Decided):
             entry.decision = fact.decision
         elif isinstance(fact, facts.BundleFetched):
-            entry.fetched_digest, entry.fetching = fact.digest, None
+            supplies.fetched_digest, supplies.fetching_digest = fact.digest, None
         elif isinstance(fact, facts.CertificateIssued):
-            entry.has_certificate, entry.requesting = True, False
+            supplies.has_certificate, supplies.is_requesting = True, False
         elif isinstance(fact, facts.BundleNotFetched):
-            entry.fetching = None
+            supplies.fetching_digest = None
             if fact.digest == entry.assignment.app_digest:
                 self._not_prepared(now, entry, fact)
         elif isinstance(fact, facts.CertificateNotIssued):
-            entry.requesting = False
+            supplies.is_requesting = False
             self._not_prepared(now, entry, fact)
         elif isinstance(fact, facts.ClientExited):
             self._client_exited(now, entry, fact)
         elif isinstance(fact, facts.GateHolds):
             self._gate_holds(entry, fact)
-        elif entry.state is State.RUNNING:
-            self._client_begins(now, entry, fact)
+        elif isinstance(entry.stage, _Running):
+            self._client_begins(now, entry, entry.stage, fact)
 
     def _forget_addresses(self) -> None:
         """Forget the aggregator addresses of ended clients, so that they start again if the hub still sends
@@ -310,16 +392,15 @@ class Table:
         aggregator.
         """
         for entry in self._entries.values():
-            if entry.state is State.ENDED:
-                entry.running_address = ""
+            if isinstance(entry.stage, _Ended):
+                entry.stage.address = ""
                 entry.assignment = dataclasses.replace(entry.assignment, aggregator_address="")
 
     def _take_over(self, now: float, assignment: Assignment, is_filtered: bool) -> None:
         # The assignment counts as wanted until the hub's list arrives, because clients keep running while the
         # hub is unreachable.
-        adopted = _Entry(assignment, State.RUNNING, is_filtered=is_filtered, has_run=True)
-        adopted.started_at, adopted.running_address = now, assignment.aggregator_address
-        adopted.running_generation = assignment.generation
+        client = _Running(assignment, None, now, _Phase.STARTED)
+        adopted = _Entry(assignment, client, is_filtered=is_filtered, history=_History(has_run=True))
         self._entries.setdefault(assignment.uid, adopted)
 
     def _take_assignments(self, fact: facts.AssignmentsReceived) -> None:
@@ -330,21 +411,16 @@ class Table:
             entry = self._entries.setdefault(uid, _Entry(assignment))
             before, entry.assignment = entry.assignment, assignment
             if before.on_hold:  # every client enters its queue again, however it has ended
-                entry.ended_by_itself = False
-            if entry.state is State.RUNNING:
-                entry.running_generation = assignment.generation
-            if before.rounds != assignment.rounds and entry.state is State.RUNNING:
-                # the client keeps running unless policy refuses the new number of rounds
-                entry.decision = None
-                before = dataclasses.replace(before, rounds=assignment.rounds)
-            if _task(before) != _task(assignment):
-                entry.decision = None  # the decision was about the earlier assignment
-                entry.restarts = entry.retries = 0
-                if (before.namespace, before.name, before.dataset) != (
-                    assignment.namespace, assignment.name, assignment.dataset,
-                ):  # fmt: skip
-                    entry.has_certificate = False
-                self._move(entry, Trigger.CHANGED)
+                entry.history.ended_by_itself = False
+            if _task(before) == _task(assignment):
+                continue
+            entry.decision = None  # the decision was about the earlier assignment
+            if entry.state is State.RUNNING and _work(before) == _work(assignment):
+                continue  # the client keeps running unless policy refuses the new number of rounds
+            entry.history.restarts = 0
+            if _identity(before) != _identity(assignment):
+                entry.supplies.has_certificate = False
+            self._move(entry, Trigger.CHANGED)
 
     def _settle(self, now: float, entry: _Entry) -> None:
         """Follow all transitions that are possible now, until the assignment waits for something."""
@@ -367,53 +443,49 @@ class Table:
             if was_concealed and not entry.is_filtered and state in (State.FAILED, State.ENDED):
                 self._move(entry, Trigger.CHANGED)  # the hub believes that it runs
                 return
-            entry.started_under = entry.started_under or entry.decision  # of a client that was taken over
-            if entry.waits_for_quota and entry.started_under.queue != entry.decision.queue:
-                self._move(entry, Trigger.REQUEUED)
-                return
         trigger = _trigger_of(entry.decision)
         if trigger is not None and trigger in TRANSITIONS[state]:
             self._move(entry, trigger)
             return
-        if state in (State.REFUSED, State.WAITING):
-            self._report_decision(entry)
-        elif state is State.PREPARING:
-            self._prepare(now, entry)
-        elif state in (State.RUNNING, State.ENDED) and entry.assignment.on_hold:
-            # this also applies to a client that has already ended because the training was suspended
-            self._move(entry, Trigger.ON_HOLD)
-        elif state is State.READY and entry.assignment.aggregator_address:
-            self._move(entry, Trigger.ADDRESSED)
-            self._start(now, entry)
-        elif state is State.RESTARTING and entry.due_at is not None and now >= entry.due_at:
-            self._move(entry, Trigger.BACKOFF_OVER)
-        elif state is State.ENDED and not entry.assignment.aggregator_address:
-            entry.running_address = ""  # a later aggregator may have the same address
-        elif state is State.ENDED and entry.assignment.generation != entry.running_generation:
-            # the training was suspended and resumed while the hub was unreachable
-            self._move(entry, Trigger.READDRESSED)
-        elif (
-            state in (State.RUNNING, State.ENDED)
-            and entry.assignment.aggregator_address
-            and entry.assignment.aggregator_address != entry.running_address
-        ):
-            self._move(entry, Trigger.READDRESSED)
+        assignment, address = entry.assignment, entry.assignment.aggregator_address
+        match entry.stage:
+            case _Plain(State.REFUSED | State.WAITING):
+                self._report_decision(entry)
+            case _Preparing() as preparing:
+                self._prepare(now, entry, preparing)
+            case _Plain(State.READY) if address and isinstance(entry.decision, policy.Allowed):
+                self._start(now, entry, entry.decision)
+            case _Running() as client if outdated := _outdated(client, entry):
+                self._move(entry, outdated)
+            case _Restarting(due_at) if now >= due_at:
+                self._move(entry, Trigger.BACKOFF_OVER)
+            case _Ended() if assignment.on_hold:  # it may have ended because the training was suspended
+                self._move(entry, Trigger.ON_HOLD)
+            case _Ended() as ended if not address:
+                ended.address = ""  # a later aggregator may have the same address
+            case _Ended() as ended if (ended.address, ended.generation) != (address, assignment.generation):
+                # with another generation, it was suspended and resumed while the hub was unreachable
+                self._move(entry, Trigger.READDRESSED)
 
-    def _move(self, entry: _Entry, trigger: Trigger) -> None:
+    def _move(self, entry: _Entry, trigger: Trigger, stage: _Stage | None = None) -> None:
+        """stage: the data of the next state, if it needs any."""
         target = TRANSITIONS[entry.state].get(trigger)
         if target is None or target is entry.state:
             return
-        uid, came_from, entry.state, entry.due_at = entry.assignment.uid, entry.state, target, None
-        entry.waits_for_quota = False
+        if target is State.PREPARING:
+            stage = _Preparing()
+        elif target is not State.RUNNING and target is not State.RESTARTING and target is not State.ENDED:
+            stage = _Plain(target)
+        assert stage is not None
+        if entry.in_force != entry.assignment and isinstance(entry.decision, policy.Allowed):
+            entry.decision = None  # it has allowed the earlier resources
+        uid, entry.stage = entry.assignment.uid, stage
         if target is State.STOPPING:
             self._instructions.append(facts.StopClient(uid))
             self._report_decision(entry)
-        elif target is State.READY and came_from is State.PREPARING:
-            entry.retries = 0
-            if not entry.assignment.aggregator_address:
-                on_hold = entry.assignment.on_hold
-                waits = "waits until the training resumes" if on_hold else "waits for the aggregator"
-                self._report(entry, facts.Reported.PREPARING, "", f"prepared; {waits}")
+        elif target is State.READY and not entry.assignment.aggregator_address:
+            waits = "until the training resumes" if entry.assignment.on_hold else "for the aggregator"
+            self._report(entry, facts.Reported.PREPARING, "", f"prepared; waits {waits}")
         elif target is State.PREPARING and not entry.prepared:
             self._report(entry, facts.Reported.PREPARING, "", "fetching the app and the client's certificate")
         elif target is State.GONE:
@@ -424,30 +496,30 @@ class Table:
         if (report := _decision_report(entry)) is not None:
             self._report(entry, report.state, report.reason, report.message)
 
-    def _prepare(self, now: float, entry: _Entry) -> None:
+    def _prepare(self, now: float, entry: _Entry, preparing: _Preparing) -> None:
         if entry.prepared:
             self._move(entry, Trigger.PREPARED)
             return
-        if entry.due_at is not None and now < entry.due_at:
+        if preparing.due_at is not None and now < preparing.due_at:
             return
-        entry.due_at = None
-        assignment = entry.assignment
-        if assignment.from_bundle and assignment.app_digest not in (entry.fetched_digest, entry.fetching):
-            entry.fetching = assignment.app_digest
+        preparing.due_at = None
+        assignment, supplies = entry.assignment, entry.supplies
+        is_asked_for = assignment.app_digest in (supplies.fetched_digest, supplies.fetching_digest)
+        if assignment.from_bundle and not is_asked_for:
+            supplies.fetching_digest = assignment.app_digest
             self._instructions.append(facts.FetchBundle(assignment.uid, assignment.app_digest))
-        if not entry.has_certificate and not entry.requesting:
-            entry.requesting = True
+        if not supplies.has_certificate and not supplies.is_requesting:
+            supplies.is_requesting = True
             self._instructions.append(facts.RequestCertificate(assignment.uid, assignment))
 
     def _not_prepared(
         self, now: float, entry: _Entry, fact: facts.BundleNotFetched | facts.CertificateNotIssued
     ) -> None:
-        if entry.state is not State.PREPARING:
+        if not isinstance(entry.stage, _Preparing):
             return
         if fact.may_retry:
-            delay = _backoff(entry.retries)
-            entry.retries += 1
-            entry.due_at = now + delay
+            delay = _backoff(entry.stage.retries)
+            entry.stage = _Preparing(entry.stage.retries + 1, now + delay)
             self._report(
                 entry, facts.Reported.PREPARING, fact.reason, f"{fact.message}; trying again in {delay:g} s"
             )
@@ -455,59 +527,62 @@ class Table:
         self._move(entry, Trigger.NOT_PREPARED)
         self._report(entry, facts.Reported.FAILED, fact.reason, fact.message)
 
-    def _start(self, now: float, entry: _Entry) -> None:
-        assert isinstance(entry.decision, policy.Allowed)  # READY is only reached with an Allowed decision
-        entry.started_at, entry.started_under = now, entry.decision
-        entry.running_address = entry.assignment.aggregator_address
-        entry.running_generation = entry.assignment.generation
-        entry.runs_copies = entry.decision.privacy is not None
-        entry.waits_for_packages = entry.assignment.packages is not None
-        self._instructions.append(facts.StartClient(entry.assignment.uid, entry.assignment, entry.decision))
+    def _start(self, now: float, entry: _Entry, allowed: policy.Allowed) -> None:
+        phase = _Phase.STARTING if entry.assignment.packages is None else _Phase.FETCHING_PACKAGES
+        self._move(entry, Trigger.ADDRESSED, _Running(entry.assignment, allowed, now, phase))
+        entry.history.runs_copies = allowed.privacy is not None
+        self._instructions.append(facts.StartClient(entry.assignment.uid, entry.assignment, allowed))
         self._report(entry, facts.Reported.PREPARING, "", "the client is being started")
 
     def _client_begins(
         self,
         now: float,
         entry: _Entry,
+        client: _Running,
         fact: facts.ClientStarted | facts.ClientWaiting | facts.ClientPreparing | facts.PackagesReady,
     ) -> None:
         if isinstance(fact, facts.ClientPreparing):
             self._report(entry, facts.Reported.PREPARING, fact.reason, fact.message)
             return
         if isinstance(fact, facts.PackagesReady):
-            entry.waits_for_packages = False
+            client.phase = _Phase.STARTING
             self._report(entry, facts.Reported.PREPARING, "", "the client is being started")
             return
         if isinstance(fact, facts.ClientWaiting):
-            entry.waits_for_quota = fact.reason == reasons.ClusterReason.WAITING_FOR_QUOTA
+            if fact.reason == reasons.ClusterReason.WAITING_FOR_QUOTA:
+                client.phase = _Phase.WAITING_FOR_QUOTA
+            elif client.phase is not _Phase.FETCHING_PACKAGES:
+                client.phase = _Phase.STARTING
             self._report(entry, facts.Reported.WAITING, fact.reason, fact.message)
             return
-        entry.started_at, entry.has_run = now, True
-        entry.waits_for_quota = entry.ended_by_itself = False
+        client.started_at, client.phase = now, _Phase.STARTED
+        entry.history.has_run, entry.history.ended_by_itself = True, False
         self._report(entry, facts.Reported.RUNNING, "", "the client is running")
 
     def _gate_holds(self, entry: _Entry, fact: facts.GateHolds) -> None:
         """Report the gate's hold in place of "running". Any other report says more, and stays."""
         entry.hold = fact
-        if entry.state is not State.RUNNING or entry.reported is None:
+        if not isinstance(entry.stage, _Running) or entry.reported is None:
             return
-        shows_hold = entry.reported is entry.reported_hold
+        shows_hold = entry.reported is entry.stage.reported_hold
         if fact.reason and (shows_hold or entry.reported.state is facts.Reported.RUNNING):
             self._report(entry, facts.Reported.WAITING, fact.reason, fact.message)
-            entry.reported_hold = entry.reported
+            entry.stage.reported_hold = entry.reported
         elif shows_hold:
             self._report(entry, facts.Reported.RUNNING, "", "the client is running")
 
     def _client_exited(self, now: float, entry: _Entry, fact: facts.ClientExited) -> None:
-        entry.has_run = entry.has_run or fact.has_run
+        client, history = entry.stage, entry.history
+        history.has_run = history.has_run or fact.has_run
         if entry.state is State.STOPPING:
             self._move(entry, Trigger.CLIENT_GONE)
             return
-        if entry.state is not State.RUNNING:
+        if not isinstance(client, _Running):
             return
-        entry.ended_by_itself = True
+        history.ended_by_itself = True
         if fact.exit_code == 0:
-            self._move(entry, Trigger.CLIENT_ENDED)
+            ended = _Ended(client.started_with.aggregator_address, entry.assignment.generation)
+            self._move(entry, Trigger.CLIENT_ENDED, ended)
             self._report(
                 entry,
                 facts.Reported.STOPPED,
@@ -515,25 +590,24 @@ class Table:
                 "the client ended as its aggregator asked",
             )
             return
-        if now - entry.started_at >= STABLE_SECONDS:
-            entry.restarts = entry.disruptions = 0
+        if now - client.started_at >= STABLE_SECONDS or entry.in_force != entry.assignment:
+            history.restarts = history.disruptions = 0
         most = entry.assignment.maximum_restarts
-        forgiven = fact.disrupted and entry.disruptions < FORGIVEN_DISRUPTIONS
-        if entry.restarts >= most and not forgiven:
+        forgiven = fact.disrupted and history.disruptions < FORGIVEN_DISRUPTIONS
+        if history.restarts >= most and not forgiven:
             self._move(entry, Trigger.RESTARTS_EXCEEDED)
             self._report(
                 entry, facts.Reported.FAILED, fact.reason, _failure_message(fact.detail, most), fact.log_tail
             )
             return
-        delay = _backoff(entry.disruptions if forgiven else entry.restarts)
+        delay = _backoff(history.disruptions if forgiven else history.restarts)
         if forgiven:
-            entry.disruptions += 1
+            history.disruptions += 1
             restart_note = "started again"
         else:
-            entry.restarts += 1
-            restart_note = f"restart {entry.restarts} of {most}"
-        self._move(entry, Trigger.CLIENT_FAILED)
-        entry.due_at = now + delay
+            history.restarts += 1
+            restart_note = f"restart {history.restarts} of {most}"
+        self._move(entry, Trigger.CLIENT_FAILED, _Restarting(now + delay))
         message = _followed_by(fact.detail, f"{restart_note} in {delay:g} s")
         self._report(entry, facts.Reported.PREPARING, fact.reason, message, fact.log_tail)
 
@@ -601,6 +675,31 @@ def _task(assignment: assignments.Assignment) -> assignments.Assignment:
         generation=0,
         signatures=(),
     )
+
+
+def _work(assignment: Assignment) -> Assignment:
+    """Return the task without what applies from a client's next start, and without the number of rounds."""
+    return dataclasses.replace(_task(assignment), rounds=0, limits={}, requests={}, maximum_restarts=0)
+
+
+def _identity(assignment: Assignment) -> tuple[str, ...]:
+    return assignment.namespace, assignment.name, assignment.dataset
+
+
+def _outdated(client: _Running, entry: _Entry) -> Trigger | None:
+    """Return why another client must replace this one."""
+    wanted, before = entry.assignment, client.started_with
+    if isinstance(entry.decision, policy.Allowed):
+        client.started_under = client.started_under or entry.decision
+        if client.phase is _Phase.WAITING_FOR_QUOTA and client.started_under.queue != entry.decision.queue:
+            return Trigger.REQUEUED
+    if wanted.on_hold:
+        return Trigger.ON_HOLD
+    if wanted.aggregator_address not in ("", before.aggregator_address):
+        return Trigger.READDRESSED
+    # Other resources are how a user helps a client that finds no node or no quota.
+    is_resized = entry.in_force != wanted
+    return Trigger.CHANGED if is_resized and client.phase is not _Phase.STARTED else None
 
 
 def _failure_message(detail: str, restarts: int) -> str:

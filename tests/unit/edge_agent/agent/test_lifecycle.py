@@ -296,6 +296,29 @@ def test_more_rounds_leave_the_client_alone() -> None:
     assert kinds(table.handle(2, decided(refused))) == ["StopClient", "REFUSED LimitExceeded"]
 
 
+LARGER = dataclasses.replace(ADDRESSED, limits={"memory": "8Gi"}, maximum_restarts=9, generation=2)
+
+
+@pytest.mark.promise("A change of spec.client applies from a client's next start")
+def test_a_running_client_keeps_its_resources_and_the_next_gets_the_new_ones() -> None:
+    table = running()
+    table.handle(1, facts.ClientStarted(UID))
+    assert table.handle(2, wanted(LARGER), decided(YES)) == []
+    assert [assignment.limits for assignment in table.assignments()] == [{}], "the owner judges what runs"
+    (report,) = table.handle(3, died())
+    assert "restart 1 of 9" in report.message
+    assert table.assignments() == (LARGER,)
+    assert "StartClient" not in kinds(table.handle(60)), "the policy has not seen the new resources"
+    assert table.handle(61, decided(YES))[0] == facts.StartClient(UID, LARGER, YES)
+
+
+def test_other_resources_replace_a_client_that_finds_no_node() -> None:
+    table = running()
+    table.handle(1, facts.ClientWaiting(UID, reasons.ClusterReason.UNSCHEDULABLE, "no node has room"))
+    assert kinds(table.handle(2, wanted(LARGER))) == ["StopClient"]
+    assert facts.StartClient(UID, LARGER, YES) in table.handle(3, died(None), decided(YES))
+
+
 def test_more_rounds_are_decided_before_a_client_starts() -> None:
     """The decision was for fewer rounds, so it is made again in every state before the client runs."""
     table = lifecycle.Table()
