@@ -5,8 +5,8 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
-from collections.abc import Mapping
-from typing import Annotated
+from collections.abc import Mapping, MutableSequence
+from typing import Annotated, Any
 
 import pydantic
 
@@ -132,47 +132,38 @@ def from_text(text: str) -> tuple[str, Assignment]:
     return note.hub, note.assignment
 
 
+_WIRE_NAMES = {
+    "run_config": "run_config_json",
+    "privacy": "privacy_json",
+    "limits": "resource_limits",
+    "requests": "resource_requests",
+    "on_hold": "resting",
+}
+_COPIED = {
+    field.name: _WIRE_NAMES.get(field.name, field.name)
+    for field in dataclasses.fields(Assignment)
+    if field.name not in ("client_app", "evaluates", "packages")
+}
+"""The fields that travel as they are, with their names in hanse.proto. A new field is one of them."""
+
+
 def to_wire(assignment: Assignment, *, same_address: bool = False) -> hanse_pb2.Assignment:
     """Return the message of an assignment.
 
     same_address: the aggregator is reached where the agent reached the hub; `from_wire` fills that in.
     """
-    same_address = same_address and bool(assignment.aggregator_address)
+    message = hanse_pb2.Assignment(**{wire: getattr(assignment, name) for name, wire in _COPIED.items()})
+    if same_address and assignment.aggregator_address:
+        message.same_address, message.aggregator_address = True, ""
     if assignment.client_app is None:
-        app = hanse_pb2.AppSource(bundle=True)
+        message.app.bundle = True
     else:
-        app = hanse_pb2.AppSource(installed=hanse_pb2.InstalledApp(client_app=assignment.client_app))
-    return hanse_pb2.Assignment(
-        uid=assignment.uid,
-        namespace=assignment.namespace,
-        name=assignment.name,
-        dataset=assignment.dataset,
-        app_digest=assignment.app_digest,
-        app=app,
-        aggregator_address="" if same_address else assignment.aggregator_address,
-        aggregator_server_name=assignment.aggregator_server_name,
-        run_config_json=assignment.run_config,
-        image=assignment.image,
-        strategy=assignment.strategy,
-        rounds=assignment.rounds,
-        resource_limits=dict(assignment.limits),
-        resource_requests=dict(assignment.requests),
-        privacy_json=assignment.privacy,
-        maximum_restarts=assignment.maximum_restarts,
-        same_address=same_address,
-        resting=assignment.on_hold,
-        generation=assignment.generation,
-        signatures=assignment.signatures,
-        confidential=assignment.confidential,
-        packages=None
-        if assignment.packages is None
-        else hanse_pb2.LockSummary(names=assignment.packages.names, size_bytes=assignment.packages.size),
-        purpose=assignment.purpose,
-        creator=assignment.creator,
-        evaluates=None
-        if assignment.evaluates is None
-        else hanse_pb2.EvaluatedModel(**dataclasses.asdict(assignment.evaluates)),
-    )
+        message.app.installed.client_app = assignment.client_app
+    if (packages := assignment.packages) is not None:
+        message.packages.CopyFrom(hanse_pb2.LockSummary(names=packages.names, size_bytes=packages.size))
+    if assignment.evaluates is not None:
+        message.evaluates.CopyFrom(hanse_pb2.EvaluatedModel(**dataclasses.asdict(assignment.evaluates)))
+    return message
 
 
 def from_wire(message: hanse_pb2.Assignment, hub_address: str = "") -> Assignment:
@@ -203,36 +194,23 @@ def from_wire(message: hanse_pb2.Assignment, hub_address: str = "") -> Assignmen
         raise InvalidAssignment(f"{title}: its signatures are too many or too long")
     if max(len(message.purpose), len(message.creator)) > MAXIMUM_STATEMENT_CHARACTERS:
         raise InvalidAssignment(f"{title}: its purpose or the name of its creator is too long")
+    # What the hub has left out gets its default.
+    sent = {field.name: _plain(value) for field, value in message.ListFields()}
+    if message.same_address:
+        sent.setdefault("aggregator_address", hub_address)
     return Assignment(
-        uid=message.uid,
-        namespace=message.namespace,
-        name=message.name,
-        dataset=message.dataset,
-        app_digest=message.app_digest,
+        **{"app_digest": ""} | {name: sent[wire] for name, wire in _COPIED.items() if wire in sent},
         client_app=message.app.installed.client_app if installed else None,
-        aggregator_address=message.aggregator_address or (hub_address if message.same_address else ""),
-        aggregator_server_name=message.aggregator_server_name,
-        run_config=message.run_config_json or "{}",
-        privacy=message.privacy_json or "{}",
-        image=message.image,
-        strategy=message.strategy,
-        rounds=message.rounds,
-        limits=dict(message.resource_limits),
-        requests=dict(message.resource_requests),
-        maximum_restarts=(
-            message.maximum_restarts
-            if message.HasField("maximum_restarts")
-            else training_api.DEFAULT_MAXIMUM_RESTARTS
-        ),
-        on_hold=message.resting,
-        generation=message.generation,
-        signatures=tuple(message.signatures),
-        confidential=message.confidential,
-        purpose=message.purpose,
-        creator=message.creator,
         evaluates=_evaluated(message, title),
         packages=_packages(message, title),
     )
+
+
+def _plain(value: Any) -> Any:
+    """Return a field's value without protobuf's containers."""
+    if isinstance(value, Mapping):
+        return dict(value)
+    return tuple(value) if isinstance(value, MutableSequence) else value
 
 
 def _packages(message: hanse_pb2.Assignment, title: str) -> app_packages.Summary | None:
