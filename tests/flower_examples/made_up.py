@@ -59,9 +59,11 @@ def _table(**kinds: Any) -> Callable[[np.random.Generator], _Columns]:
 
 
 def _higgs(random: np.random.Generator) -> _Columns:
+    rows = 500_000 + ROWS  # an example moves half a million rows from the training rows to the test rows
+    values = random.integers(0, 2, rows * 28).astype(np.float32)
     return {
-        "inputs": random.normal(size=(ROWS, 28)).tolist(),
-        "label": [row % 2 * 1.0 for row in range(ROWS)],
+        "inputs": pa.ListArray.from_arrays(np.arange(rows + 1, dtype=np.int32) * 28, values),
+        "label": [row % 2 * 1.0 for row in range(rows)],
     }
 
 
