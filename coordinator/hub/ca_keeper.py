@@ -26,7 +26,7 @@ from coordinator.hub.enrollment.ca_rotation import Phase
 from coordinator.hub.operator import controller
 from coordinator.hub.sessions import links
 from coordinator.hub.storage import cluster_objects
-from federation.kube import errors, object_watch, stores
+from federation.kube import errors, events, object_watch, stores
 from federation.runtime import port as runtimes
 from federation.system import tasks
 from federation.telemetry import logs
@@ -54,6 +54,7 @@ class Hub:
 
     settings: config.CoordinatorConfig
     store: stores.Store
+    recorder: events.Recorder
     issuer: authority.Authority
     tokens: token_store.TokenStore
     clusters: edge_clusters.EdgeClusters
@@ -153,8 +154,14 @@ class Keeper:
             _log.warning("the CA's Secret was deleted; the hub waits for cert-manager's next one")
             return
         empty = cluster_objects.manifest(self._key)
-        await self._hub.store.create(ca_secrets.written(empty, self._hub.issuer.keyring))
+        secret = await self._hub.store.create(ca_secrets.written(empty, self._hub.issuer.keyring))
         _log.warning("the CA's Secret was deleted, and is written again; `hanse ca replace` makes a new CA")
+        message = (
+            "This Secret was deleted, and the hub has written it again. `hanse ca replace` makes a new CA."
+        )
+        await self._hub.recorder.record(
+            self._key, secret["metadata"]["uid"], "Warning", "CaRestored", message
+        )
 
     async def _end_forgeries(self) -> None:
         """End what the old key can have gained. Nobody joins meanwhile."""

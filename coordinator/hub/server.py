@@ -168,9 +168,10 @@ class Coordinator:
         self.control_guard = interceptors.Guard(authorisation.control_scope(settings.trust_domain))
         self.enrollment_guard = interceptors.Guard(authorisation.enrollment_scope(settings.trust_domain))
         lifetimes = settings.certificate_lifetimes
+        recorder = events.Recorder(self.store, COMPONENT, _utc_now, kubernetes.pod_name)
         self.controller = controller.Controller(
             store=self.store,
-            recorder=events.Recorder(self.store, COMPONENT, _utc_now, kubernetes.pod_name),
+            recorder=recorder,
             runtime=self.runtime,
             agents=self.agents,
             aggregators=self.aggregators,
@@ -214,6 +215,7 @@ class Coordinator:
             ca_keeper.Hub(
                 settings=settings,
                 store=self.store,
+                recorder=recorder,
                 issuer=self.authority,
                 tokens=self.tokens,
                 clusters=cluster_store,

@@ -73,6 +73,7 @@ class AgentSettings:
     follower: following.Follower = dataclasses.field(default_factory=following.Follower)
     evicted: asyncio.Event | None = None
     on_duplicate: Callable[[str], None] = lambda _: None
+    on_copy: Callable[[], None] = lambda: None
 
 
 class Agent:
@@ -128,6 +129,7 @@ class Agent:
             follower=settings.follower,
             evicted=settings.evicted,
             on_duplicate=self._found_duplicate,
+            on_copy=settings.on_copy,
             on_served=None if servers is None else servers.wanted,
             servings=dict if servers is None else servers.statuses,
         )

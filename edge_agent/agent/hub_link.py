@@ -29,6 +29,7 @@ from federation.telemetry import logs
 from federation.trust import calls, directory, following
 from federation.trust import credentials as trust
 from federation.wire import (
+    abilities,
     assignments,
     denials,
     hanse_pb2,
@@ -38,6 +39,7 @@ from federation.wire import (
     served_models,
     texts,
 )
+from federation.wire.abilities import Ability
 
 _log = logs.get_logger(__name__)
 
@@ -59,6 +61,11 @@ know the message.
 
 PREDECESSOR_DELAY_SECONDS, DUPLICATE_DELAY_SECONDS = 1.0, 15.0
 """Delays between attempts while another agent has the session: one that may be ending, and one that stays."""
+
+HAS_COPY = (
+    "a second agent uses this edge's certificate, and the hub refuses it; switch that copy off, or ask the "
+    "hub's operator to expel this edge and to invite it again"
+)
 
 LINES_PER_MESSAGE = 200
 LINE_CHARACTERS = 2000
@@ -144,6 +151,7 @@ class Link:
         processor: str = "",
         evicted: asyncio.Event | None = None,
         on_duplicate: Callable[[str], None] = lambda _: None,
+        on_copy: Callable[[], None] = lambda: None,
     ) -> None:
         """`reports` returns the last report of each assignment, which each new session
         sends.
@@ -158,6 +166,7 @@ class Link:
         follower: learns the hub's trust bundle, and knows that of the agent and its clients.
         evicted: once it is set, the link tells the hub that this pod is being evicted.
         on_duplicate: called with a sentence for the owner when the hub refuses this agent as a duplicate.
+        on_copy: called when the hub refuses another agent that has this one's certificate.
         """
         self._channel = channel
         self._agent_version = agent_version
@@ -181,7 +190,7 @@ class Link:
         self._has_pending = asyncio.Event()
         self._write_lock = asyncio.Lock()
         self._evicted = asyncio.Event() if evicted is None else evicted
-        self._on_duplicate = on_duplicate
+        self._on_duplicate, self._on_copy = on_duplicate, on_copy
         self._instance = secrets.token_hex(16)
         self._is_duplicate = False
         self.is_contested = False
@@ -287,17 +296,15 @@ class Link:
                 hello = hanse_pb2.AgentHello(
                     protocol=hanse_pb2.ProtocolRange(oldest=protocol.OLDEST, newest=protocol.NEWEST),
                     agent_version=self._agent_version,
-                    serves_models=self._on_served is not None,
-                    masks_updates=True,
-                    verifies_aggregators=True,
-                    installs_packages=True,
                     processor=self._processor,
                     python="{}.{}".format(*sys.version_info[:2]),  # one builder makes all images of an edge
-                    returns_when_told=True,
                     bundle_sha256=self._follower.held,
                     instance=self._instance,
                     is_duplicate=self._is_duplicate,
                     datasets=offers_now if offers_now.ByteSize() <= GREETING_OFFER_BYTES else None,
+                    **abilities.flags(
+                        hanse_pb2.AgentHello, without=[] if self._on_served else [Ability.SERVING]
+                    ),
                 )
                 async with asyncio.timeout(WELCOME_TIMEOUT_SECONDS):
                     await calls.admitted(call)
@@ -318,16 +325,16 @@ class Link:
 
     async def _serve(self, call: grpc.aio.StreamStreamCall, welcome: hanse_pb2.AgentWelcome) -> None:
         self._offers_changed |= not welcome.has_datasets
-        self._is_asked_to_serve = False
+        self._is_asked_to_serve, of_hub = False, abilities.named_in(welcome)
         for report in self._current_reports():
             self._reports.setdefault(report.uid, report)
         self._has_pending.set()
         await tasks.together(
             self._listen(call, welcome.hub),
-            self._send_all(call, welcome),
+            self._send_all(call, of_hub),
             self._send_leaving(call),
             self._send_bundles(call),
-            *([self._send_eviction(call)] if welcome.knows_eviction else []),
+            *([self._send_eviction(call)] if Ability.EVICTION in of_hub else []),
             self._send_heartbeats(call, welcome.heartbeat_interval_seconds),
         )
 
@@ -347,10 +354,11 @@ class Link:
                 self._follower.announce(message.bundle.sha256)
             elif kind == "duplicate":
                 _log.warning("the hub refuses a second agent with this edge's certificate; find that copy")
+                self._on_copy()
             elif kind == "goodbye":
                 _handle_goodbye(message.goodbye)
 
-    async def _send_all(self, call: grpc.aio.StreamStreamCall, welcome: hanse_pb2.AgentWelcome) -> None:
+    async def _send_all(self, call: grpc.aio.StreamStreamCall, of_hub: frozenset[Ability]) -> None:
         while True:
             await self._has_pending.wait()
             self._has_pending.clear()
@@ -361,7 +369,7 @@ class Link:
             while self._reports:
                 uid = next(iter(self._reports))
                 status = _status(self._reports.pop(uid))
-                if status.reason == reasons.ClusterReason.WAITING_FOR_QUOTA and not welcome.knows_quota:
+                if status.reason == reasons.ClusterReason.WAITING_FOR_QUOTA and Ability.QUOTA not in of_hub:
                     # For an unknown reason a hub pauses the training, and the client would leave its queue.
                     status.reason = reasons.ClusterReason.UNSCHEDULABLE
                 await self._send(call, hanse_pb2.AgentMessage(assignment=status))

@@ -48,6 +48,7 @@ async def take_part(
     backup: credentials.Backup = credentials.no_backup,
     on_connection: Callable[[bool], None] = lambda _: None,
     on_connection_error: Callable[[str], None] = lambda _: None,
+    on_copy: Callable[[], None] = lambda: None,
     leaving: asyncio.Event | None = None,
     evicted: asyncio.Event | None = None,
     now: Callable[[], dt.datetime] = utc_now,
@@ -57,6 +58,7 @@ async def take_part(
 
     on_connection: called with True when a session opens and with False when it ends.
     on_connection_error: called with a sentence for users when no session opens, and with "" when one does.
+    on_copy: called when the hub refuses a second agent with this edge's certificate.
     leaving: once it is set, the hub is notified that this cluster leaves, and ends its membership.
     evicted: once it is set, the hub is notified that the agent's pod is being evicted.
     """
@@ -114,6 +116,7 @@ async def take_part(
             follower=follower,
             evicted=evicted,
             on_duplicate=on_connection_error,
+            on_copy=on_copy,
         ),
         agent_version=version.version(),
     )
@@ -145,6 +148,7 @@ async def take_part(
         backup=backup,
         on_connection=on_connection,
         on_connection_error=on_connection_error,
+        on_copy=on_copy,
         leaving=leaving,
         evicted=evicted,
         now=now,

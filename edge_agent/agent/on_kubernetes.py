@@ -263,6 +263,7 @@ async def _run(
                 backup=identity.backup,
                 on_connection=_readiness_file(paths.session_open),
                 on_connection_error=owner.set_connection_error,
+                on_copy=events.report_copy,
                 leaving=leaving,
                 evicted=evicted,
                 now=now,

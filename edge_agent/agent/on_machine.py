@@ -81,6 +81,7 @@ class _Machine:
             backend,
             on_connection=lambda is_open: setattr(self._situation, "is_connected", is_open),
             on_connection_error=lambda text: setattr(self._situation, "connection_error", text),
+            on_copy=lambda: setattr(self._situation, "copy_seen_at", time.time()),
             leaving=self._leaving,
         )
         try:

@@ -13,7 +13,7 @@ import pathlib
 import shutil
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from edge_agent.agent import owner_metrics, owner_objects
+from edge_agent.agent import hub_link, owner_metrics, owner_objects
 from federation.api import approvals, dataset_privacy, meta, sentences, untrusted_text
 from federation.audit import events, files, writer
 from federation.kube import client, errors
@@ -72,7 +72,11 @@ class OwnerEvents:
         self._log_fill = 0.0
         self._free_bytes: int | None = None
         self._created_at: dict[tuple[str, str], dt.datetime] = {}
+        self._has_unreported_copy = False
         self.samples: Sequence[Sample] = ()
+
+    def report_copy(self) -> None:
+        self._has_unreported_copy = True
 
     async def run(self) -> None:
         while True:
@@ -98,6 +102,7 @@ class OwnerEvents:
             _log.warning("event not created", error=str(error))
         else:
             self._unreported_stops.clear()
+            self._has_unreported_copy &= not situation.owned.datasets
 
     def _read_log(self) -> None:
         directory = self._directory / files.DIRECTORY
@@ -140,6 +145,8 @@ class OwnerEvents:
                 )
                 yield _Notice(policy, "ApprovalNeeded", terms.id, message)
         datasets = {item.spec.name: item for item in owned.datasets if item.name not in owned.shadowed}
+        for name, dataset in datasets.items() if self._has_unreported_copy else ():
+            yield _Notice(dataset, "DuplicateAgent", name, hub_link.HAS_COPY)
         for name, training, cause in self._unreported_stops:
             if name in datasets:
                 message = f"the gate stopped a reply of {training} ({cause}); see `hanse audit show`"

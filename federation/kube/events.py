@@ -41,7 +41,7 @@ class Recorder:
         """
 
     async def record(self, regarding: stores.Key, uid: str, type_: str, reason: str, message: str) -> None:
-        """Write an Event about one of Hanse's resources, which may be deleted already. Raises:
+        """Write an Event about an object, which may be deleted already. Raises:
         KubernetesError.
 
         uid: of the resource, so that `kubectl describe` finds the Event.
@@ -62,12 +62,13 @@ class Recorder:
                 series[message] = name, count + 1
                 return
         name = f"{regarding.name[:200]}.{uuid.uuid4().hex[:16]}"
+        version = "v1" if regarding.kind == "Secret" else meta.API_VERSION
         await self._api.create(
             {
                 "apiVersion": "v1",
                 "kind": "Event",
                 "metadata": {"name": name, "namespace": namespace},
-                "involvedObject": {"apiVersion": meta.API_VERSION, **regarding._asdict(), "uid": uid},
+                "involvedObject": {"apiVersion": version, **regarding._asdict(), "uid": uid},
                 "type": type_,
                 "reason": reason,
                 "message": message,

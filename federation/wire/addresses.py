@@ -10,7 +10,7 @@ from __future__ import annotations
 import ipaddress
 import re
 
-NODE_ANNOTATION = "hanse.dev/external-address"
+EXTERNAL_ANNOTATION = "hanse.dev/external-address"
 """On a node of a hub: the host at which edges reach its NodePorts, if its status does not have it."""
 
 _HOST_PORT = re.compile(r"(\[[0-9a-fA-F:.]{2,45}\]|[A-Za-z0-9.-]{1,253}):[0-9]{1,5}")

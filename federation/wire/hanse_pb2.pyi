@@ -25,7 +25,7 @@ ASSIGNMENT_STATE_STOPPED: AssignmentState
 ASSIGNMENT_STATE_WAITING: AssignmentState
 
 class JoinRequest(_message.Message):
-    __slots__ = ("token", "cluster", "csr_pem", "agent_version", "labels")
+    __slots__ = ("token", "cluster", "csr_pem", "agent_version", "labels", "only_checks")
     class LabelsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -38,12 +38,14 @@ class JoinRequest(_message.Message):
     CSR_PEM_FIELD_NUMBER: _ClassVar[int]
     AGENT_VERSION_FIELD_NUMBER: _ClassVar[int]
     LABELS_FIELD_NUMBER: _ClassVar[int]
+    ONLY_CHECKS_FIELD_NUMBER: _ClassVar[int]
     token: str
     cluster: str
     csr_pem: bytes
     agent_version: str
     labels: _containers.ScalarMap[str, str]
-    def __init__(self, token: _Optional[str] = ..., cluster: _Optional[str] = ..., csr_pem: _Optional[bytes] = ..., agent_version: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ...) -> None: ...
+    only_checks: bool
+    def __init__(self, token: _Optional[str] = ..., cluster: _Optional[str] = ..., csr_pem: _Optional[bytes] = ..., agent_version: _Optional[str] = ..., labels: _Optional[_Mapping[str, str]] = ..., only_checks: _Optional[bool] = ...) -> None: ...
 
 class JoinReply(_message.Message):
     __slots__ = ("certificate", "control_address", "control_server_name")

@@ -11,17 +11,13 @@ from coordinator.hub.planning import snapshot
 from federation.api import cluster, conditions, reasons
 from federation.kube import stores
 from federation.trust import bundle, pinning
-from federation.wire import addresses
 from hanse.doctor import common_checks, findings, probes
 from hanse.doctor.common_checks import Findings
 from hanse.doctor.installations import Installation
 from hanse.hub import ca_state, invitations
-from hanse.lab import port
 from hanse.lab.bare import layout
 from hanse.session import kube_api
 from hanse.session.errors import Refused
-
-_LAB_ADDRESSES = {addresses.join(networks.hub, port.HUB_NODE_PORT) for networks in (layout.IPV4, layout.IPV6)}
 
 
 async def _services(hub: Installation) -> Findings:
@@ -80,7 +76,7 @@ async def _address(hub: Installation) -> Findings:
             "give it a load balancer, or name the address of your gateway with --hub HOST:PORT",
         )
         return
-    if not hub.hub_address and address in _LAB_ADDRESSES:
+    if not hub.hub_address and layout.is_hub_address(address):
         raise findings.NotChecked(f"only a lab's edges reach {address}; run this command on one of them")
     authority = await common_checks.certificate_in(hub, await hub.setting("ca_secret", invitations.CA_SECRET))
     if authority is None:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import datetime as dt
 import stat
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from edge_agent.agent import hub_link
 from edge_agent.agent.machine import data_checks, situation
 from edge_agent.policy import rules
 from federation.api import dataset, policy
@@ -18,6 +20,8 @@ from hanse.edge import machine_access, machines
 from hanse.session.errors import Refused
 
 _Edge = machine_access.OnMachine
+
+_COPY_SHOWN_SECONDS = 24 * 3600
 
 
 def _agent(edge: _Edge) -> Iterator[Finding]:
@@ -40,6 +44,9 @@ def _running(edge: _Edge) -> situation.Situation:
 
 def _hub(edge: _Edge) -> Iterator[Finding]:
     current, address = _running(edge), edge.machine.config.enrollment_address
+    if time.time() - current.copy_seen_at < _COPY_SHOWN_SECONDS:
+        fault, _, next_step = hub_link.HAS_COPY.partition("; ")
+        yield findings.warning(fault, next_step)
     if current.is_connected:
         yield ok(f"the agent is connected to {address}")
     else:

@@ -150,6 +150,10 @@ async def join(session: Session, request: Request, *, timeout: float, skip_check
     invitation = planned.invitation
     if proxies.login_of(invitation.proxy) and not invitation.mounts_proxy_login:
         report("this older agent needs the proxy's password in its ConfigMap; upgrade it and run this again")
+    if not (skip_checks or request.only_invitation):
+        from hanse.edge import name_check  # other commands do not wait for gRPC
+
+        await name_check.check(invitation)
     await _apply(session, planned, skip_checks=skip_checks)
     marked = "" if request.only_invitation else edge_manifests.mark(invitation)
     await join_progress.restart_denied_agents(api, namespace, marked)

@@ -10,7 +10,8 @@ import asyncio
 import contextlib
 import dataclasses
 import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any
 
 from federation.api import leaving as marks
 from federation.api import meta
@@ -93,6 +94,7 @@ class Plan:
     loses_audit_log: bool = False
     notice: leave_notice.Notice = dataclasses.field(default_factory=leave_notice.Notice)
     """Tells the hub. After `leave`, it knows whether that worked."""
+    trainings: Sequence[str] = ()
 
     def lines(self, namespace: str) -> Iterator[str]:
         if not self.agents and not self.purged:
@@ -109,6 +111,17 @@ class Plan:
             yield f"  {named(item)}{everywhere}"
         remaining_note = f", with {', '.join(self.remaining)}" if self.remaining else ""
         yield f"the namespace {namespace} stays{remaining_note}"
+        yield from about_trainings(self.trainings)
+
+
+def trainings_on(datasets: Iterable[Mapping[str, Any]]) -> list[str]:
+    """Return the trainings that use these EdgeDatasets now."""
+    return sorted({name for entry in datasets for name in (entry.get("status") or {}).get("trainings") or ()})
+
+
+def about_trainings(trainings: Sequence[str]) -> Iterator[str]:
+    for name in trainings:
+        yield f"the training {name} runs here and loses this edge; it fails if too few clusters are left"
 
 
 async def plan(session: Session, namespace: str, *, purge: bool = False) -> Plan:
@@ -119,9 +132,10 @@ async def plan(session: Session, namespace: str, *, purge: bool = False) -> Plan
     await notice.prepare(api, namespace)
     purged = await _purgeable(api, namespace) if purge else ()
     remaining = await _owners(api, namespace, purge=purge)
-    return Plan(
-        await _agents(api, namespace), purged, remaining, await _has_log_in_pod(api, namespace), notice
-    )
+    agents, trainings = await _agents(api, namespace), []
+    with contextlib.suppress(errors.NotFound, errors.Forbidden):
+        trainings = trainings_on((await api.list("EdgeDataset", namespace)).items) if agents else []
+    return Plan(agents, purged, remaining, await _has_log_in_pod(api, namespace), notice, trainings)
 
 
 async def leave(session: Session, namespace: str, planned: Plan, *, timeout: float) -> Sequence[str]:

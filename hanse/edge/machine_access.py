@@ -18,7 +18,7 @@ from edge_agent.agent.machine import owner_rules, situation
 from federation.api import conditions, dataset, meta, policy, reasons
 from federation.kube import client
 from federation.system import durable
-from hanse.edge import app_reviews, audit_sources, edge_manifests, machines
+from hanse.edge import app_reviews, audit_sources, edge_manifests, leaving, machines
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 
@@ -131,6 +131,10 @@ class OnMachine:
 
     async def audit_log(self, scratch: Path) -> audit_sources.Source:
         return audit_sources.of_machine(self.machine)
+
+    def trainings(self) -> list[str]:
+        """Return those that use a data set now."""
+        return leaving.trainings_on(self._report().datasets) if situation.is_running(self.machine.at) else []
 
     def _report(self) -> owner_report.Report:
         at = self.machine.at

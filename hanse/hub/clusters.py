@@ -7,7 +7,7 @@ from typing import Any
 
 from coordinator.hub.planning import snapshot
 from federation.api import cluster as api_cluster
-from federation.api import conditions
+from federation.api import conditions, reasons
 from federation.kube import client, errors
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -22,6 +22,8 @@ def document(cluster: client.Object) -> dict[str, Any]:
         "name": cluster["metadata"]["name"],
         "acceptance": cluster["spec"].get("acceptance", ""),
         "connected": conditions.get(status, "Connected")["status"],
+        "hasDuplicate": conditions.get(status, "Connected")["reason"]
+        == reasons.EdgeClusterReason.DUPLICATE_AGENT,
         "left": snapshot.has_left(status),
         "labels": snapshot.labels_of(cluster),
         "datasets": status.get("datasets") or [],

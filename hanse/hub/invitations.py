@@ -22,6 +22,8 @@ CA_SECRET = "hanse-ca"  # noqa: S105  # a name
 
 DOOR = "hanse-door"
 
+_CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
+
 
 def command_line(hub: str, token: str, ca_hash: str, cluster: str, registry: str = "") -> str:
     """Return the command with which an edge joins. It contains `registry` only if that differs from the
@@ -84,7 +86,10 @@ async def external_address(api: client.Client, namespace: str) -> str:
 
 
 def door_address(service: client.Object, nodes: tuple[client.Object, ...]) -> str | None:
-    """Return HOST:PORT of a Service of type LoadBalancer or NodePort; None if it has no address."""
+    """Return HOST:PORT of a Service of type LoadBalancer or NodePort; None if it has no address.
+
+    Raises: Refused.
+    """
     port = service["spec"]["ports"][0]
     balanced = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
     for entry in balanced:
@@ -93,11 +98,21 @@ def door_address(service: client.Object, nodes: tuple[client.Object, ...]) -> st
             return addresses.join(host, port["port"])
     if service["spec"].get("type") != "NodePort":
         return None
-    for node in nodes:
-        if host := (node.get("metadata", {}).get("annotations") or {}).get(addresses.NODE_ANNOTATION):
+    # A kubelet writes its own node's annotations and addresses, but cannot give it the control plane's label.
+    control_plane = [node for node in nodes if _CONTROL_PLANE in node.get("metadata", {}).get("labels", ())]
+    trusted = control_plane or (nodes if len(nodes) == 1 else ())
+    for holder in (service, *trusted):
+        if host := (holder.get("metadata", {}).get("annotations") or {}).get(addresses.EXTERNAL_ANNOTATION):
             return addresses.join(host, port["nodePort"])
+    if not trusted and any(
+        addresses.EXTERNAL_ANNOTATION in n.get("metadata", {}).get("annotations", ()) for n in nodes
+    ):
+        raise Refused(
+            f"a node has the annotation {addresses.EXTERNAL_ANNOTATION}, which it can set itself; put the "
+            f"annotation on Service {DOOR}, or name the address with --hub HOST:PORT"
+        )
     for kind in ("ExternalIP", "InternalIP"):
-        for node in nodes:
+        for node in control_plane or nodes:
             for address in node["status"].get("addresses", ()):
                 if address["type"] == kind:
                     return addresses.join(address["address"], port["nodePort"])

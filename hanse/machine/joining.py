@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import dataclasses
 import json
@@ -17,7 +18,7 @@ from edge_agent.agent.machine import places, situation
 from federation.runtime.sandboxes import bubblewrap, cgroups
 from federation.system import interpreter, version
 from federation.wire import proxies
-from hanse.edge import edge_manifests, installed, joining, machine_access, machines
+from hanse.edge import edge_manifests, installed, joining, machine_access, machines, name_check
 from hanse.machine import service
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
@@ -124,6 +125,7 @@ def prepare_foreground(planned: Plan) -> tuple[str, ...]:
 def install(session: Session, planned: Plan, *, timeout: float) -> None:
     """Install and start the service, and wait until it is connected. Raises: Refused, Failed, OSError."""
     assert planned.environment is not None
+    asyncio.run(name_check.check(planned.invitation))
     if lacking := cgroups.lacking():
         session.note(
             f"{lacking}. Until then, this edge refuses trainings with limits for memory or processors"

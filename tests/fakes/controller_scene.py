@@ -101,14 +101,8 @@ class Edges:
         self.queried.append(cluster)
         return self.has_session(cluster)
 
-    def cannot_install(self, cluster: str) -> bool:
-        return False
-
-    def cannot_verify(self, cluster: str) -> bool:
-        return False
-
-    def cannot_mask(self, cluster: str) -> bool:
-        return False
+    def lacks(self, cluster: str) -> frozenset:
+        return frozenset()
 
     def has_session(self, cluster: str) -> bool:
         return cluster not in self.lost

@@ -268,4 +268,12 @@ async def test_a_running_hub_writes_its_deleted_secret_again(hub: LocalHub) -> N
         listing = await hub.store.list("Secret", fields=f"metadata.name={key.name}")
         return [secret["data"] for secret in listing.items]
 
+    async def events() -> list[object]:
+        return [
+            event["involvedObject"]["name"]
+            for event in (await hub.store.list("Event")).items
+            if event["reason"] == "CaRestored"
+        ]
+
     assert await waiting.until_answer(secrets) == [deleted["data"]]
+    assert await waiting.until_answer(events) == [key.name]

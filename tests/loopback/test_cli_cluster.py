@@ -416,6 +416,31 @@ def delete_edge(cluster: Terminal, name: str) -> None:
         pass  # the API server applies the policy a moment longer
 
 
+def test_leave_names_the_trainings_that_lose_the_edge(cluster: Terminal) -> None:
+    dataset = {
+        "apiVersion": "hanse.dev/v1alpha1",
+        "kind": "EdgeDataset",
+        "metadata": {"name": "heart", "namespace": "busy"},
+        "spec": {"name": "heart", "volume": {"configMap": {"name": "rows"}}},
+    }
+    pods = {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [{"name": "agent", "image": "a"}]}}
+    agent = {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": "hanse-agent", "namespace": "busy"},
+        "spec": {"selector": {"matchLabels": {"a": "b"}}, "template": pods},
+    }
+    cluster.put(namespace("busy"), dataset, agent)
+    cluster.do(
+        lambda api: api.replace_status("EdgeDataset", "heart", "busy", {"trainings": ["cardiology/risk"]})
+    )
+    assert (
+        "the training cardiology/risk runs here and loses this edge"
+        in cluster.hanse("leave", "-n", "busy").stderr
+    )
+    cluster.do(lambda api: api.delete("EdgeDataset", "heart", "busy"))
+
+
 def test_an_edge_joins_and_leaves(cluster: Terminal, tmp_path: pathlib.Path) -> None:
     """Everything of the agent is applied; after leaving, the owner's objects are there and nothing else."""
     joined = cluster.hanse(*JOIN, "--apply", "--timeout", "1")

@@ -171,6 +171,7 @@ def test_doctor_finds_faults_in_the_objects_of_an_edge(hub: Terminal) -> None:
     manifests = kubectl.rendered(ROOT / "manifests/edge/base")
     (role,) = (manifest for manifest in manifests if manifest["kind"] == "Role")
     del role["rules"][1]
+    role["rules"] = [rule for rule in role["rules"] if rule["resources"] != ["pods/status"]]
     settings = {"config.json": json.dumps({"kubernetes": {"client_state_class": "fast"}})}
     hub.put(namespace("hanse"), *manifests, core("ConfigMap", "hanse-agent", "hanse", data=settings))
     hub.do(lambda api: api.delete("NetworkPolicy", "hanse-gate", "hanse"))
@@ -181,7 +182,8 @@ def test_doctor_finds_faults_in_the_objects_of_an_edge(hub: Terminal) -> None:
     hub.do(lambda api: api.delete("Deployment", "hanse-agent", "hanse"))
     for line in (
         "failed  definitions: edgepolicies.hanse.dev lacks .status.audit",
-        "failed  permissions: hanse-agent may not patch edgedatasets/status, patch edgepolicies/status\n",
+        "failed  permissions: hanse-agent may not patch edgedatasets/status, patch edgepolicies/status, "
+        "patch pods/status\n",
         "failed  certificates: the agent has no certificate",
         "failed  storage: there is no StorageClass fast",
         "warning gate: it has no claim",

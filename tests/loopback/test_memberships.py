@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import datetime as dt
 import pathlib
 import shutil
 from collections.abc import AsyncIterator
@@ -19,6 +20,9 @@ from federation.api import conditions
 from federation.kube import stores
 from federation.trust import credentials
 from federation.wire import hanse_pb2
+from hanse.cli.membership import memberships
+from hanse.edge import edge_manifests, name_check
+from hanse.session.errors import Refused
 from tests.fakes import running_hub, waiting, written
 from tests.fakes.runtime import FakeRuntime
 
@@ -36,6 +40,7 @@ class Edge:
         self.give_token(token)
         self.sessions = 0
         self.error = ""
+        self.heard_of_copy = asyncio.Event()
 
     def give_token(self, token: int) -> None:
         (self.directory / "token").write_text(self._hub.tokens[token].text)
@@ -66,6 +71,7 @@ class Edge:
                 backend,
                 on_connection=self._count,
                 on_connection_error=self._show,
+                on_copy=self.heard_of_copy.set,
             )
         )
         try:
@@ -117,6 +123,9 @@ async def test_a_copied_edge_is_refused_also_while_the_original_restarts(
         copy = copy_of(original, hub)
         async with copy.running():
             assert "copying a virtual machine" in (await connection(hub, "DuplicateAgent"))["message"]
+            await original.heard_of_copy.wait()
+            listed = memberships.row(await hub.store.get(*ZURICH), dt.datetime.now(dt.UTC))
+            assert listed["CONNECTED"] == "Twice"
             await waiting.until_async(lambda: "another agent uses the name and certificate" in copy.error)
             assert (original.sessions, copy.sessions) == (1, 0)
             await first_agent.aclose()
@@ -165,6 +174,23 @@ async def test_a_second_cluster_that_joins_with_a_token_for_the_name_replaces_th
                 with pytest.raises(hub_link.PermanentlyDenied, match="another cluster joined as zurich"):
                     await restarted
             assert (first.sessions, second.sessions) == (1, 1)
+
+
+async def test_a_taken_name_is_refused_before_anything_is_installed_and_the_token_stays_valid(
+    hub: running_hub.LocalHub, tmp_path: pathlib.Path
+) -> None:
+    def invited(name: str) -> edge_manifests.Invitation:
+        at = hub.endpoints
+        return edge_manifests.Invitation(at.enrollment_address, hub.tokens[0].text, at.ca_pin, name)
+
+    await name_check.check(invited("zurich"))
+    first = Edge(hub, tmp_path / "first")
+    async with first.running():
+        await first.until_sessions(1)
+    with pytest.raises(Refused, match=r"nothing was installed: .*zurich"):
+        await name_check.check(invited("zurich"))
+    await name_check.check(invited("geneva"))
+    await hub.join("basel")
 
 
 async def test_an_edge_whose_resource_was_deleted_says_so_and_returns_with_a_new_token(

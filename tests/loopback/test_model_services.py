@@ -24,6 +24,7 @@ from coordinator.hub import cluster_hub, config, server
 from federation.api import reasons
 from federation.kube import client, errors
 from federation.wire import served_models
+from federation.wire.abilities import Ability
 from tests.fakes import controlplane, kubectl
 from tests.fakes.waiting import until_answer as until
 
@@ -345,7 +346,7 @@ async def test_edges_serve_the_model_as_well(scene: Scene) -> None:
             "EdgeCluster", name, "", {"status": {"datasets": [{"name": "heart"}]}}, subresource="status"
         )
     agents = (await scene.leader).agents
-    link = agents.open("zurich", serves_models=True)
+    link = agents.open("zurich", frozenset({Ability.SERVING}))
     agents.offered("zurich")
     await scene.trained("20")
     selected = {"selector": {"matchLabels": {"region": "alps"}}}

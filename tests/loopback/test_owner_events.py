@@ -51,11 +51,13 @@ async def test_the_owner_is_told_once_an_hour_what_needs_attention(
         with (tmp_path / files.DIRECTORY / files.segment_name(0)).open("wb") as sparse:
             sparse.truncate(writer.MAXIMUM_BYTES)
         now += owner_events.REPEAT_AFTER
+        teller.report_copy()
         await teller.update()
     assert await reasons() == [
         *["ApprovalNeeded"] * 2,
         "AuditLogNearlyFull",
         *["BudgetLow"] * 2,
+        "DuplicateAgent",
         "ReplyStopped",
     ]
 

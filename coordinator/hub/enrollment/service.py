@@ -71,6 +71,10 @@ class Enrollment(pb_grpc.EnrollmentServicer):
             identity = identities.ClusterIdentity(self._issuer.trust_domain, name)
         except identities.InvalidIdentity as error:
             raise denials.Denied(denials.Reason.CLUSTER_NAME_INVALID, detail=str(error)) from error
+        if request.only_checks:
+            used = await self._tokens.redeem(request.token, name, "0" * 64, self._now(), is_stored=False)
+            check_name_available(await self._cluster_store.find(name), used)
+            return pb.JoinReply()
         labels = checked_labels(dict(request.labels))
         key_sha256 = certificate_authority.requested_key_sha256(request.csr_pem)
         if isinstance(key_sha256, denials.Denial):

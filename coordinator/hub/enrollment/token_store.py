@@ -32,14 +32,17 @@ class TokenStore:
         self._store = store
         self._namespace = namespace
 
-    async def redeem(self, text: str, cluster: str, key_sha256: str, now: datetime) -> tokens.TokenRecord:
-        """Mark a token as used, and return the stored record."""
+    async def redeem(
+        self, text: str, cluster: str, key_sha256: str, now: datetime, *, is_stored: bool = True
+    ) -> tokens.TokenRecord:
+        """Mark a token as used, and return its record. is_stored: False leaves the token as it is."""
         presented = tokens.parse(text)
         if isinstance(presented, denials.Denial):
             raise denials.Denied(presented)
         used = await self._update(
             presented.token_id,
             lambda stored: tokens.redeem(stored, presented, cluster=cluster, key_sha256=key_sha256, now=now),
+            is_stored=is_stored,
         )
         assert used is not None  # otherwise there is a denial
         return used
@@ -85,7 +88,9 @@ class TokenStore:
             and now < record.expires_at
         ]
 
-    async def _update(self, token_id: str, rule: _Rule) -> tokens.TokenRecord | None:
+    async def _update(
+        self, token_id: str, rule: _Rule, *, is_stored: bool = True
+    ) -> tokens.TokenRecord | None:
         name = token_secrets.name_of(token_id)
         while True:
             try:
@@ -94,7 +99,7 @@ class TokenStore:
                 updated = rule(stored)
                 if isinstance(updated, denials.Denial):
                     raise denials.Denied(updated)
-                if secret is not None and updated is not None and updated != stored:
+                if is_stored and secret is not None and updated is not None and updated != stored:
                     await self._store.replace({**secret, "data": token_secrets.data_of(updated)})
                 return updated
             except (errors.Conflict, errors.NotFound):

@@ -480,9 +480,7 @@ class Controller:
                 connected=self._agents.connected(key.name),
                 other_trainings=self._slots.of_others(uid, key.name),
                 disconnected_at=self._agents.disconnected_at(key.name),
-                cannot_mask=self._agents.cannot_mask(key.name),
-                cannot_verify=self._agents.cannot_verify(key.name),
-                cannot_install=self._agents.cannot_install(key.name),
+                lacks=self._agents.lacks(key.name),
             )
             for key in keys
             if key in self._clusters

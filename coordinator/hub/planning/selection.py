@@ -17,6 +17,7 @@ from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.rounds import round_rules
 from coordinator.hub.planning import snapshot
 from federation.api import conditions, meta, reasons
+from federation.wire.abilities import Ability
 
 State = reasons.ClusterState
 Reason = reasons.ClusterReason
@@ -111,29 +112,16 @@ def not_connected(training: snapshot.Training, cluster: snapshot.Cluster) -> Fin
     return Finding(State.EXCLUDED, Reason.NOT_CONNECTED, _not_connected_message(cluster.name))
 
 
-def gate_missing(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
-    if cluster.cannot_mask and training.spec.masks_updates:
-        lacking = "mask updates, which spec.privacy.secureAggregation"
-    elif cluster.cannot_verify and training.spec.confidential:
-        lacking = "verify aggregators, which spec.confidential"
-    else:
-        return None
-    return Finding(
-        State.EXCLUDED,
-        Reason.GATE_MISSING,
-        f"Its agent cannot {lacking} requires; ask its operator to upgrade Hanse.",
-    )
-
-
-def cannot_install(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
-    if not (cluster.cannot_install and isinstance(training.app, snapshot.App) and training.app.packages):
-        return None
-    return Finding(
-        State.EXCLUDED,
-        Reason.AGENT_TOO_OLD,
-        "Its agent cannot install the packages and files that the app brings; ask its operator to upgrade "
-        "Hanse.",
-    )
+def agent_too_old(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
+    brings_packages = isinstance(training.app, snapshot.App) and training.app.packages
+    for ability, is_needed, reason in (
+        (Ability.MASKS, training.spec.masks_updates, Reason.GATE_MISSING),
+        (Ability.ATTESTATION, training.spec.confidential, Reason.GATE_MISSING),
+        (Ability.PACKAGES, brings_packages, Reason.AGENT_TOO_OLD),
+    ):
+        if is_needed and ability in cluster.lacks:
+            return Finding(State.EXCLUDED, reason, ability.sentence)
+    return None
 
 
 def dataset_not_offered(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
@@ -166,8 +154,7 @@ CHECKS: tuple[Check, ...] = (
     not_accepted,
     not_connected,
     dataset_not_offered,
-    gate_missing,
-    cannot_install,
+    agent_too_old,
     too_many_trainings,
 )
 """The order of the checks: first what the training's author decided, then the operators' decisions, then the
@@ -179,8 +166,7 @@ CHECKS_WITH_ASSIGNMENT: tuple[Check, ...] = (
     expelled,
     left,
     not_accepted,
-    gate_missing,
-    cannot_install,
+    agent_too_old,
 )
 """The checks that a cluster with an assignment can still fail. The training waits for a lost connection."""
 

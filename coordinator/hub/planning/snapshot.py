@@ -18,6 +18,7 @@ from federation.api import app_packages, conditions, meta, queues, reasons
 from federation.api import training as training_api
 from federation.models import training_status
 from federation.wire import assignments
+from federation.wire.abilities import Ability
 
 EVALUATES_ANNOTATION = "hanse.dev/evaluates"
 """An annotation of a training that only evaluates a model: for which service, and which version."""
@@ -150,8 +151,7 @@ class Cluster:
     disconnected_at: Unix seconds.
     left: it has left the federation.
     keeps_results: the names of the data sets whose owner keeps the results of ClientApps.
-    cannot_mask, cannot_verify: its last agent had no secure aggregation, or no attestation.
-    cannot_install: its last agent did not install the packages of apps.
+    lacks: what its last agent could not do.
     lacks_ca: the hub has replaced its CA, and the owner has not confirmed the new one.
     processor, python: those of its clients; empty if unknown.
     shown_absent_at: since when its status shows no session. Unlike disconnected_at, it outlasts the hub.
@@ -168,9 +168,7 @@ class Cluster:
     disconnected_at: float | None = None
     left: bool = False
     keeps_results: frozenset[str] = frozenset()
-    cannot_mask: bool = False
-    cannot_verify: bool = False
-    cannot_install: bool = False
+    lacks: frozenset[Ability] = frozenset()
     lacks_ca: bool = False
     processor: str = ""
     python: str = ""
@@ -371,9 +369,7 @@ def cluster_of(
     other_trainings: int,
     disconnected_at: float | None,
     *,
-    cannot_mask: bool = False,
-    cannot_verify: bool = False,
-    cannot_install: bool = False,
+    lacks: frozenset[Ability] = frozenset(),
 ) -> Cluster:
     metadata, spec, status = resource["metadata"], resource.get("spec", {}), resource.get("status") or {}
     maximum = spec.get("maximumTrainings")
@@ -392,9 +388,7 @@ def cluster_of(
         other_trainings=other_trainings,
         disconnected_at=disconnected_at,
         left=has_left(status),
-        cannot_mask=cannot_mask,
-        cannot_verify=cannot_verify,
-        cannot_install=cannot_install,
+        lacks=lacks,
         lacks_ca="revokedAt" in (status.get("certificate") or {}),
         processor=(status.get("agent") or {}).get("processor", ""),
         python=(status.get("agent") or {}).get("python", ""),
@@ -417,27 +411,21 @@ def moment(text: str) -> float:
     return dt.datetime.fromisoformat(text).timestamp()
 
 
-def pythons(snap: Snapshot) -> tuple[str, ...]:
-    """Return the Pythons for which a training needs wheels, the hub's first; none without packages."""
-    app = snap.training.app
-    if not isinstance(app, App) or app.package_store is None:
-        return ()
-    dataset = snap.training.spec.dataset
-    of_clusters = {cluster.python for cluster in snap.clusters if dataset in cluster.offered} - {""}
-    return tuple(dict.fromkeys([*app.package_store.pythons, *sorted(of_clusters)]))
+def _with_dataset(snap: Snapshot) -> list[Cluster]:
+    return [cluster for cluster in snap.clusters if snap.training.spec.dataset in cluster.offered]
 
 
 def has_older_agent(snap: Snapshot) -> bool:
     """Return whether a cluster with the data set takes the lock's first edition, with or without a GPU."""
-    dataset = snap.training.spec.dataset
-    return any(c.processor and not c.python for c in snap.clusters if dataset in c.offered)
+    return any(cluster.processor and not cluster.python for cluster in _with_dataset(snap))
 
 
-def processors(snap: Snapshot) -> tuple[str, ...]:
-    """Return the processors for which a training needs wheels, the hub's first; none without packages."""
-    app = snap.training.app
-    if not isinstance(app, App) or app.package_store is None:
-        return ()
-    dataset = snap.training.spec.dataset
-    of_clusters = {cluster.processor for cluster in snap.clusters if dataset in cluster.offered} - {""}
-    return tuple(dict.fromkeys([*app.package_store.processors, *sorted(of_clusters)]))
+def package_store(snap: Snapshot) -> training_api.PackageStoreStatus | None:
+    """Return the app's store with all processors and Pythons that need wheels, the hub's first."""
+    app, clusters = snap.training.app, _with_dataset(snap)
+    if not isinstance(app, App) or (store := app.package_store) is None:
+        return None
+    processors = [*store.processors, *sorted({cluster.processor for cluster in clusters} - {""})]
+    pythons = [*store.pythons, *sorted({cluster.python for cluster in clusters} - {""})]
+    needed = {"processors": tuple(dict.fromkeys(processors)), "pythons": tuple(dict.fromkeys(pythons))}
+    return store.model_copy(update=needed)

@@ -74,12 +74,8 @@ def render(snap: snapshot.Snapshot, plan: desired.Plan) -> dict[str, Any]:
     }
     if isinstance(training.app, snapshot.App) and training.app.digest:
         status["app"] = {"digest": training.app.digest}
-        if training.app.package_store is not None:
-            processors = {
-                "processors": list(snapshot.processors(snap)),
-                "pythons": list(snapshot.pythons(snap)),
-            }
-            status["app"]["packageStore"] = training.app.package_store.manifest() | processors
+        if (store := snapshot.package_store(snap)) is not None:
+            status["app"]["packageStore"] = store.manifest()
     elif prerequisites.began(training.status) and "app" in training.status:
         status["app"] = training.status["app"]  # it continues with that app, if possible
     quiet = not current.round and not current.metrics

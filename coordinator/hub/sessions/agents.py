@@ -33,9 +33,10 @@ from federation.system import failpoints, tasks
 from federation.telemetry import logs
 from federation.trust import certificates, interceptors
 from federation.trust import identity as identities
-from federation.wire import assignments, denials, offered, protocol, served_models
+from federation.wire import abilities, assignments, denials, offered, protocol, served_models
 from federation.wire import hanse_pb2 as pb
 from federation.wire import hanse_pb2_grpc as pb_grpc
+from federation.wire.abilities import Ability
 
 _log = logs.get_logger(__name__)
 
@@ -165,7 +166,7 @@ class Control(pb_grpc.ControlServicer):
             raise denials.Denied(version)
         async with contextlib.AsyncExitStack() as turn:
             # An older agent would take a deferral as a failure, and stay away for up to 30 seconds.
-            if first.hello.returns_when_told:
+            if Ability.RETURNING in abilities.named_in(first.hello):
                 try:
                     await turn.enter_async_context(self._admission.turn(_caller(context).cluster))
                 except admission.Deferred as deferred:
@@ -191,13 +192,8 @@ class Control(pb_grpc.ControlServicer):
             await context.write(pb.HubMessage(goodbye=goodbye))
             return
         # Nothing is awaited between the verdict and these two entries, so two callers cannot both pass.
-        link = self._registry.open(
-            name,
-            serves_models=hello.serves_models,
-            masks_updates=hello.masks_updates,
-            verifies_aggregators=hello.verifies_aggregators,
-            installs_packages=hello.installs_packages,
-        )
+        able = abilities.named_in(hello)
+        link = self._registry.open(name, able)
         holder = duplicates.Holder(hello.instance, certificates.issued_at(certificate), self._now())
         session = self._sessions[name] = _Session(link, holder)
         reason, message = (
@@ -215,14 +211,13 @@ class Control(pb_grpc.ControlServicer):
                 protocol=version,
                 heartbeat_interval_seconds=self._heartbeat_seconds,
                 hub=self._hub,
-                knows_quota=True,
-                knows_eviction=True,
                 has_datasets=hello.HasField("datasets"),
+                **abilities.flags(pb.AgentWelcome),
             )
             await context.write(pb.HubMessage(welcome=welcome))
             await tasks.together(
                 self._read(session, requests),
-                self._write(session, context, hello.bundle_sha256, reads_variants=bool(hello.python)),
+                self._write(session, context, hello.bundle_sha256, reads_variants=Ability.EDITIONS in able),
                 links.until_closed(link.ending),
             )
         except links.SilentError as error:
@@ -422,6 +417,8 @@ class Control(pb_grpc.ControlServicer):
     async def _opened(
         self, name: str, hello: pb.AgentHello, version: int, caller: certificates.Summary | None = None
     ) -> None:
+        able = abilities.named_in(hello)
+
         def change(status: edge_clusters.Status) -> None:
             if caller is not None:
                 # It is missing only if the EdgeCluster was created again, or was restored without its status.
@@ -431,10 +428,10 @@ class Control(pb_grpc.ControlServicer):
                 "version": untrusted_text.text(hello.agent_version, 128) or "unknown",
                 "protocol": version,
             }
-            if hello.bundle_sha256:
+            if Ability.CA_ROTATION in able:
                 status["agent"]["followsCa"] = True
                 certificate_records.confirm(status, hello.bundle_sha256, self._now())
-            if hello.installs_packages:
+            if Ability.PACKAGES in able:
                 status["agent"]["processor"] = (
                     hello.processor if hello.processor in locks.MACHINES else "other"
                 )

@@ -16,6 +16,7 @@ from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.rounds import round_rules
 from coordinator.hub.planning import desired, snapshot
 from federation.wire import assignments, denials, served_models
+from federation.wire.abilities import Ability
 
 NOT_YET = "it has begun a moment ago, and does not know yet what runs"
 
@@ -49,10 +50,7 @@ class _Agent:
     disconnected_at: float = 0.0
     assigned: tuple[assignments.Assignment, ...] = ()
     reports: dict[str, snapshot.Report] = dataclasses.field(default_factory=dict)
-    serves_models: bool = False
-    cannot_mask: bool = False
-    cannot_verify: bool = False
-    cannot_install: bool = False
+    lacks: frozenset[Ability] = frozenset()
     served: tuple[served_models.ServedModel, ...] | None = None
     """The models that it should serve; None before they are known."""
     servings: dict[tuple[str, str], served_models.Status] = dataclasses.field(default_factory=dict)
@@ -84,19 +82,8 @@ class AgentLinks:
         self.on_serving: Callable[[str], None] = lambda cluster: None
         """Called with a cluster's name when its session or what it serves has changed."""
 
-    def open(
-        self,
-        cluster: str,
-        *,
-        serves_models: bool = False,
-        masks_updates: bool = False,
-        verifies_aggregators: bool = False,
-        installs_packages: bool = False,
-    ) -> Link:
-        """Start a session, and end an older one of the same cluster.
-
-        serves_models: its agent can run model servers.
-        """
+    def open(self, cluster: str, abilities: frozenset[Ability] = frozenset()) -> Link:
+        """Start a session, and end an older one of the same cluster. abilities: those of its agent."""
         agent = self._agents.setdefault(cluster, _Agent(disconnected_at=self._started_at))
         if agent.link is not None:
             identity = f"cluster {cluster}"
@@ -104,10 +91,7 @@ class AgentLinks:
             agent.disconnected_at = self._now()  # it counts as disconnected until it has sent its offers
         link = Link(cluster)
         agent.link, agent.has_offered = link, False
-        agent.serves_models, agent.servings = serves_models, {}
-        agent.cannot_mask = not masks_updates
-        agent.cannot_verify = not verifies_aggregators
-        agent.cannot_install = not installs_packages
+        agent.lacks, agent.servings = frozenset(Ability) - abilities, {}
         link.has_updates.set()
         self._on_change(cluster)
         self.on_serving(cluster)
@@ -228,7 +212,7 @@ class AgentLinks:
         serve models.
         """
         agent = self._agents.get(cluster)
-        return agent.served if agent is not None and agent.serves_models else None
+        return agent.served if agent is not None and Ability.SERVING not in agent.lacks else None
 
     def report_serving(self, cluster: str, key: tuple[str, str], status: served_models.Status) -> None:
         """Store what a cluster answers with for a model service. key: its namespace and name."""
@@ -242,20 +226,13 @@ class AgentLinks:
         agent = self._agents.get(cluster)
         return None if agent is None or agent.link is None else agent.servings.get(key)
 
-    def cannot_mask(self, cluster: str) -> bool:
-        """False while it is unknown, so that members keep their assignments when the hub restarts."""
-        return cluster in self._agents and self._agents[cluster].cannot_mask
-
-    def cannot_install(self, cluster: str) -> bool:
-        return cluster in self._agents and self._agents[cluster].cannot_install
-
-    def cannot_verify(self, cluster: str) -> bool:
-        return cluster in self._agents and self._agents[cluster].cannot_verify
+    def lacks(self, cluster: str) -> frozenset[Ability]:
+        """Empty while it is unknown, so that members keep their assignments when the hub restarts."""
+        return self._agents[cluster].lacks if cluster in self._agents else frozenset()
 
     def can_serve(self, cluster: str) -> bool:
         """Whether the agent of a connected cluster can run model servers."""
-        agent = self._agents.get(cluster)
-        return agent is not None and agent.link is not None and agent.serves_models
+        return self.has_session(cluster) and Ability.SERVING not in self.lacks(cluster)
 
     def reports(self, uid: str) -> Mapping[str, snapshot.Report]:
         """Return the edges' reports about one training, by cluster."""

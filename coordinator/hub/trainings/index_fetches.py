@@ -93,8 +93,8 @@ class IndexFetches:
 
     async def reconcile(self, snap: snapshot.Snapshot, plan: desired.Plan) -> None:
         """Start or end a training's fetch. A waiting aggregator starts again and again, which calls this."""
-        training, processors = snap.training, snapshot.processors(snap)
-        if not plan.aggregator_wanted or not processors:
+        training, store = snap.training, snapshot.package_store(snap)
+        if not plan.aggregator_wanted or store is None or not store.processors:
             self.forget(training.uid)
             return
         if snap.aggregator.progress != snapshot.NO_PROGRESS:  # an init container reports nothing
@@ -105,7 +105,7 @@ class IndexFetches:
             return
         fetch = self._fetches.setdefault(training.uid, _Fetch(training.namespace))
         fetch.is_unwanted = False
-        pythons, spec = snapshot.pythons(snap), training.spec.manifest()
+        processors, pythons, spec = store.processors, store.pythons, training.spec.manifest()
         gpus = contents.gpu_kinds(spec, has_older_agent=snapshot.has_older_agent(snap))
         # If all machines are like the hub's, a fetch starts only when the aggregator misses a wheel.
         others = frozenset(map(str, (*processors[1:], *pythons[1:], *contents.gpu_kinds(spec)[1:])))

@@ -20,6 +20,7 @@ _LOCK_TRIES, _LOCK_SECONDS = 20, 0.05
 class Situation(pydantic.BaseModel):
     """python: the agent's interpreter. started_at: Unix seconds.
     is_connected: a session is open; otherwise `connection_error` may say why not.
+    copy_seen_at: when the hub last said that a second agent has this edge's certificate.
     end: why the agent has ended for good. has_left: the hub has confirmed that this edge has left.
     rules_problem, dataset_problems (by spec.name): why no client runs, at all or on a data set.
     """
@@ -29,6 +30,7 @@ class Situation(pydantic.BaseModel):
     started_at: float = 0.0
     is_connected: bool = False
     connection_error: str = ""
+    copy_seen_at: float = 0.0
     end: str = ""
     has_left: bool = False
     abilities: machine_abilities.Abilities = machine_abilities.Abilities()

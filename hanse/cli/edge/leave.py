@@ -37,6 +37,10 @@ def leave(
     """
     session = options.session()
     if (machine := machines.find(session)) is not None:
+        from hanse.edge import machine_access
+
+        for line in leaving.about_trainings(machine_access.OnMachine(session, machine).trainings()):
+            typer.echo(line, err=True)
         _leave_machine(machine, purge=purge, yes=yes, timeout=timeout, form=form)
         return
     plan = session.run(leaving.plan, namespace, purge=purge)

@@ -33,7 +33,13 @@ def show(form: output.Form = output.Output.TEXT) -> None:
     joined = session.run(clusters.listed)
     rows = [row(cluster, datetime.now(UTC)) for cluster in joined]
     if_empty = f"no cluster has joined; invite one with: {session.command('token', 'create')}"
-    output.listing(form, list(map(clusters.document, joined)), rows, if_empty, wide=["LABELS"])
+    entries = list(map(clusters.document, joined))
+    output.listing(form, entries, rows, if_empty, wide=["LABELS"])
+    for name in (entry["name"] for entry in entries if entry["hasDuplicate"]):
+        session.note(
+            f"two agents use the certificate of {name}; ask its owner to switch the copy off, or run "
+            f"`{session.command('clusters', 'expel', name)}`"
+        )
 
 
 @app.command("approve", connects=True)
@@ -70,7 +76,7 @@ def row(cluster: client.Object, now: datetime) -> tables.Row:
     return {
         "NAME": entry["name"],
         "ACCEPTED": entry["acceptance"],
-        "CONNECTED": "Left" if entry["left"] else entry["connected"],
+        "CONNECTED": "Left" if entry["left"] else "Twice" if entry["hasDuplicate"] else entry["connected"],
         "DATASETS": ",".join(dataset["name"] for dataset in entry["datasets"]),
         "TRAININGS": (cluster.get("status") or {}).get("summary", {}).get("trainings"),
         "VERSION": entry["version"],

@@ -5,6 +5,7 @@ connections.
 from __future__ import annotations
 
 import contextlib
+import signal
 import threading
 import time
 from collections.abc import Iterator
@@ -277,7 +278,9 @@ class _Progress:
 
 @contextlib.contextmanager
 def _refusing() -> Iterator[None]:
-    """Give a sentence to errors of the operating system, and to Ctrl-C."""
+    """Give a sentence to errors of the operating system, and to Ctrl-C and SIGTERM."""
+    if threading.current_thread() is threading.main_thread():
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         yield
     except OSError as error:

@@ -255,7 +255,7 @@ def get_node(lab: str, cluster: str) -> Command:
 
 def annotate_hub(lab: str, address: str) -> Command:
     """Return the command that tells invitations the hub's address. Edges cannot reach that of its node."""
-    annotation = f"{addresses.NODE_ANNOTATION}={address}"
+    annotation = f"{addresses.EXTERNAL_ANNOTATION}={address}"
     return Command((*kubectl(lab, port.HUB), "annotate", "nodes", "--all", "--overwrite", annotation))
 
 

@@ -7,6 +7,9 @@ from typing import Any
 import pytest
 
 from hanse.hub import invitations
+from hanse.session.errors import Refused
+
+CONTROL_PLANE = {"node-role.kubernetes.io/control-plane": ""}
 
 
 @pytest.mark.parametrize(
@@ -32,7 +35,24 @@ def test_a_node_behind_a_nat_names_its_address_in_an_annotation() -> None:
     service = {"spec": {"type": "NodePort", "ports": [{"port": 443, "nodePort": 30443}]}}
     node = {"status": {"addresses": [{"type": "InternalIP", "address": "172.18.0.2"}]}}
     annotated = node | {"metadata": {"annotations": {"hanse.dev/external-address": "172.18.0.1"}}}
-    assert invitations.door_address(service, (node, annotated)) == "172.18.0.1:30443"
+    assert invitations.door_address(service, (annotated,)) == "172.18.0.1:30443"
+    leading = annotated | {"metadata": annotated["metadata"] | {"labels": CONTROL_PLANE}}
+    assert invitations.door_address(service, (node, leading)) == "172.18.0.1:30443"
+
+
+def test_a_worker_node_does_not_choose_the_hubs_address() -> None:
+    service = {"spec": {"type": "NodePort", "ports": [{"port": 443, "nodePort": 30443}]}}
+    node = {"status": {"addresses": [{"type": "InternalIP", "address": "172.18.0.2"}]}}
+    worker = {
+        "metadata": {"annotations": {"hanse.dev/external-address": "198.51.100.6"}},
+        "status": {"addresses": [{"type": "ExternalIP", "address": "198.51.100.6"}]},
+    }
+    leading = node | {"metadata": {"labels": CONTROL_PLANE}}
+    assert invitations.door_address(service, (worker, leading)) == "172.18.0.2:30443"
+    with pytest.raises(Refused, match="put the annotation on Service"):
+        invitations.door_address(service, (worker, node))
+    service["metadata"] = {"annotations": {"hanse.dev/external-address": "hub.example"}}
+    assert invitations.door_address(service, (worker, node)) == "hub.example:30443"
 
 
 @pytest.mark.parametrize(

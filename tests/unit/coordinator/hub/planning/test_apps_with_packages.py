@@ -9,6 +9,7 @@ import scene
 from coordinator.hub.planning import desired, selection
 from federation.api import app_packages
 from federation.wire import assignments
+from federation.wire.abilities import Ability
 
 PACKAGES = app_packages.Summary(("xgboost",), 250_000_000)
 TRAINING = scene.training(1, app=dataclasses.replace(scene.APP, packages=PACKAGES))
@@ -16,7 +17,7 @@ TRAINING = scene.training(1, app=dataclasses.replace(scene.APP, packages=PACKAGE
 
 @pytest.mark.parametrize("reports", [{}, scene.running("old")])
 def test_an_older_edge_has_no_assignment(reports: dict[str, Any]) -> None:
-    older = scene.cluster("old", cannot_install=True)
+    older = scene.cluster("old", lacks=frozenset({Ability.PACKAGES}))
     (membership,) = selection.select(scene.snap(older, training=TRAINING, reports=reports))
     assert (membership.reason, membership.assigned) == ("AgentTooOld", False)
     assert selection.select(scene.snap(older))[0].assigned

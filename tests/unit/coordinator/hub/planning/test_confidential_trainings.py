@@ -9,6 +9,7 @@ from coordinator.hub.planning import desired, selection, snapshot
 from coordinator.hub.trainings import aggregator_state
 from federation.api import conditions, errors, validation
 from federation.wire import assignments
+from federation.wire.abilities import Ability
 from tests.fakes import confidential
 from tests.process import federations
 
@@ -17,7 +18,7 @@ TRAINING = scene.training(1, spec=confidential.SPEC)
 
 @pytest.mark.parametrize("reports", [{}, scene.running("old")])
 def test_an_older_edge_has_no_assignment(reports: dict[str, Any]) -> None:
-    older = scene.cluster("old", cannot_verify=True)
+    older = scene.cluster("old", lacks=frozenset({Ability.ATTESTATION}))
     (membership,) = selection.select(scene.snap(older, training=TRAINING, reports=reports))
     assert (membership.reason, membership.assigned) == ("GateMissing", False)
     assert selection.select(scene.snap(older))[0].assigned

@@ -7,6 +7,7 @@ import scene
 
 from coordinator.hub.planning import selection
 from federation.api import conditions, errors, validation
+from federation.wire.abilities import Ability
 from tests.process import federations
 
 MASKED = {"privacy": {"secureAggregation": "Required"}}
@@ -14,7 +15,7 @@ MASKED = {"privacy": {"secureAggregation": "Required"}}
 
 @pytest.mark.parametrize("reports", [{}, scene.running("old")])
 def test_an_older_edge_has_no_assignment(reports: dict[str, Any]) -> None:
-    older = scene.cluster("old", cannot_mask=True)
+    older = scene.cluster("old", lacks=frozenset({Ability.MASKS}))
     (membership,) = selection.select(
         scene.snap(older, training=scene.training(3, spec=MASKED), reports=reports)
     )

@@ -1,0 +1,49 @@
+"""What an agent or a hub of an older release lacks. Each side names its abilities when a session begins.
+
+To add one, give `AgentHello` or `AgentWelcome` a field, and add a row here.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Collection
+from typing import Any
+
+from federation.wire import hanse_pb2 as pb
+
+
+class Ability(enum.Enum):
+    """field: of the greeting; it is empty or false without the ability. action: follows "cannot"."""
+
+    SERVING = "serves_models", "0.2.0", "serve models"
+    MASKS = "masks_updates", "0.2.0", "mask updates, which spec.privacy.secureAggregation requires"
+    ATTESTATION = "verifies_aggregators", "0.2.0", "verify aggregators, which spec.confidential requires"
+    RETURNING = "returns_when_told", "0.2.0", "wait for its turn to connect"
+    PACKAGES = "installs_packages", "0.3.0", "install the packages and files that the app brings"
+    CA_ROTATION = "bundle_sha256", "0.3.0", "follow a rotation of the CA"
+    EDITIONS = "python", "0.4.0", "take a lock's wheels for another Python, or for no GPU"
+
+    QUOTA = "knows_quota", "0.2.0", "show that a client waits for quota"
+    EVICTION = "knows_eviction", "0.3.0", "show that an agent was evicted"
+
+    def __init__(self, field: str, release: str, action: str) -> None:
+        self.field, self.release, self.action = field, release, action
+
+    @property
+    def sentence(self) -> str:
+        """What the hub says of a cluster that lacks it."""
+        return (
+            f"Its agent cannot {self.action}; ask its operator to upgrade Hanse to {self.release} or later."
+        )
+
+
+def named_in(greeting: pb.AgentHello | pb.AgentWelcome) -> frozenset[Ability]:
+    return frozenset(ability for ability in Ability if getattr(greeting, ability.field, False))
+
+
+def flags(
+    greeting: type[pb.AgentHello | pb.AgentWelcome], *, without: Collection[Ability] = ()
+) -> dict[str, Any]:
+    """Return the flags of this release's greeting. The caller fills the fields that carry a value."""
+    names = {field.name for field in greeting.DESCRIPTOR.fields if field.type == field.TYPE_BOOL}
+    return {ability.field: ability not in without for ability in Ability if ability.field in names}
