@@ -17,7 +17,7 @@ from safetensors.numpy import load_file
 from sklearn import compose, ensemble, impute, linear_model, model_selection, neural_network, pipeline
 from sklearn import preprocessing as prepare
 
-from federation.apps.comparison.dataset_statistics import notation
+from federation.apps.comparison.dataset_statistics import tables
 from federation.tables import holding_out, reading, records
 from federation.tables.settings import Settings
 from tools.real_tables import commands
@@ -55,7 +55,8 @@ def judge(place: Path, table: pd.DataFrame, template: str, label: str, *, compar
             return Verdict(DIFFERS, texts[0])
     metric = "accuracy" if schema.classes else "mae"
     value = card["kept_metrics"]["Evaluate"]["metrics"][metric]
-    table = table.rename(columns=lambda name: notation.name(str(name)).casefold()).dropna(subset=schema.label)
+    names = [name.casefold() for name in tables.layout(place / "table.csv").header]
+    table = table.set_axis(names, axis="columns").dropna(subset=schema.label)
     others = [name for name in table.columns if name not in (schema.label, "rownames")]
     low, high = _usual_range(table, others, schema, template)
     texts.append(f"{metric} {value:.4g}, scikit-learn {low:.4g} to {high:.4g}")

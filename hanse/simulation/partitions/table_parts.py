@@ -75,6 +75,7 @@ class Partition:
         names, self._owners = schemes.assign(dataclasses.replace(scheme, label=self.label), groups, values)
         self.rows: dict[str, int] = dict(zip(names, np.bincount(self._owners).tolist(), strict=True))
         self.notes = [f"{path.name}: {text}" for text in self._content.left_out]
+        self.notes += _about_equal_names(self._layout.header)
         self.ignored, self.task, self.coefficients = [self.by] if self.by else [], "", 0
         self.header = self._layout.header
         if self.by and scheme.edges and not self.person:
@@ -238,3 +239,12 @@ def _explained() -> Iterator[None]:
         yield
     except tables.Unreadable as error:
         raise SimulationError(f"--partition: {error}") from error
+
+
+def _about_equal_names(header: Sequence[str]) -> list[str]:
+    """The reader ignores case, and adds its place to a name that came before."""
+    return [
+        f'columns {header.index(first) + 1} and {place} are both named {first}; the second is called "{name}"'
+        for place, name in enumerate(header, start=1)
+        if (first := name.removesuffix(f" ({place})")) != name and first in header
+    ]
