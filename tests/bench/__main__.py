@@ -30,6 +30,7 @@ from tests.bench import (
     start,
     studies,
     tables,
+    torch_packages,
 )
 from tests.bench.realistic import comparison
 
@@ -46,6 +47,7 @@ PARTS = (
     sandboxes.PART,
     slow_lines.PART,
     packages.PART,
+    torch_packages.PART,
     hospitals.PART,
     tables.PART,
     studies.PART,
