@@ -165,6 +165,9 @@ def test_the_tutorial_works_as_written(place: Path) -> None:
     example = shutil.copytree(running.ROOT / "simulations" / "hospitals", place / "hospitals")
     training = example / "training.yaml"
     training.write_text(training.read_text().replace("minimum: 3", "minimum: 1"))
+    server = example / "app" / "heart" / "server_app.py"
+    alone = "min_available_nodes=1, min_train_nodes=1, min_evaluate_nodes=1"
+    server.write_text(server.read_text().replace("FedAvg(", f"FedAvg({alone}, "))
     shutil.copy(example / "edges" / "zurich" / "data" / "zurich.csv", home)
     shutil.copy(wheels.build(place / "wheel"), home)
     hub = sites.Hub(place / "hub", example, ("zurich",))
@@ -176,7 +179,8 @@ def test_the_tutorial_works_as_written(place: Path) -> None:
                 if command == "sudo hanse approve":
                     until(guest, lambda: list(guest.path("/var/lib/hanse/reviews").glob("*.fab")))
                 if command == "sudo hanse audit show":
-                    until(guest, lambda: hub.status()["phase"] == "Completed")
+                    until(guest, lambda: "completedAt" in hub.status())
+                    assert hub.status()["phase"] == "Completed", hub.status()
                 printed += guest.run(command.replace("hanse_…", hub.invitation("zurich")))
     finally:
         hub.close()
