@@ -407,7 +407,8 @@ spec:
                       minLength: 1
                       type: string
                     resources:
-                      description: resources are the resources of the client on each edge. May change at any time;
+                      description: resources are the resources of the client on each edge. A change replaces a client
+                        that has not started yet, or that runs under a rule with release. May change at any time;
                         applies to processes that start afterwards.
                       properties:
                         requests:

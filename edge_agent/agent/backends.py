@@ -59,8 +59,7 @@ def announced_lock(archives: app_bundles.Archives, assignment: assignments.Assig
     """Return the app's lock, if it brings what the policy has decided about. Raises: NoEnvironment."""
     try:
         files = bundle.read(archives.read(assignment.app_digest)) if assignment.from_bundle else {}
-        lock = files.get(locks.FILE, b"")
-        packages = lock_summary.of(locks.parse(lock))
+        packages = lock_summary.of(locks.of_files(files))
     except app_errors.AppError as error:
         raise NoEnvironment(str(error)) from error
     if packages != assignment.packages:
@@ -68,7 +67,7 @@ def announced_lock(archives: app_bundles.Archives, assignment: assignments.Assig
             "the app's lock lists other packages and files than the hub has announced; ask the hub's "
             "operator to upgrade Hanse"
         )
-    return lock
+    return files.get(locks.FILE, b"")
 
 
 class Backend(abc.ABC):

@@ -697,9 +697,10 @@ def _outdated(client: _Running, entry: _Entry) -> Trigger | None:
         return Trigger.ON_HOLD
     if wanted.aggregator_address not in ("", before.aggregator_address):
         return Trigger.READDRESSED
-    # Other resources are how a user helps a client that finds no node or no quota.
-    is_resized = entry.in_force != wanted
-    return Trigger.CHANGED if is_resized and client.phase is not _Phase.STARTED else None
+    # Other resources are how a user helps a client that finds no node or no quota. Under a release, the
+    # next start must not differ from this one: a refusal then would tell the hub when the app has ended.
+    is_replaced = client.phase is not _Phase.STARTED or entry.is_filtered
+    return Trigger.CHANGED if is_replaced and entry.in_force != wanted else None
 
 
 def _failure_message(detail: str, restarts: int) -> str:

@@ -376,7 +376,12 @@ class Client(Model):
         ),
     ] = None
     resources: Annotated[
-        Resources, Doc("are the resources of the client on each edge.", Change.NEXT_START)
+        Resources,
+        Doc(
+            "are the resources of the client on each edge. A change replaces a client that has not started "
+            "yet, or that runs under a rule with release.",
+            Change.NEXT_START,
+        ),
     ] = Resources()
     maximum_restarts: Annotated[
         int,

@@ -109,9 +109,12 @@ def pack(directory: pathlib.Path) -> Bundle:
                 f"{directory} has a file that cannot be packed, {shown(name)}, because its name {why}; "
                 "rename it, or leave it out with fab-exclude"
             )
-    for name in (*paths, *_declared(directory, _walk(directory), must_match=False)):
+    names = (*paths, *_declared(directory, _walk(directory), must_match=False))
+    for name in names:
         if why := hidden_code.why(name, is_declared=False):
             raise errors.InvalidProject(f"{shown(name)} of {directory} {why}; {hidden_code.NEXT_STEP}")
+    if sentence := hidden_code.replacement(names):
+        raise errors.InvalidProject(f"in {directory}, {sentence}")
     sizes = {name: path.stat().st_size for name, path in paths.items()}
     _check_size(directory, sizes)
     buffer = io.BytesIO()

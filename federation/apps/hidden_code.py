@@ -10,8 +10,10 @@ A `.pth` file runs only in a wheel. In an app's directory it is data, such as Py
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 
 _EXTENSION_MODULE = re.compile(r"([^./-]+/)*[^./-]+(\.[^./]+)?\.(so|pyd)")
+_NAMED_EXTENSION = re.compile(r"(?:[^/]+/)*?([^./]+)(?:/__init__)?(?:\.[^./]+)?\.(?:so|pyd)")
 _PACKAGE_METADATA = re.compile(r"[^/]*\.(dist|egg)-info/entry_points\.txt")
 
 NEXT_STEP = "remove it, or bring such code in a wheel"
@@ -29,4 +31,20 @@ def why(path: str, *, is_declared: bool) -> str:
         return "is a module, and an owner reads only those in the app's bundle"
     if _PACKAGE_METADATA.fullmatch(path):
         return "names code that packages would load as a plugin"
+    return ""
+
+
+def replacement(paths: Collection[str]) -> str:
+    """Return a sentence about a library with the name of one of the app's modules; empty if there is none.
+
+    An app may load a library from a directory that no `import` names, such as `native-libraries`. But it can
+    put that directory on its path, and Python then prefers the library to the source.
+
+    paths: of the bundle's files and the declared ones.
+    """
+    sources = (path.lower().removesuffix(".py") for path in paths if path.lower().endswith(".py"))
+    modules = {name for source in sources for name in source.split("/")}
+    for path in sorted(paths):
+        if (match := _NAMED_EXTENSION.fullmatch(path.lower())) and match[1] in modules:
+            return f"{path[:200]!r} is compiled code with the name of a module of the app; {NEXT_STEP}"
     return ""

@@ -70,6 +70,7 @@ def build(
             _copy(blobs, file, fresh / environment.FILES, copying)
         for model in contents.models:
             _add_model(blobs, model, fresh / environment.MODELS, copying)
+        show("writing the app's packages and files to the disk")
         _make_readable(fresh)
         if synced:
             operating_system.sync_tree(fresh)

@@ -182,7 +182,15 @@ def of_directory(app: pathlib.Path) -> Lock | None:
 
 def of_bundle(archive: bytes) -> Lock | None:
     """Return the lock of a packed app; None if it has none. Raises: AppError."""
-    return parse(bundle.read(archive).get(FILE, b""))
+    return of_files(bundle.read(archive))
+
+
+def of_files(files: Mapping[str, bytes]) -> Lock | None:
+    """As `of_bundle`, for a bundle that was read."""
+    lock = parse(files.get(FILE, b""))
+    if lock and (sentence := hidden_code.replacement([*files, *(file.name for file in lock.files)])):
+        raise errors.InvalidLock(f"in the app's lock, {sentence}")
+    return lock
 
 
 def parse(data: bytes) -> Lock | None:

@@ -11,7 +11,7 @@ import ipaddress
 import re
 
 EXTERNAL_ANNOTATION = "hanse.dev/external-address"
-"""On a node of a hub: the host at which edges reach its NodePorts, if its status does not have it."""
+"""On a hub's Service or a node of its control plane: the host at which edges reach its NodePorts."""
 
 _HOST_PORT = re.compile(r"(\[[0-9a-fA-F:.]{2,45}\]|[A-Za-z0-9.-]{1,253}):[0-9]{1,5}")
 

@@ -104,9 +104,7 @@ def door_address(service: client.Object, nodes: tuple[client.Object, ...]) -> st
     for holder in (service, *trusted):
         if host := (holder.get("metadata", {}).get("annotations") or {}).get(addresses.EXTERNAL_ANNOTATION):
             return addresses.join(host, port["nodePort"])
-    if not trusted and any(
-        addresses.EXTERNAL_ANNOTATION in n.get("metadata", {}).get("annotations", ()) for n in nodes
-    ):
+    if any(addresses.EXTERNAL_ANNOTATION in n.get("metadata", {}).get("annotations", ()) for n in nodes):
         raise Refused(
             f"a node has the annotation {addresses.EXTERNAL_ANNOTATION}, which it can set itself; put the "
             f"annotation on Service {DOOR}, or name the address with --hub HOST:PORT"

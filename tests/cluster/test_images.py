@@ -32,9 +32,11 @@ address = "{root}/socket"
 """
 
 LOOKS = """
-import importlib.metadata, json, os, pathlib
+import ctypes, importlib.metadata, json, os, pathlib
 import uv
 import coordinator.hub.app, edge_agent.agent.app, edge_agent.client.app, flwr, grpc, kubernetes, numpy
+
+ctypes.CDLL("libgomp.so.1")  # LightGBM needs it
 
 def writable(path):
     try:

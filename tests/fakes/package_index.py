@@ -9,6 +9,7 @@ import hashlib
 import http.server
 import json
 import os
+import ssl
 import threading
 import urllib.parse
 from collections.abc import Iterator
@@ -61,7 +62,7 @@ class Index:
 
 
 @contextlib.contextmanager
-def running() -> Iterator[Index]:
+def running(tls: ssl.SSLContext | None = None) -> Iterator[Index]:
     index = Index()
 
     class Handler(http.server.BaseHTTPRequestHandler):
@@ -110,6 +111,8 @@ def running() -> Iterator[Index]:
             pass
 
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        if tls is not None:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
         index.address = f"127.0.0.1:{server.server_port}"
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         try:

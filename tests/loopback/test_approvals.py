@@ -76,7 +76,7 @@ async def test_an_owner_reviews_approves_rejects_and_withdraws(
         policy = await cluster.api.get("EdgePolicy", "owner", cluster.namespace)
         assert list(policy["metadata"]["annotations"]) == [approvals.ANNOTATION], "0.2.0 finds no approval"
 
-        (tmp_path / "app" / "client.py").write_text("app = None\n" * 40 + "# a note\rsend(rows)\n")
+        (tmp_path / "app" / "client.py").write_text("app = None\n" * 40 + "# a note\rsend(rows)\n# \u202e\n")
         agent.hub.app = bundle.pack(tmp_path / "app")
         agent.hub.want(agent.hub.assignment(**stated))
         await agent.hub.hear_state("WAITING", "differs from what was approved")
@@ -86,6 +86,7 @@ async def test_an_owner_reviews_approves_rejects_and_withdraws(
         shown = await approve(NAME, "--show")
         print(shown)
         assert "\n  +# a note\n  +send(rows)\n" in shown
+        assert "\\u202e" in shown.partition("Lines that may not look like what they are:\n  client.py")[2]
         await asyncio.to_thread(edge.reject, NAME, "It sends rows.")
         await agent.hub.hear_state("REFUSED", "has rejected it: It sends rows.")
         verdicts = list(await asyncio.to_thread(edge.decided))

@@ -79,6 +79,8 @@ class _Block:
 
     def follows_from(self, factors: ring.Values) -> bool:
         rate, _, momentum, look_ahead = np.minimum(np.abs(factors), _LARGEST_GAIN)
+        if (momentum or look_ahead) and self.precision > np.finfo(np.float32).eps:
+            return False  # the tolerance would be as wide as the stand-ins
         # The app's last average had the rounding errors of the last stand-ins.
         last_errors = np.abs(self.last_model) + stand_ins.WIDEST_SPREAD * np.abs(self.last_average) + 1
         gain = rate + (momentum + look_ahead) * last_errors

@@ -52,7 +52,7 @@ class Supervisor:
         self._judged_place: str | None = None
         self._unjudged_place: str | None = None
         self._summed_names: dict[str, None] = {}
-        self._read_joints: dict[updates.Slot, stand_ins.Joint] = {}
+        self._read_joints: dict[tuple[object, ...], stand_ins.Joint] = {}
         """The averages of the last batch whose stand-ins the app has read."""
         self._is_resumed, self._lacks_past = is_resumed, False
 
@@ -79,7 +79,7 @@ class Supervisor:
         with self._lock:
             self._forget_readings()
             past = {
-                slot: dataclasses.replace(joint, previous=None) for slot, joint in self._read_joints.items()
+                key: dataclasses.replace(joint, previous=None) for key, joint in self._read_joints.items()
             }
             if any(not slot.is_summed for slot in combined):
                 # After a snapshot, momentum comes from rounds that an earlier process has judged.
@@ -87,7 +87,11 @@ class Supervisor:
                 self._is_resumed, self._read_joints = False, {}
         joints = [
             stand_ins.Joint(
-                slot, array, examples, is_spread=not (has_floats and slot.is_whole), previous=past.get(slot)
+                slot,
+                array,
+                examples,
+                is_spread=not (has_floats and slot.is_whole),
+                previous=past.get(_place_of(slot)),
             )
             for slot, array in combined.items()
         ]
@@ -113,7 +117,7 @@ class Supervisor:
                 self._summed_names[joint.slot.name] = None
             else:
                 reading = self._averages = self._averages or _Reading(place)
-                self._read_joints[joint.slot] = joint
+                self._read_joints[_place_of(joint.slot)] = joint
             reading.joints[joint] = None
 
     def for_flowers_average(self, records: Sequence[RecordDict], weighted_by: str) -> list[RecordDict]:
@@ -208,6 +212,11 @@ class Supervisor:
                 f"With masks, the values of {names} in single replies are made up; only their sum is real."
             )
         return notes
+
+
+def _place_of(slot: updates.Slot) -> tuple[object, ...]:
+    """Return what an array keeps from round to round. Its scale changes with the clusters that take part."""
+    return slot.record, slot.name, slot.dtype, slot.shape
 
 
 def _check_weights(joint: stand_ins.Joint, weights: Mapping[int, float], weighted_by: str) -> None:

@@ -55,9 +55,8 @@ class _Exchange(pb_grpc.ExchangeServicer):
 def during(work: Callable[[], pathlib.Path], config_file: pathlib.Path) -> pathlib.Path:
     """Serve until `work` returns. config_file: the aggregator's."""
     config = aggregator_config.AggregatorConfig.read(config_file.read_bytes())
-    # A resumed training keeps its status, which the empty report would replace.
-    if config.package_store is None or config.app_bundle is None or config.journal_path.exists():
-        return work()
+    assert config.package_store is not None
+    assert config.app_bundle is not None
     blobs = sending.Blobs(config.package_store, config.app_bundle, config.app_digest)
 
     async def both() -> pathlib.Path:

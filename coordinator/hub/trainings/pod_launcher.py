@@ -133,10 +133,12 @@ class PodLauncher:
         if _brings_packages(training):
             files = {locks.FILE: bundle.read(workload.pod.blobs[APP])[locks.FILE]}
             options = ("--lock", str(runtimes.PREPARATION_FILES / locks.FILE))
+            # The init container's empty report would replace the progress of a training that resumes.
+            sending = () if training.has_begun else ("--config", str(CONFIGURATION / "aggregator.json"))
             return package_mounts.with_environment(
                 workload,
                 self.images.own,
-                (*options, "--config", str(CONFIGURATION / "aggregator.json")),
+                (*options, *sending),
                 files=files,
                 reads=(CONFIGURATION, CREDENTIALS, APP),
             )

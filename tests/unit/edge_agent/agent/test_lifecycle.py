@@ -312,6 +312,15 @@ def test_a_running_client_keeps_its_resources_and_the_next_gets_the_new_ones() -
     assert table.handle(61, decided(YES))[0] == facts.StartClient(UID, LARGER, YES)
 
 
+def test_under_a_release_other_resources_apply_at_once_and_not_when_the_app_chooses() -> None:
+    table = lifecycle.Table()
+    filtered = decided(dataclasses.replace(YES, release=Release()))
+    table.handle(0, wanted(ADDRESSED), filtered, FETCHED, ISSUED)
+    table.handle(1, facts.ClientStarted(UID))
+    assert kinds(table.handle(2, wanted(LARGER))) == ["StopClient"]
+    assert table.assignments() == (LARGER,)
+
+
 def test_other_resources_replace_a_client_that_finds_no_node() -> None:
     table = running()
     table.handle(1, facts.ClientWaiting(UID, reasons.ClusterReason.UNSCHEDULABLE, "no node has room"))

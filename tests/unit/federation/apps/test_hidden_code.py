@@ -47,6 +47,19 @@ def test_hidden_code_is_refused_when_it_is_packed_and_again_at_the_edge(tmp_path
         bundle.unpack(by_hand.getvalue(), tmp_path / "client")
 
 
+@pytest.mark.parametrize("name", ["my-lib/clipping.so", "lib.v2/Clipping.abi3.so", "a-b/study/__init__.so"])
+def test_a_library_in_any_directory_may_not_have_the_name_of_a_module(tmp_path: Path, name: str) -> None:
+    with pytest.raises(errors.InvalidProject, match="name of a module"):
+        bundle.pack(app_with(tmp_path, name))
+    by_hand = io.BytesIO()
+    with zipfile.ZipFile(by_hand, "w") as archive:
+        archive.writestr("pyproject.toml", "")
+        archive.writestr("study/clipping.py", "")
+        archive.writestr(lock.FILE, lock_with(name))
+    with pytest.raises(errors.InvalidLock, match="name of a module"):
+        lock.of_bundle(by_hand.getvalue())
+
+
 def test_a_lock_that_was_written_by_hand_brings_no_source_either() -> None:
     with pytest.raises(errors.InvalidLock, match="is a module"):
         lock.parse(lock_with("study/clipping/__init__.py"))

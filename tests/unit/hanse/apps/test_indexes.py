@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import ssl
 from pathlib import Path
 
 import pytest
 
+from federation.trust import identity
 from hanse.apps import blobs, cache, indexes, locking
 from hanse.session.session import Session
-from tests.fakes import package_index
+from tests.fakes import certificates, package_index
 from tests.unit.hanse.apps import test_locking
 
 index = test_locking.index
@@ -49,6 +51,53 @@ def test_an_extra_index_of_pip_hides_no_newer_version(
         assert locking.write(Session(), test_locking.write_app(tmp_path, "curves")).versions == {
             "curves": "2.0"
         }
+
+
+def test_a_companys_ca_in_pip_conf_serves_the_lock_and_the_download(
+    tmp_path: Path, index: package_index.Index, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    authority = certificates.Authority()
+    server = authority.server(identity.CoordinatorIdentity(certificates.TRUST_DOMAIN), dns=["localhost"])
+    write(tmp_path / "ca.pem", authority.bundle_pem.decode())
+    write(tmp_path / "server.pem", (server.key_pem + server.chain_pem).decode())
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(tmp_path / "server.pem")
+    with package_index.running(tls) as private:
+        private.add("inhouse")
+        url = f"https://{private.address.replace('127.0.0.1', 'localhost')}/simple"
+        write(tmp_path / "pip.conf", f"[global]\nindex-url = {url}\ncert = {tmp_path / 'ca.pem'}")
+        for name in ("UV_DEFAULT_INDEX", "UV_INDEX_URL", "PIP_INDEX_URL", "PIP_CERT", "SSL_CERT_FILE"):
+            monkeypatch.delenv(name, raising=False)
+        monkeypatch.setenv("PIP_CONFIG_FILE", str(tmp_path / "pip.conf"))
+        monkeypatch.setenv("NO_PROXY", "localhost")
+        app = test_locking.write_app(tmp_path, "inhouse")
+        blobs.fetch(Session(), app, locking.write(Session(), app).blobs)
+        assert private.downloads
+
+
+def test_pips_proxy_serves_the_lock_and_the_download(
+    tmp_path: Path, index: package_index.Index, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The index answers as a proxy too. The address that pip's settings name has no listener."""
+    write(
+        tmp_path / "pip.conf",
+        f"[global]\nindex-url = http://127.0.0.2:1/simple\nproxy = http://{index.address}",
+    )
+    for name in (
+        "UV_DEFAULT_INDEX",
+        "UV_INDEX_URL",
+        "PIP_INDEX_URL",
+        "HTTP_PROXY",
+        "HTTPS_PROXY",
+        "NO_PROXY",
+    ):
+        monkeypatch.delenv(name, raising=False)
+        monkeypatch.delenv(name.lower(), raising=False)
+    monkeypatch.setenv("PIP_CONFIG_FILE", str(tmp_path / "pip.conf"))
+    app = test_locking.write_app(tmp_path, "curves")
+    lock = locking.write(Session(), app)
+    blobs.fetch(Session(), app, lock.blobs)
+    assert cache.has(lock.blobs[0])
 
 
 def test_a_login_in_uv_toml_also_serves_the_download(

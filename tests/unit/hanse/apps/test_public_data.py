@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import importlib.util
 import json
+import os
 import shutil
 from pathlib import Path
 
@@ -13,7 +14,10 @@ from federation.apps import environment, errors
 from federation.apps import lock as locks
 from hanse.apps import cache, environments, hugging_face, locking, public_data, readiness
 from hanse.session.session import Session
-from tests.fakes import package_index
+from hanse.simulation import app_environments
+from hanse.simulation.local import scenario
+from tests.fakes import package_index, wheels
+from tests.process import federations
 from tests.unit.hanse.apps import test_locking
 from tests.unit.hanse.apps.test_locking import Notes, write_app
 
@@ -92,3 +96,21 @@ def test_a_model_travels_in_one_format() -> None:
     files = ["config.json", "pytorch_model.bin", "tf_model.h5", "flax_model.msgpack", "original/a.pth"]
     assert hugging_face.choose(files, ()) == ["config.json", "pytorch_model.bin"]
     assert hugging_face.choose(["onnx/model.onnx"], ()) == ["onnx/model.onnx"]
+
+
+def test_a_declared_model_does_not_cut_a_simulation_off_from_an_undeclared_data_set(
+    tmp_path: Path, session: Session, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.delenv(environment.OFFLINE_VARIABLE, raising=False)
+    plan = scenario.read(federations.SimulationFiles(federations.honest(2)).write(tmp_path / "study"))
+    weights = wheels.blob(cache.directory("blobs"), "config.json", b"{}")
+    model = locks.Model("org/tiny", "main", "a" * 40, (weights,))
+    (plan.app_directory / locks.FILE).write_bytes(
+        locks.dump(locks.Lock("3.11", locks.MACHINES, models=(model,)))
+    )
+    with app_environments.prepared(session, plan, tmp_path):
+        assert environment.OFFLINE_VARIABLE not in os.environ, "the environment turns the libraries offline"
+    (plan.app_directory / "tiny" / "rows.py").write_text("import datasets\ndatasets.load_dataset('org/rows')")
+    with app_environments.prepared(session, plan, tmp_path):
+        assert os.environ[environment.OFFLINE_VARIABLE] == "0"

@@ -48,9 +48,10 @@ def test_a_worker_node_does_not_choose_the_hubs_address() -> None:
         "status": {"addresses": [{"type": "ExternalIP", "address": "198.51.100.6"}]},
     }
     leading = node | {"metadata": {"labels": CONTROL_PLANE}}
-    assert invitations.door_address(service, (worker, leading)) == "172.18.0.2:30443"
-    with pytest.raises(Refused, match="put the annotation on Service"):
-        invitations.door_address(service, (worker, node))
+    assert invitations.door_address(service, ({"status": worker["status"]}, leading)) == "172.18.0.2:30443"
+    for other in (node, leading):
+        with pytest.raises(Refused, match="put the annotation on Service"):
+            invitations.door_address(service, (worker, other))
     service["metadata"] = {"annotations": {"hanse.dev/external-address": "hub.example"}}
     assert invitations.door_address(service, (worker, node)) == "hub.example:30443"
 

@@ -159,9 +159,12 @@ def rounds(rule: Rule, size: int, dtype: str, supervisors: Sequence[Any]) -> np.
     model, optimum = (random.normal(0, scale, size).astype(dtype) for scale in (1, 0.1))
     for number, supervisor in enumerate(supervisors, start=1):
         singles = (model + 0.3 * (optimum - model) + random.normal(0, 0.01, (3, size))).astype(dtype)
-        batch = Batch(singles)
+        batch, scale = Batch(singles), dataclasses.replace(SCALE, limit=SCALE.limit - number)
         if supervisor is not None:
-            slot, batch.supervisor = dataclasses.replace(batch.slot, model=Array(model).data), supervisor
+            slot, batch.supervisor = (
+                dataclasses.replace(batch.slot, model=Array(model).data, scale=scale),
+                supervisor,
+            )
             batch.plain = supervisor.replies(batch.plain, {slot: Array(batch.real)}, number=number)
         model = batch.aggregate(Own(rule, model), batch.plain)[0]["w"].numpy()
     return model
@@ -185,6 +188,14 @@ def test_momentum_does_not_hide_a_rule_that_begins_later(name: str, size: int) -
     rule = with_momentum(lambda *replies: next(rules)(*replies), "heavy ball")
     with pytest.raises(driver.TrainingOver, match="reads single updates"):
         rounds(rule, size, "float32", [supervision.Supervisor()] * 4)
+    assert next(rules, None) is None
+
+
+@pytest.mark.parametrize("name", ["median", "largest", "first"])
+def test_in_half_precision_the_last_round_excuses_no_other_rule(name: str) -> None:
+    rules = iter([RIGHT["numpy"]] * 3 + [WRONG[name]])
+    with pytest.raises(driver.TrainingOver, match="reads single updates"):
+        rounds(lambda *replies: next(rules)(*replies), 500, "float16", [supervision.Supervisor()] * 4)
     assert next(rules, None) is None
 
 

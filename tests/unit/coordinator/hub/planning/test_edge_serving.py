@@ -120,3 +120,16 @@ def test_a_model_is_evaluated_by_a_valid_training(source: dict[str, Any]) -> Non
     assert ("arrayrecord-key" in read.spec.strategy.parameters) is ("configMap" in source)
     assert snapshot.evaluated_model(evaluation) == assignments.EvaluatedModel("heart-risk", "hospitals", "20")
     assert evaluations.training(owner, made_by, model, meta.LabelSelector(), ["a", "b"], 2, 2.0) != evaluation
+
+
+def test_an_edge_that_cannot_serve_gets_a_sentence() -> None:
+    entry = edge_serving.entry(edge_serving.Edge("zurich", can_serve=False), {})
+    assert "A machine without Kubernetes serves none" in entry["message"]
+
+
+def test_the_operators_labels_take_precedence_over_the_edges() -> None:
+    cluster = {
+        "spec": {"labels": {"region": "america"}},
+        "status": {"agentLabels": {"region": "europe", "gpu": "a"}},
+    }
+    assert snapshot.labels_of(cluster) == {"region": "america", "gpu": "a"}

@@ -8,7 +8,9 @@ import pytest
 from coordinator.hub.planning import snapshot
 from coordinator.hub.storage import app_bundles
 from federation.apps import bundle
+from federation.apps import lock as locks
 from tests.fakes import apps as tiny
+from tests.fakes import confidential, wheels
 
 
 def resource(source: dict[str, Any], **spec: Any) -> dict[str, Any]:
@@ -34,6 +36,14 @@ async def test_an_app_by_path_is_packed_and_kept_by_digest(tmp_path: pathlib.Pat
     stored = bundles.path(packed.digest)
     assert stored is not None
     assert stored.read_bytes() == packed.data
+
+
+async def test_a_confidential_training_may_not_bring_packages(tmp_path: pathlib.Path) -> None:
+    app = tiny.write(tmp_path / "app", 'clientapp = "tiny:client"')
+    brought = locks.Lock("3.11", locks.MACHINES, (wheels.package(tmp_path / "blobs", "six"),))
+    (app / locks.FILE).write_bytes(locks.dump(brought))
+    resolved = await resolve(tmp_path, resource({"path": str(app)}, **confidential.SPEC))
+    assert resolved.reason == "InvalidSpec" and "packages" in resolved.message
 
 
 async def test_an_installed_app_has_no_bundle(tmp_path: pathlib.Path) -> None:
