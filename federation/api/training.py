@@ -5,8 +5,7 @@ The phases and reasons in its status are in `reasons`.
 
 from __future__ import annotations
 
-import copy
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from enum import StrEnum
 from typing import Annotated, Any, Literal
@@ -997,15 +996,9 @@ def read_spec(stored: Mapping[str, Any]) -> tuple[FederatedTrainingSpec, tuple[s
         return FederatedTrainingSpec.model_validate(stored, extra="ignore"), ()
     except ValidationError as error:
         invalid = {_path(stored, fault["loc"]) for fault in error.errors() if fault["type"] != "missing"}
-        if not invalid:
+        if not invalid or () in invalid:
             raise
-    remainder = copy.deepcopy(dict(stored))
-    for path in invalid:
-        parent: Any = remainder
-        for key in path[:-1]:
-            parent = parent[key]
-        parent[path[-1]] = None
-    spec, also_invalid = read_spec(_without_none(remainder))
+    spec, also_invalid = read_spec(_without(stored, invalid))
     return spec, (*sorted(".".join(map(str, path)) for path in invalid), *also_invalid)
 
 
@@ -1019,12 +1012,16 @@ def _path(value: Any, location: Sequence[str | int]) -> tuple[str | int, ...]:
     return tuple(location)
 
 
-def _without_none(value: Any) -> Any:
-    if isinstance(value, Mapping):
-        return {key: _without_none(item) for key, item in value.items() if item is not None}
-    if isinstance(value, list):
-        return [_without_none(item) for item in value if item is not None]
-    return value
+def _without(value: Any, paths: Collection[tuple[str | int, ...]], own: tuple[str | int, ...] = ()) -> Any:
+    """Return a copy without nulls, and without the values at these paths, which are not even read."""
+    if not isinstance(value, Mapping | list):
+        return value
+    kept = {
+        key: _without(item, paths, (*own, key))
+        for key, item in (value.items() if isinstance(value, Mapping) else enumerate(value))
+        if item is not None and (*own, key) not in paths
+    }
+    return kept if isinstance(value, Mapping) else list(kept.values())
 
 
 # ---- status ----------------------------------------------------------------------------------------------

@@ -42,3 +42,12 @@ def test_a_spec_without_what_is_required_is_refused() -> None:
     """No API server stores one."""
     with pytest.raises(ValueError, match="dataset"):
         training.read_spec({"app": STORED["app"]})
+
+
+def test_an_invalid_value_is_left_out_without_being_read() -> None:
+    deep: list[object] = []
+    for _ in range(5000):
+        deep = [deep]
+    stored = {"dataset": "heart", "app": {"source": {"path": "app"}, "runConfig": {"a": deep, "b": 1}}}
+    spec, invalid = training.read_spec(stored)
+    assert (spec.app.run_config, invalid) == ({"b": 1}, ("app.runConfig.a",))
