@@ -54,6 +54,10 @@ def run(source: Path, place: Path, example: examples.Example, endpoint: str, is_
     hanse(place, "new", "study", "--app", source)
     app, edges = place / "study/app", place / "study/edges"
     project = app / "pyproject.toml"
+    if example.bound:
+        project.write_text(
+            project.read_text().replace("dependencies = [", f'dependencies = ["{example.bound}",', 1)
+        )
     if example.model or example.dataset:
         project.write_text(f"{project.read_text()}\n[tool.hanse]\n")
     if example.model:
@@ -77,7 +81,8 @@ def run(source: Path, place: Path, example: examples.Example, endpoint: str, is_
         report = json.loads(hanse(place, "simulate", "study", *options, **closed, **hub))
     if failed := [cluster for cluster in report["clusters"] if cluster.get("reason")]:
         raise Stopped(failed[0].get("message") or failed[0]["reason"])
-    return "trained" if report.get("model") else "ran, and has no model"
+    outcome = "trained" if report.get("model") else "ran, and has no model"
+    return f"{outcome}, with {example.bound} added" if example.bound else outcome
 
 
 def give_data(edge: Path, name: str, app_environment: Path | None) -> None:

@@ -14,6 +14,7 @@ class Example:
     """run_config: replaces defaults, besides the number of rounds.
 
     own_data: a data set of which each edge gets a part on its disk, in the form that the example reads.
+    bound: a dependency that the example's own code needs, and does not state.
     lacks: why no round is tried. is_locked: False if the lock would need a host that is no package index.
     """
 
@@ -22,6 +23,7 @@ class Example:
     edges: int = 2
     run_config: Mapping[str, object] = dataclasses.field(default_factory=dict)
     own_data: str = ""
+    bound: str = ""
     lacks: str = ""
     is_locked: bool = True
 
@@ -38,7 +40,7 @@ EXAMPLES = {
     "federated-vae": Example(CIFAR),
     "fedrag": Example(lacks="the corpora and indexes that its own script downloads and builds"),
     "fl-dp-sa": Example(MNIST, edges=7, run_config={"num-sampled-clients": 35}),
-    "fl-tabular": Example(ADULT),
+    "fl-tabular": Example(ADULT, bound="pandas<3"),
     "flower-secure-aggregation": Example(CIFAR, edges=5, run_config={"timeout": 120.0}),
     "flowertune-llm": _GPU,
     "flowertune-llm-code": _GPU,

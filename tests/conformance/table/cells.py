@@ -20,6 +20,8 @@ class Mode(enum.StrEnum):
     DIFFERENCES: arrays travel as differences.
     RESUME: the aggregator and a client are killed, and continue from what they have saved.
     PRIVATE: each data set is private.
+    PACKAGES: each module of the app imports a package from its lock.
+    SERVING: `hanse serve` must answer with the model that the training has stored.
     """
 
     POOL = "pool"
@@ -28,6 +30,8 @@ class Mode(enum.StrEnum):
     DIFFERENCES = "differences"
     RESUME = "resume"
     PRIVATE = "private"
+    PACKAGES = "packages"
+    SERVING = "serving"
 
 
 PROTECTIONS = frozenset({Mode.RELEASE, Mode.MASKS, Mode.PRIVATE})
@@ -66,6 +70,9 @@ class Cell:
 _CASES = {case.name: case for case in reference.CASES}
 _NEED_FOUR_NODES = {"errors", "growing", "legacy-numpy", "privacy", "secure-aggregation"}
 _HAVE_LARGE_ARRAYS = {"large", "integer-buffers"}
+_AROUND_THE_APP = {Mode.PACKAGES, Mode.SERVING}
+_MEET_ALL_MODES = {"integer-buffers", "strategy-FedAdam"}
+"""Packages and serving hardly depend on what an app computes, so only these apps meet them."""
 
 
 def _case(name: str, variant: str = "", run_config: dict[str, Any] | None = None) -> reference.Case:
@@ -93,7 +100,7 @@ def _variants() -> Iterator[tuple[reference.Case, list[set[Mode]]]]:
             yield _case(f"strategy-{strategy}"), [{Mode.RELEASE}, {Mode.MASKS}]
     yield _case("second-record", "second-record-unsent", {"sends-control": False}), each_protection
     yield _case("queries", "queries-unsent", {"sends-zeros": False}), each_protection
-    for rule in ("mean", "weighted-mean"):
+    for rule in ("mean", "weighted-mean", "momentum"):
         yield (
             _case("own-aggregation", f"own-{rule}", {"rule": rule}),
             [{Mode.MASKS}, {Mode.MASKS, Mode.RESUME}],
@@ -108,10 +115,11 @@ def _columns(case: reference.Case) -> Iterator[set[Mode]]:
     Only arrays of 64 KiB or more travel as differences. For an app without one, a mode's run with
     differences is also its run alone.
     """
-    for mode in Mode:
+    modes = [mode for mode in Mode if mode not in _AROUND_THE_APP or case.name in _MEET_ALL_MODES]
+    for mode in modes:
         if mode is Mode.DIFFERENCES or case.name in _HAVE_LARGE_ARRAYS:
             yield {mode}
-    yield from map(set, itertools.combinations(Mode, 2))
+    yield from map(set, itertools.combinations(modes, 2))
 
 
 CELLS = (

@@ -3,17 +3,32 @@
 from __future__ import annotations
 
 import dataclasses
+import re
 import shutil
+import tomllib
 from pathlib import Path
 from typing import Any
+
+import httpx
+import safetensors.numpy
+import tomli_w
 
 from tests.conformance import hanse_host, reference
 from tests.conformance.table import cells, flower
 from tests.conformance.table.cells import Mode
+from tests.fakes import package_index
 from tests.process import deaths, federations, running
 
 EPSILON, DELTA, PARTS = 100, 1e-5, 2
 """Of private data sets: the least noise that two copies allow."""
+
+_PREDICTOR = """
+import numpy as np
+
+
+def load(arrays):
+    return lambda inputs: {"sums": np.array([[float(arrays[name].sum()) for name in sorted(arrays)]])}
+"""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -39,7 +54,16 @@ def run(cell: cells.Cell, expectation: flower.Expectation, place: Path) -> Outco
     kills = deaths.Plan(place, _kills(cell))
     pool = "--pool" if Mode.POOL in cell.modes else "--no-pool"
     environment = kills.environment | {"COLUMNS": "2000"}
-    command = running.complete(place, "simulate", scenario, pool, "--keep", results, environment=environment)
+    with package_index.running() as index:
+        if Mode.PACKAGES in cell.modes:
+            index.add("brought")
+            environment |= index.variables(place / "cache")
+        _extend_app(cell, scenario / "app")
+        command = running.complete(
+            place, "simulate", scenario, pool, "--keep", results, environment=environment
+        )
+    if Mode.SERVING in cell.modes and not command.process.returncode:
+        _assert_served(place, results, environment)
     printed = command.stderr + command.stdout
     if command.process.returncode:
         result = None
@@ -48,6 +72,36 @@ def run(cell: cells.Cell, expectation: flower.Expectation, place: Path) -> Outco
     else:
         result = reference.read_result(results / "files")
     return Outcome(result, printed, kills)
+
+
+def _extend_app(cell: cells.Cell, app: Path) -> None:
+    project = tomllib.loads((app / "pyproject.toml").read_text())
+    if Mode.SERVING in cell.modes:
+        (app / "served.py").write_text(_PREDICTOR)
+        project["tool"]["hanse"] = {"predictor": "served:load"}
+    if Mode.PACKAGES in cell.modes:
+        project["project"]["dependencies"] = ["brought"]
+        for module in app.rglob("*.py"):
+            module.write_text(f"{module.read_text()}\nimport brought\n")
+    if cell.modes & {Mode.SERVING, Mode.PACKAGES}:
+        (app / "pyproject.toml").write_text(tomli_w.dumps(project))
+
+
+def _assert_served(place: Path, results: Path, environment: dict[str, str]) -> None:
+    (place / "server").mkdir()
+    server = running.Run(place / "server", "serve", results, "--port", 0, environment=environment)
+    try:
+        server.until(lambda: re.search(r"http://\S+/infer", server.stdout), "it prints its address")
+        request = {"inputs": [{"name": "x", "datatype": "FP64", "shape": [1], "data": [0]}]}
+        answer = httpx.post(
+            re.search(r"http://\S+/infer", server.stdout)[0], json=request, timeout=None, trust_env=False
+        )
+    finally:
+        server.end()
+    stored = safetensors.numpy.load_file(results / "model.safetensors")
+    assert answer.json()["outputs"][0]["data"] == [float(stored[name].sum()) for name in sorted(stored)], (
+        answer.text
+    )
 
 
 def _kills(cell: cells.Cell) -> dict[str, int]:

@@ -28,8 +28,22 @@ class Own(FedAvg):
         return ArrayRecord({"w": Array(RULES[self.rule](models, examples))}), None
 
 
+class WithMomentum(Own):
+    def __init__(self, model):
+        super().__init__("weighted-mean")
+        self.model, self.velocity = model, 0.0
+
+    def aggregate_train(self, server_round, replies):
+        average = super().aggregate_train(server_round, replies)[0]["w"].numpy()
+        self.velocity = 0.9 * self.velocity + average - self.model
+        self.model = self.model + 0.5 * self.velocity
+        return ArrayRecord({"w": Array(self.model)}), None
+
+
 @app.main()
 def main(grid, context):
-    first = ArrayRecord({"w": Array(np.zeros(1))})
-    result = Own(context.run_config["rule"]).start(grid, first, context.run_config["num-server-rounds"])
+    rule = context.run_config["rule"]
+    model = np.linspace(-1, 1, 8) if rule == "momentum" else np.zeros(1)
+    strategy = WithMomentum(model) if rule == "momentum" else Own(rule)
+    result = strategy.start(grid, ArrayRecord({"w": Array(model)}), context.run_config["num-server-rounds"])
     np.savez("result.npz", w=result.arrays["w"].numpy())
