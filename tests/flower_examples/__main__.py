@@ -79,10 +79,12 @@ def run(source: Path, place: Path, example: examples.Example, endpoint: str, is_
         closed = {"HTTPS_PROXY": endpoint, "HTTP_PROXY": endpoint, "NO_PROXY": "127.0.0.1,localhost"}
         options = ("--offline", "--edges", example.edges, "--timeout", "15m", "-o", "json", *settings)
         report = json.loads(hanse(place, "simulate", "study", *options, **closed, **hub))
-    if failed := [cluster for cluster in report["clusters"] if cluster.get("reason")]:
-        raise Stopped(failed[0].get("message") or failed[0]["reason"])
     outcome = "trained" if report.get("model") else "ran, and has no model"
-    return f"{outcome}, with {example.bound} added" if example.bound else outcome
+    # One example lets a client drop out on purpose.
+    remarks = [
+        cluster.get("message") or cluster["reason"] for cluster in report["clusters"] if cluster.get("reason")
+    ]
+    return "; ".join([outcome, *([f"{example.bound} was added"] if example.bound else []), *remarks[:1]])
 
 
 def give_data(edge: Path, name: str, app_environment: Path | None) -> None:

@@ -41,7 +41,7 @@ EXAMPLES = {
     "fedrag": Example(lacks="the corpora and indexes that its own script downloads and builds"),
     "fl-dp-sa": Example(MNIST, edges=7, run_config={"num-sampled-clients": 35}),
     "fl-tabular": Example(ADULT, bound="pandas<3"),
-    "flower-secure-aggregation": Example(CIFAR, edges=5, run_config={"timeout": 120.0}),
+    "flower-secure-aggregation": Example(CIFAR, edges=5, run_config={"timeout": 45.0}),
     "flowertune-llm": _GPU,
     "flowertune-llm-code": _GPU,
     "flowertune-llm-finance": _GPU,
