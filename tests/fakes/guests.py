@@ -145,6 +145,7 @@ class Guest:
         done = subprocess.run(
             [
                 *("nice", "qemu-system-x86_64", "-m", "2G", "-nographic", "-no-reboot", "-nic", "none"),
+                *("-cpu", "Nehalem"),  # numpy needs x86-64-v2
                 *("-icount", "shift=1,sleep=off"),  # on a busy machine, systemd's time limits would expire
                 *("-kernel", kernel, "-append", f"{settings} systemd.mask=serial-getty@ttyS0.service"),
                 *("-drive", f"file={disk},format=raw,if=none,id=disk", "-device", "nvme,serial=1,drive=disk"),

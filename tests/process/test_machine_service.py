@@ -128,7 +128,10 @@ def test_the_service_from_joining_to_leaving(place: Path) -> None:
 IN_THE_VIRTUAL_MACHINE = """
 state=/var/lib/hanse
 for start in first second; do
-    until grep -qs gate_key $state/situation.json; do sleep 2; done
+    until grep -qs gate_key $state/situation.json; do
+        [ $(systemctl show --value -p NRestarts hanse-agent) -lt 5 ] || { journalctl -n 30 -o cat; exit 1; }
+        sleep 2
+    done
     echo "$start: $(tr -d '\\n' < $state/situation.json | grep -o '"abilities[^}]*}')"
     pid=$(systemctl show --value -p MainPID hanse-agent)
     echo "cgroup: $(cat /proc/$pid/cgroup)"
