@@ -12,7 +12,7 @@ import signal
 import sys
 from types import FrameType
 
-from hanse.session import name_clashes
+from hanse.session import name_clashes, old_processors
 
 INTERRUPTED = 130
 """The exit status of a command after Ctrl-C. common/output.py has the same value for the
@@ -24,8 +24,8 @@ def main() -> None:
     before = signal.getsignal(signal.SIGINT)
     if before is signal.default_int_handler:  # otherwise a shell has disabled Ctrl-C, and it stays so
         signal.signal(signal.SIGINT, _exit_interrupted)
-    if clash := name_clashes.describe():
-        sys.exit(f"hanse: {clash}")
+    if obstacle := name_clashes.describe() or old_processors.describe():
+        sys.exit(f"hanse: {obstacle}")
 
     def begin() -> None:
         from hanse.cli.common import diagnostics
