@@ -117,8 +117,14 @@ def _usual_range(
                 scoring="accuracy" if schema.classes else "neg_mean_absolute_error",
             )
         scores = np.abs(scores[np.isfinite(scores)])
+        # A dozen splits can underestimate the spread of an accuracy, which is known.
+        known = (
+            np.sqrt(0.8 * scores.mean() * (1 - scores.mean()) / (0.2 * len(table))) if schema.classes else 0
+        )
         # Hanse's evaluation may have a row that no split gets wrong.
-        margin = SPREADS * scores.std() + (10 / len(table) if schema.classes else 0.01 * targets.std())
+        margin = SPREADS * max(scores.std(), known) + (
+            10 / len(table) if schema.classes else 0.01 * targets.std()
+        )
         ranges += [scores.mean() - margin, scores.mean() + margin]
     return min(ranges), max(ranges)
 
