@@ -138,7 +138,7 @@ def _models(template: str, has_classes: bool) -> list:
         linear, network = linear_model.Ridge(), neural_network.MLPRegressor
         trees = ensemble.HistGradientBoostingRegressor
     own = {
-        "torch": network((32,), learning_rate_init=0.01, max_iter=20, random_state=0),
+        "torch": network(hidden_layer_sizes=(32,), learning_rate_init=0.01, max_iter=20, random_state=0),
         "xgboost": trees(learning_rate=0.3, max_iter=10, max_depth=4, min_samples_leaf=2),
     }
     if template == "torch" and not has_classes:
