@@ -12,7 +12,7 @@ import stat
 import sys
 import zipfile
 import zlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import BinaryIO
 
 import installer
@@ -57,7 +57,7 @@ def install(
     try:
         with zipfile.ZipFile(stream) as archive:
             archive.filename = name
-            source = sources.WheelFile(archive)
+            source = _Wheel(archive)
             for entry in archive.infolist():
                 _check(entry, source.data_dir)
             # Compiled files could differ from the source that an owner reads.
@@ -93,6 +93,13 @@ def _check(entry: zipfile.ZipInfo, data_directory: str) -> None:
         raise ValueError(f"{entry.filename} is in no known directory")
     if top.endswith(".dist-info") and entry.file_size > MAXIMUM_METADATA_BYTES:
         raise ValueError(f"{entry.filename} is too large")
+
+
+class _Wheel(sources.WheelFile):
+    def get_contents(self) -> Iterator[sources.WheelContentElement]:
+        """Ignore the hashes in RECORD, as pip and uv do. Those of mlx are malformed."""
+        for (path, _, _), stream, is_executable in super().get_contents():
+            yield (path, "", ""), stream, is_executable
 
 
 @dataclasses.dataclass(kw_only=True)

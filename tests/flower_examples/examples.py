@@ -29,6 +29,8 @@ class Example:
 
 
 _GPU = Example(lacks="a GPU for its quantised language model")
+_SMALL_BERT = "sentence-transformers/all-MiniLM-L6-v2"
+"""In place of the example's default, which fewer mirrors of Hugging Face have."""
 DATABASE = "person_measurements"
 
 EXAMPLES = {
@@ -52,8 +54,10 @@ EXAMPLES = {
     "opacus": Example(CIFAR),
     "quickstart-catboost": Example(ADULT),
     "quickstart-fastai": Example(MNIST),
-    "quickstart-huggingface": Example("stanfordnlp/imdb", "prajjwal1/bert-tiny"),
-    "quickstart-jax": Example(MNIST),
+    "quickstart-huggingface": Example(
+        "stanfordnlp/imdb", _SMALL_BERT, run_config={"model-name": _SMALL_BERT}
+    ),
+    "quickstart-jax": Example(MNIST, run_config={"batch-size": 8}),
     "quickstart-lerobot": Example(lacks="a wheel of lerobot, which it takes from Git", is_locked=False),
     "quickstart-mlx": Example(MNIST),
     "quickstart-monai": Example(lacks="the pictures that it downloads from GitHub"),

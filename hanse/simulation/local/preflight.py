@@ -12,7 +12,9 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import errno
+import importlib.metadata
 import os
+import re
 import shutil
 import socket
 import tempfile
@@ -284,6 +286,9 @@ def _unlocked(directory: Path) -> str:
 
 def _hint(directory: Path | None, failure: probe.ImportFailure) -> str:
     missing = failure.missing
+    if missing.startswith("flwr.") or re.search(r"cannot import name '\w+' from 'flwr\b", failure.reason):
+        own = importlib.metadata.version("flwr")
+        return f"; Hanse runs each app with Flower {own}, which lacks that; change the import"
     if not missing:
         advice = "" if directory is None else bundle.about_file_in(failure.reason, directory)
         return f"; {advice}" if advice else ""

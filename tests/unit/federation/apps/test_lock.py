@@ -193,6 +193,11 @@ def test_a_malformed_wheel_gets_a_sentence(tmp_path: Path, files: dict[str, str]
         build(tmp_path, wheels.package(tmp_path / "blobs", "bad", files=files))
 
 
+def test_a_malformed_hash_in_a_wheels_record_is_ignored_as_by_pip(tmp_path: Path) -> None:
+    files = {"odd.py": "", "odd-1.0.dist-info/RECORD": "odd.py,sha256=47DEQpj8HBSa+/TImW=,0\n"}
+    assert list(build(tmp_path, wheels.package(tmp_path / "blobs", "odd", files=files)).rglob("odd.py"))
+
+
 def test_a_wheel_is_unpacked_while_others_arrive_and_the_order_of_the_lock_decides(tmp_path: Path) -> None:
     first, last = (wheels.package(tmp_path / "blobs", name, files={"shared/a.txt": name}) for name in "ab")
 
