@@ -89,6 +89,11 @@ CASES: dict[str, tuple[Change, list[str], list[str]]] = {
         ["tiny.client_app", "ModuleNotFoundError: No module named 'o5'"],
         [],
     ),
+    "a name that Flower has removed": (
+        _replace("app/tiny/client_app.py", "import os", "import flwr.client.long_gone"),
+        ["Hanse runs each app with Flower 1.", "change the import"],
+        [],
+    ),
     "syntax error": (
         _text("app/tiny/server_app.py", "def main(:\n"),
         ["tiny.server_app", "SyntaxError"],
