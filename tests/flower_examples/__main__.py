@@ -84,7 +84,9 @@ def run(source: Path, place: Path, example: examples.Example, endpoint: str, is_
     remarks = [
         cluster.get("message") or cluster["reason"] for cluster in report["clusters"] if cluster.get("reason")
     ]
-    return "; ".join([outcome, *([f"{example.bound} was added"] if example.bound else []), *remarks[:1]])
+    return "; ".join(
+        [outcome, *([f"{example.bound} was added"] if example.bound else []), *remarks[:1]]
+    ).partition("\n")[0]
 
 
 def give_data(edge: Path, name: str, app_environment: Path | None) -> None:

@@ -59,7 +59,7 @@ EXAMPLES = {
     ),
     "quickstart-jax": Example(MNIST, run_config={"batch-size": 8}),
     "quickstart-lerobot": Example(lacks="a wheel of lerobot, which it takes from Git", is_locked=False),
-    "quickstart-mlx": Example(MNIST),
+    "quickstart-mlx": Example(MNIST, bound="mlx[cpu]"),
     "quickstart-monai": Example(lacks="the pictures that it downloads from GitHub"),
     "quickstart-pandas": Example("scikit-learn/iris"),
     "quickstart-pennylane": Example(CIFAR),
