@@ -9,7 +9,6 @@ from __future__ import annotations
 import concurrent.futures
 import dataclasses
 import threading
-import time
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 
@@ -17,10 +16,10 @@ from federation.api import sentences
 from federation.apps import bundle, contents, fetch_progress
 from federation.apps import lock as locks
 from hanse.apps import cache, hugging_face, needs, resolver, source_packages
+from hanse.display import view
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 
-PROGRESS_SECONDS = 5.0
 DOWNLOADS_AT_ONCE = 4
 
 
@@ -162,16 +161,7 @@ def download(
 
 
 def progress(session: Session) -> Callable[[str], None]:
-    """Return a function that shows a line of progress, but not in the first seconds and not too often."""
-    due_at = time.monotonic() + PROGRESS_SECONDS
-
-    def show(text: str) -> None:
-        nonlocal due_at
-        if time.monotonic() >= due_at:
-            due_at = time.monotonic() + PROGRESS_SECONDS
-            session.reporter.progress(text)
-
-    return show
+    return view.at_intervals(session.reporter.progress)
 
 
 def describe(source: resolver.Resolver, wheel: resolver.Wheel) -> locks.Blob:

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import collections
 import contextlib
-from collections.abc import Mapping, Sequence
+import time
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
 from rich.console import Console, RenderableType
@@ -21,6 +22,9 @@ from hanse.display import failure_report, table
 FIRST_REPORT_SECONDS = 30.0
 """How long a round takes before plain lines mention it."""
 
+PROGRESS_SECONDS = 5.0
+"""The time between two lines about one long step."""
+
 OUTPUT_LOST = (OSError, SystemExit)
 """What rich raises if the terminal is closed, or if Ctrl-C has also ended the reader of a pipe."""
 
@@ -30,6 +34,19 @@ _MOST_NAMED, _EXAMPLES = 16, 3
 _JOINED_PER_LINE = 250
 
 _BEFORE_ROUNDS = frozenset({"Pending", "Waiting", "Preparing"})
+
+
+def at_intervals(show: Callable[[str], None]) -> Callable[[str], None]:
+    """Return a function that shows a line of progress, but not in the first seconds and not too often."""
+    due_at = time.monotonic() + PROGRESS_SECONDS
+
+    def show_if_due(text: str) -> None:
+        nonlocal due_at
+        if time.monotonic() >= due_at:
+            due_at = time.monotonic() + PROGRESS_SECONDS
+            show(text)
+
+    return show_if_due
 
 
 class View:
@@ -69,6 +86,7 @@ class Lines(View):
         self._diverged = ""
         self._reported_seconds = 0.0
         self._status: Mapping[str, Any] = {}
+        self._show_packages = at_intervals(self.start)
 
     def start(self, text: str) -> None:
         self._console.print(text, highlight=False, markup=False, soft_wrap=True)
@@ -91,6 +109,8 @@ class Lines(View):
                     self.start(": ".join(part for part in parts if part))
         if len(clusters) > _MOST_NAMED:
             self._print_counts([self._clusters.get(cluster["name"], (_STARTING, "")) for cluster in clusters])
+        if (steps := _package_steps(status)) and steps != _package_steps(self._status):
+            self._show_packages(" ".join(steps))
         self._print_rounds(status)
         if (divergence := training_status.diverged(status)) != self._diverged:
             self._diverged = divergence
@@ -206,11 +226,18 @@ def for_console(console: Console, *, starts_edges: bool = True) -> View:
     return kind(console, starts_edges=starts_edges)
 
 
+def _package_steps(status: Mapping[str, Any]) -> list[str]:
+    """Return how far the hub and the first edges are with an app's packages."""
+    of_hub = [training_status.message(status)] * training_status.message(status).startswith("The hub is ")
+    fetching = [entry for entry in status.get("clusters", ()) if entry.get("reason") == "FetchingPackages"]
+    return [*of_hub, *(f"{entry['name']}: {entry.get('message', '')}" for entry in fetching[:_EXAMPLES])]
+
+
 def _long_wait(status: Mapping[str, Any], seconds: float, *details: str) -> str:
     minutes, remainder = divmod(int(seconds), 60)
-    time = f"{minutes} min {remainder} s" if minutes else f"{remainder} s"
+    duration = f"{minutes} min {remainder} s" if minutes else f"{remainder} s"
     subject = "the start" if status.get("phase") in _BEFORE_ROUNDS else "this round"
-    return "; ".join([f"{subject} has taken {time}", *filter(None, details)])
+    return "; ".join([f"{subject} has taken {duration}", *filter(None, details)])
 
 
 _STARTING = "Starting"

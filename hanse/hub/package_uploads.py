@@ -185,7 +185,7 @@ async def _send(
         )
     total = sum(blob.size - offsets[blob.sha256] for blob in blobs)
     session.note(f"uploading {len(blobs)} of the app's wheels and files: {sentences.size(total)}")
-    with session.reporter.transfer("packages and files", total) as advance:
+    with session.reporter.transfer("uploading", total) as advance:
         for blob in blobs:
             with (source / blob.sha256).open("rb") as stream:
                 if stream.seek(0, 2) != blob.size:

@@ -12,6 +12,7 @@ import typer
 from rich import progress
 from rich.console import Console
 
+from federation.apps import fetch_progress
 from hanse.cli.common import output
 from hanse.display import view
 from hanse.session.reporter import Reporter
@@ -119,7 +120,12 @@ class _Terminal(Reporter):
 
     @contextlib.contextmanager
     def transfer(self, title: str, total_bytes: int) -> Iterator[Callable[[int], None]]:
-        with progress.Progress(console=Console(stderr=True), transient=True) as bar:
+        console = Console(stderr=True)
+        if not console.is_terminal:
+            yield fetch_progress.Counter(title, 0, total_bytes, view.at_intervals(self.progress)).advance
+            return
+        columns = (*progress.Progress.get_default_columns(), progress.DownloadColumn())
+        with progress.Progress(*columns, console=console, transient=True) as bar:
             yield functools.partial(bar.advance, bar.add_task(title, total=total_bytes))
 
     def training(self, *, starts_edges: bool) -> view.View:
