@@ -27,6 +27,9 @@ jobs:
         with: {version: v4.2.0}
       - uses: azure/setup-kubectl@v4
         with: {version: v1.34.3}
+      - uses: actions/checkout@v5
+        if: matrix.target == 'flower-examples'
+        with: {repository: flwrlabs/flower, path: build/flower, persist-credentials: false}
       - uses: actions/cache@v4
         if: matrix.target == 'test-all'
         with:
@@ -34,7 +37,7 @@ jobs:
           key: all-labs-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
       - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
       # With CI=true, each week would have the same seed.
-      - run: CI=false make ${{ matrix.target }}
+      - run: CI=false make ${{ matrix.target }} FLOWER=build/flower
       - uses: actions/upload-artifact@v4
         if: failure()
         with:

@@ -58,6 +58,9 @@ def run(source: Path, place: Path, example: examples.Example, endpoint: str, is_
         project.write_text(
             project.read_text().replace("dependencies = [", f'dependencies = ["{example.bound}",', 1)
         )
+    if example.pictures:
+        made_up.write_pictures(app / example.pictures)
+        project.write_text(f'{project.read_text()}\n[tool.hanse]\nfiles = ["{example.pictures}/**/*"]\n')
     if example.model or example.dataset:
         project.write_text(f"{project.read_text()}\n[tool.hanse]\n")
     if example.model:

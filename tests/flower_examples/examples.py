@@ -14,6 +14,7 @@ class Example:
     """run_config: replaces defaults, besides the number of rounds.
 
     own_data: a data set of which each edge gets a part on its disk, in the form that the example reads.
+    pictures: a directory that the example downloads unless it is there. Made-up ones are declared instead.
     bound: a dependency that the example's own code needs, and does not state.
     lacks: why no round is tried. is_locked: False if the lock would need a host that is no package index.
     """
@@ -23,6 +24,7 @@ class Example:
     edges: int = 2
     run_config: Mapping[str, object] = dataclasses.field(default_factory=dict)
     own_data: str = ""
+    pictures: str = ""
     bound: str = ""
     lacks: str = ""
     is_locked: bool = True
@@ -60,7 +62,7 @@ EXAMPLES = {
     "quickstart-jax": Example(MNIST, run_config={"batch-size": 8}),
     "quickstart-lerobot": Example(lacks="a wheel of lerobot, which it takes from Git", is_locked=False),
     "quickstart-mlx": Example(MNIST, bound="mlx[cpu]"),
-    "quickstart-monai": Example(lacks="the pictures that it downloads from GitHub"),
+    "quickstart-monai": Example(pictures="MedNIST", run_config={"batch-size": 8}),
     "quickstart-pandas": Example("scikit-learn/iris"),
     "quickstart-pennylane": Example(CIFAR),
     "quickstart-pytorch": Example(CIFAR),

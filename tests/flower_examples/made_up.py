@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -25,6 +26,14 @@ def files(name: str) -> dict[str, bytes]:
         f"data/{split}-00000-of-00001.parquet": _parquet(columns(np.random.default_rng(seed)))
         for seed, split in enumerate(splits)
     }
+
+
+def write_pictures(directory: Path) -> None:
+    """Write grey pictures into a directory for each of six classes."""
+    random = np.random.default_rng(0)
+    for number in range(48):
+        (folder := directory / f"class-{number % 6}").mkdir(parents=True, exist_ok=True)
+        Image.fromarray(random.integers(0, 256, (64, 64), dtype=np.uint8)).save(folder / f"{number}.jpeg")
 
 
 def _parquet(columns: _Columns) -> bytes:
