@@ -15,8 +15,7 @@ from hanse.doctor import common_checks, findings, probes
 from hanse.doctor.common_checks import Findings
 from hanse.doctor.installations import Installation
 from hanse.hub import ca_state, invitations
-from hanse.lab.bare import layout
-from hanse.session import kube_api
+from hanse.session import kube_api, lab_addresses
 from hanse.session.errors import Refused
 
 
@@ -76,7 +75,7 @@ async def _address(hub: Installation) -> Findings:
             "give it a load balancer, or name the address of your gateway with --hub HOST:PORT",
         )
         return
-    if not hub.hub_address and layout.is_hub_address(address):
+    if not hub.hub_address and lab_addresses.is_hub(address):
         raise findings.NotChecked(f"only a lab's edges reach {address}; run this command on one of them")
     authority = await common_checks.certificate_in(hub, await hub.setting("ca_secret", invitations.CA_SECRET))
     if authority is None:

@@ -8,7 +8,7 @@ import contextlib
 from federation.trust import pinning
 from federation.wire import denials, hanse_pb2, hanse_pb2_grpc
 from hanse.edge import edge_manifests
-from hanse.lab.bare import layout
+from hanse.session import lab_addresses
 from hanse.session.errors import Refused
 
 import grpc.aio  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
@@ -18,7 +18,7 @@ _FINAL = (denials.Reason.CLUSTER_NAME_TAKEN, denials.Reason.EXPELLED)
 
 async def check(invitation: edge_manifests.Invitation) -> None:
     """Raises: Refused. Any other answer is left to the agent, because only it must reach the hub."""
-    if invitation.is_member or invitation.proxy or layout.is_hub_address(invitation.hub):
+    if invitation.is_member or invitation.proxy or lab_addresses.is_hub(invitation.hub):
         return
     with contextlib.suppress(pinning.HubUnreachable, pinning.HubNotTrusted, OSError):
         async with asyncio.timeout(pinning.TIMEOUT_SECONDS):

@@ -68,6 +68,7 @@ def measure(run: parts.Run) -> None:
         scientist = packages.Scientist(clusters, directory, dict(os.environ))
         app = _write_app(scientist, *(("sympy", "sympy") if run.quick else ("torch==2.8.0", "torch")))
         lock = locks.of_directory(app)
+        assert lock is not None
         wheels = contents.choose(lock, contents.Target.here(), stock_images.packages()).blobs
         blobs.fetch(Session(), app, wheels)
         with run.step("uv pip install") as place:

@@ -11,7 +11,6 @@ import dataclasses
 import ipaddress
 from pathlib import Path
 
-from federation.wire import addresses
 from hanse.lab import port
 
 _FIRST_ROUTER = 21
@@ -77,12 +76,6 @@ IPV4 = Networks(
 IPV6 = Networks(
     *map(ipaddress.ip_network, ("fd00:30::/64", "fd00:50::/64", "fd00:244::/64", "fd00:96::/112"))
 )
-
-
-def is_hub_address(address: str) -> bool:
-    """Whether HOST:PORT is that of a lab's hub. Outside the lab, another machine may have it."""
-    return addresses.split(address)[0] in (IPV4.hub, IPV6.hub)
-
 
 WAN_GATEWAY, HUB_ADDRESS = IPV4.wan_gateway, IPV4.hub
 LAN, LAN_ROUTER, LAN_NODE = IPV4.lan, IPV4.lan_router, IPV4.lan_node

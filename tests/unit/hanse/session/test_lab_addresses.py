@@ -1,0 +1,11 @@
+"""The address of a lab's hub is recognised with any port."""
+
+from federation.wire import addresses
+from hanse.lab.bare import layout
+from hanse.session import lab_addresses
+
+
+def test_the_hub_of_a_lab_is_recognised_with_any_port() -> None:
+    for networks in (layout.IPV4, layout.IPV6):
+        assert lab_addresses.is_hub(addresses.join(networks.hub, 30444))
+    assert not lab_addresses.is_hub("hub.example:30443")
