@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import time
 from collections.abc import Callable, Sequence
 from typing import BinaryIO
@@ -44,6 +45,21 @@ class NotBuilt(Exception):
         super().__init__(message)
         self.reason = reason
         self.may_retry = may_retry
+
+
+class _Arrivals:
+    """Counts the bytes from the hub, and knows when the last have come."""
+
+    def __init__(self, counter: fetch_progress.Counter) -> None:
+        self._counter, self._last_at = counter, -math.inf
+
+    def __call__(self, size: int) -> None:
+        self._last_at = time.monotonic()
+        self._counter.advance(size)
+
+    @property
+    def are_recent(self) -> bool:
+        return time.monotonic() < self._last_at + HANDOVER_SECONDS
 
 
 def build(order: orders.Order) -> str:
@@ -133,13 +149,8 @@ async def _fetch(
         sum(blob.size for blob in locks.distinct([*blobs, *mirrored])),
     )
     identity = credentials.CredentialDirectory(order.credentials)
-    channel, patient_until = identity.reloading_channel(order.address, order.server_name), 0.0
-
-    def advance(size: int) -> None:
-        nonlocal patient_until
-        patient_until = time.monotonic() + HANDOVER_SECONDS
-        counter.advance(size)
-
+    channel = identity.reloading_channel(order.address, order.server_name)
+    from_hub = _Arrivals(counter)
     try:
         for wheel in mirrored:
             await _from_mirrors(order, store, wheel, counter.advance)
@@ -148,9 +159,7 @@ async def _fetch(
         for blob in blobs:
             if not store.has(blob):
                 with store.receiving(blob) as target:
-                    await _fetch_blob(
-                        channel, blob, target, advance, lambda: time.monotonic() < patient_until
-                    )
+                    await _fetch_blob(channel, blob, target, from_hub)
             on_arrival(blob)
     except errors.InvalidBlob as error:
         raise NotBuilt(Reason.DIGEST_MISMATCH, f"{error}; {_APPLY_AGAIN}") from error
@@ -181,17 +190,13 @@ async def _from_mirrors(
 
 
 async def _fetch_blob(
-    channel: credentials.ReloadingChannel,
-    blob: locks.Blob,
-    target: BinaryIO,
-    advance: Callable[[int], None],
-    is_patient: Callable[[], bool],
+    channel: credentials.ReloadingChannel, blob: locks.Blob, target: BinaryIO, arrivals: _Arrivals
 ) -> None:
     """Append the rest of a blob, and resume after a lost link. Raises: NotBuilt, OSError."""
     failures = 0
     while (offset := target.tell()) < blob.size:
         try:
-            return await _receive(channel, blob, target, advance)
+            return await _receive(channel, blob, target, arrivals)
         except (grpc.aio.AioRpcError, TimeoutError) as error:
             denial = denials.from_rpc_error(error) if isinstance(error, grpc.aio.AioRpcError) else None
             name = bundle.shown(blob.name)
@@ -200,7 +205,7 @@ async def _fetch_blob(
                 step = f"{_APPLY_AGAIN}, with --all-wheels" if is_compiled else _APPLY_AGAIN
                 raise NotBuilt(Reason.FETCHING_PACKAGES, f"the hub lacks {name}; {step}") from error
             failures = 1 if target.tell() > offset else failures + 1
-            if failures >= TRIES and (denial is not None or not is_patient()):
+            if failures >= TRIES and (denial is not None or not arrivals.are_recent):
                 why = "the connection to the hub broke" if denial is None else denial.message
                 raise NotBuilt(Reason.FETCHING_PACKAGES, f"{name} was not received: {why}") from error
             await channel.close()  # a connection that has become silent may never answer again

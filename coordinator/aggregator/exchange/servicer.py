@@ -136,9 +136,9 @@ class Exchange(pb_grpc.ExchangeServicer):
 
     def _admit(self, context: Any) -> None:
         """Raises: Denied unless the caller takes part in this training."""
-        self._roster.admit(context)
         if self._guest is not None:
             self._guest.admit(context)
+        self._roster.admit(context)
 
     async def FetchBlob(self, request: pb.FetchBlobRequest, context: Any) -> None:
         """Send a wheel or a file of the app, starting at an offset. Raises: Denied."""
