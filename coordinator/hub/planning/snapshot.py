@@ -422,9 +422,10 @@ def has_older_agent(snap: Snapshot) -> bool:
 
 def package_store(snap: Snapshot) -> training_api.PackageStoreStatus | None:
     """Return the app's store with all processors and Pythons that need wheels, the hub's first."""
-    app, clusters = snap.training.app, _with_dataset(snap)
+    app = snap.training.app
     if not isinstance(app, App) or (store := app.package_store) is None:
         return None
+    clusters = _with_dataset(snap)
     processors = [*store.processors, *sorted({cluster.processor for cluster in clusters} - {""})]
     pythons = [*store.pythons, *sorted({cluster.python for cluster in clusters} - {""})]
     needed = {"processors": tuple(dict.fromkeys(processors)), "pythons": tuple(dict.fromkeys(pythons))}
