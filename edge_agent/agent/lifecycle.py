@@ -688,19 +688,19 @@ def _identity(assignment: Assignment) -> tuple[str, ...]:
 
 def _outdated(client: _Running, entry: _Entry) -> Trigger | None:
     """Return why another client must replace this one."""
-    wanted, before = entry.assignment, client.started_with
+    assignment = entry.assignment
     if isinstance(entry.decision, policy.Allowed):
         client.started_under = client.started_under or entry.decision
         if client.phase is _Phase.WAITING_FOR_QUOTA and client.started_under.queue != entry.decision.queue:
             return Trigger.REQUEUED
-    if wanted.on_hold:
+    if assignment.on_hold:
         return Trigger.ON_HOLD
-    if wanted.aggregator_address not in ("", before.aggregator_address):
+    if assignment.aggregator_address not in ("", client.started_with.aggregator_address):
         return Trigger.READDRESSED
     # Other resources are how a user helps a client that finds no node or no quota. Under a release, the
     # next start must not differ from this one: a refusal then would tell the hub when the app has ended.
     is_replaced = client.phase is not _Phase.STARTED or entry.is_filtered
-    return Trigger.CHANGED if is_replaced and entry.in_force != wanted else None
+    return Trigger.CHANGED if is_replaced and entry.in_force != assignment else None
 
 
 def _failure_message(detail: str, restarts: int) -> str:

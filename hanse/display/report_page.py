@@ -51,15 +51,14 @@ def html(matrix: model_matrix.Matrix) -> str:
     body.extend(_unfinished(run))
     body.extend(report_comparison.cautions(matrix))
     metrics = _metric_names(run, matrix.metrics) if matrix.metrics else []
-    is_study = not matrix.metrics and data_use.of_card(run.card).exhibits
+    exhibits = data_use.of_card(run.card).exhibits
+    first_heading = "The owners' rules" if exhibits and not matrix.metrics else "Is federating worth it?"
     sections = {
-        "The owners' rules" if is_study else "Is federating worth it?": report_comparison.worth(
-            matrix, metrics
-        ),
+        first_heading: report_comparison.worth(matrix, metrics),
         "Without a cluster": report_comparison.left_out(matrix),
         "Result": _result(matrix),
         "How well it ranks and estimates": _scores(matrix),
-        **{exhibit.title: _exhibit(run, exhibit) for exhibit in data_use.of_card(run.card).exhibits},
+        **{exhibit.title: _exhibit(run, exhibit) for exhibit in exhibits},
         "Use and limits": _limits(run),
         "At each cluster": report_comparison.by_cluster(matrix, metrics),
         "By class": _by_class(run),

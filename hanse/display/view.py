@@ -228,7 +228,8 @@ def for_console(console: Console, *, starts_edges: bool = True) -> View:
 
 def _package_steps(status: Mapping[str, Any]) -> list[str]:
     """Return how far the hub and the first edges are with an app's packages."""
-    of_hub = [training_status.message(status)] * training_status.message(status).startswith("The hub is ")
+    message = training_status.message(status)
+    of_hub = [message] if message.startswith("The hub is ") else []
     fetching = [entry for entry in status.get("clusters", ()) if entry.get("reason") == "FetchingPackages"]
     return [*of_hub, *(f"{entry['name']}: {entry.get('message', '')}" for entry in fetching[:_EXAMPLES])]
 

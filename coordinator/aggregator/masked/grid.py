@@ -250,8 +250,8 @@ class MaskedGrid(grid.HanseGrid):
         self._rounding.end_batch(len(arrived), weight)
         are_plain = call_history.number_of(sent[0][1].header.message_id) <= self._plain_ids
         replies = [update.reply for update in arrived.values()]
-        shown = self.supervisor.replies(replies, combined, are_plain=are_plain, number=phase.number)
-        return _by_node([*shown, *errors])
+        app_replies = self.supervisor.replies(replies, combined, are_plain=are_plain, number=phase.number)
+        return _by_node([*app_replies, *errors])
 
     def _invitation(self, phase: grid.Phase) -> messages.Invitation:
         headers = [outgoing.header for _, outgoing in phase.sent]

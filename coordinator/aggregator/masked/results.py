@@ -195,8 +195,8 @@ def _is_step(stepped: Sequence[tuple[stand_ins.Joint, Array]]) -> bool:
     for fixed, free in _STEPS:
         if len(free) < value_count:  # as many factors as values would fit every result
             directions = np.array(free)
-            wanted = directions @ (target - matrix @ fixed)
-            factors = fixed + np.linalg.lstsq(directions @ matrix @ directions.T, wanted)[0] @ directions
+            residual = directions @ (target - matrix @ fixed)
+            factors = fixed + np.linalg.lstsq(directions @ matrix @ directions.T, residual)[0] @ directions
             if all(block.follows_from(factors) for block in blocks()):
                 return True
     return False
