@@ -1,4 +1,4 @@
-"""Record for `hanse doctor` what the release before this one needs: python -m tools.earlier_requirements"""
+"""Record for `hanse doctor` what the releases before this one need: python -m tools.earlier_requirements"""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hanse.doctor import installations, requirements
 
 ROOT = Path(__file__).resolve().parents[1]
 RECORD = ROOT / "hanse/doctor" / requirements.EARLIER_RELEASES
-COMMITS = {"0.2": "e3d6a726"}
+COMMITS = {"0.2": "e3d6a726", "0.3": "c7b5e332"}
 
 
 def text() -> str:

@@ -1,39 +1,51 @@
-"""A hub and two edges of 0.2.0 become this version and go back, while one training runs."""
+"""A hub and two edges of 0.3.0 become this version and go back, while a training with packages runs."""
 
 from __future__ import annotations
 
 import json
 import multiprocessing.pool
 import os
+import re
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
+from typing import Any
 
 import pytest
+import yaml
 
 from federation.system import version as release
 from hanse.lab import choose, port
 from hanse.simulation.clusters import federation
 from tests.cluster.conftest import CHECKOUT, MINOR, print_step
-from tests.cluster.federation import counting, test_deaths
-from tests.cluster.federation.trainings import HUB, Clusters, eventually, hanse
-from tests.fakes import earlier_releases, helm
+from tests.cluster.federation import counting, faults, test_deaths, test_packages, test_private
+from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, eventually, hanse, of_cluster
+from tests.fakes import earlier_releases, helm, package_index
 from tests.fakes.earlier_releases import ROOT
+from tests.process import federations
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
 
 NAME = f"upgrade-{CHECKOUT}"
 EDGES = BY_JOIN, BY_TOOL = ("basel", "ghent")
 """The first one uses `hanse join --apply`, the second one the same tool as the hub."""
-OLD = "0.2.0"
-TRAINING = "upgraded"
+OLD = "0.3.0"
+TRAINING, PRIVATE = "upgraded", test_private.NAME
+PACKAGE = "brought"
+SHOWS_PACKAGE = f"""
+import {PACKAGE}
+
+print("unpacked at", os.stat({PACKAGE}.__file__).st_ctime_ns, flush=True)
+"""
 BUILD = "from {} import images; print(images.ready({}, print)[0])"
 
 
-def python(source: Path, *arguments: str, with_progress: bool = False) -> str:
+def python(
+    source: Path, *arguments: str, with_progress: bool = False, variables: Mapping[str, str] | None = None
+) -> str:
     """Run Python with the Hanse of this directory."""
-    environment = {**os.environ, "PYTHONPATH": str(source)}
+    environment = {**os.environ, **(variables or {}), "PYTHONPATH": str(source)}
     done = subprocess.run(
         [sys.executable, *arguments], cwd=source, env=environment, capture_output=True, text=True
     )
@@ -49,7 +61,7 @@ def on_edges(action: Callable[[str], object]) -> None:
 
 @pytest.fixture(scope="module")
 def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return earlier_releases.checkout(earlier_releases.WITH_GATES, tmp_path_factory.mktemp("old"))
+    return earlier_releases.checkout(earlier_releases.WITH_PACKAGES, tmp_path_factory.mktemp("old"))
 
 
 @pytest.fixture
@@ -87,15 +99,15 @@ class Operators:
     def install_edge(self, edge: str) -> None:
         door = self._clusters.door
         token = json.loads(
-            self._hanse(
+            self.hanse(
                 self._old, HUB, "token", "create", "--cluster", edge, "--hub", door, "--approve", "-o", "json"
             )
         )
         join = ("join", door, "--token", token["token"], "--ca-hash", token["caHash"], "--name", edge)
         if edge == BY_JOIN:
-            self._hanse(self._old, edge, *join, "--registry", federation.REGISTRY, "--apply")
+            self.hanse(self._old, edge, *join, "--registry", federation.REGISTRY, "--apply")
         else:
-            invitation = self._hanse(self._old, edge, *join, "--only-invitation")
+            invitation = self.hanse(self._old, edge, *join, "--only-invitation")
             namespace = (self._old / "manifests/edge/setup/namespace.yaml").read_text()
             self._clusters.kubectl(
                 edge, "apply", "--server-side", "-f-", stdin=f"{namespace}---\n{invitation}"
@@ -106,7 +118,7 @@ class Operators:
     def change(self, cluster: str, version: str) -> None:
         source, (side, namespace) = self._old if version == OLD else ROOT, _place(cluster)
         if cluster == BY_JOIN:
-            told = self._hanse(source, cluster, "join", "--apply", with_progress=True)
+            told = self.hanse(source, cluster, "join", "--apply", with_progress=True)
             assert version == OLD or f"from Hanse {OLD} to {version}" in told
         elif self._tool == "kubectl":
             for part in ("setup", "lab"):
@@ -129,9 +141,15 @@ class Operators:
 
     def examine(self, cluster: str) -> None:
         """The doctor of this version is the check before an upgrade."""
-        findings = json.loads(self._hanse(ROOT, cluster, "doctor", "--cluster", "-o", "json"))
+        findings = json.loads(self.hanse(ROOT, cluster, "doctor", "--cluster", "-o", "json"))
         results = {finding["name"]: finding["result"] for finding in findings}
         assert {results[name] for name in ("versions", "definitions", "permissions")} == {"ok"}, findings
+
+    def hanse(self, source: Path, cluster: str, *arguments: str, **options: Any) -> str:
+        command = ("-m", earlier_releases.command_module(source), *arguments)
+        return python(
+            source, *command, "--kubeconfig", str(self._clusters.lab.kubeconfig(cluster)), **options
+        )
 
     def _install(self, cluster: str, *values: str) -> None:
         side, namespace = _place(cluster)
@@ -176,11 +194,6 @@ class Operators:
             container["image"].rpartition(":")[2] for pod in pods for container in pod["spec"]["containers"]
         }
 
-    def _hanse(self, source: Path, cluster: str, *arguments: str, with_progress: bool = False) -> str:
-        command = ("-m", earlier_releases.command_module(source), *arguments)
-        kubeconfig = str(self._clusters.lab.kubeconfig(cluster))
-        return python(source, *command, "--kubeconfig", kubeconfig, with_progress=with_progress)
-
     def _helm(self, cluster: str, *arguments: str) -> None:
         helm.run(*arguments, kubeconfig=self._clusters.lab.kubeconfig(cluster))
 
@@ -189,28 +202,96 @@ def _place(cluster: str) -> tuple[str, str]:
     return ("hub", "hanse-system") if cluster == HUB else ("edge", "hanse")
 
 
+def write_project(directory: Path) -> None:
+    """Write the training of `test_deaths.train`, with an app that needs a package."""
+    package = directory / "app" / "tiny"
+    package.mkdir(parents=True)
+    (package / "__init__.py").touch()
+    (package / "server_app.py").write_text(f"{federations.SERVER_APP}\nimport {PACKAGE}\n")
+    (package / "client_app.py").write_text(counting.CLIENT_APP + SHOWS_PACKAGE)
+    project = federations.PYPROJECT.replace('"flwr>=1.22", "numpy>=1.26"', f'"{PACKAGE}"')
+    (package.parent / "pyproject.toml").write_text(project)
+    run_config = {"rounds": test_deaths.ROUNDS, "fraction-evaluate": 0.0}
+    spec = {
+        "app": {"source": {"path": "app"}, "runConfig": run_config},
+        "dataset": TRAINING,
+        "clusters": {"minimum": len(EDGES)},
+        "round": {"deadlineSeconds": 1200},
+    }
+    training = test_packages.resource("FederatedTraining", TRAINING, spec)
+    (directory / "training.yaml").write_text(yaml.safe_dump(training))
+
+
+def unpacked_at(client: counting.Victim) -> str:
+    return eventually(lambda: re.findall(r"unpacked at (\d+)", client.log()), "the client's package")[0]
+
+
+def spend_budget(clusters: Clusters, spent: str) -> None:
+    """Run a private training with epsilon 3, and wait until the data set shows this total."""
+    test_private.train(clusters, PRIVATE)
+    assert clusters.ended(PRIVATE)["phase"] == "Completed"
+    table = ("get", "edgedatasets", PRIVATE, "-n", "hanse")
+    eventually(
+        lambda: clusters.kubectl(BY_JOIN, *table).split()[-2] == spent,
+        lambda: clusters.kubectl(BY_JOIN, *table),
+    )
+
+
 @pytest.mark.promise("A training continues while its hub and edges are upgraded and rolled back")
 @pytest.mark.parametrize("tool", ["kubectl", "helm"])
 def test_a_training_continues_through_an_upgrade_and_a_rollback(
-    clusters: Clusters, old: Path, tool: str
+    clusters: Clusters, old: Path, tool: str, tmp_path: Path
 ) -> None:
-    operators, client = Operators(clusters, tool, old), counting.Victim(clusters, BY_JOIN, TRAINING)
+    """The earlier release writes lock, caches, approval and budget, and this one uses them."""
+    operators, injector = Operators(clusters, tool, old), faults.Injector(clusters, TRAINING)
+    client, project = injector.client, tmp_path / "project"
     operators.install_hub()
     on_edges(operators.install_edge)
     test_deaths.train(clusters, "undisturbed", EDGES)
-    test_deaths.train(clusters, TRAINING, EDGES, held_count=2)
+    write_project(project)
+    held = {f"held-{test_deaths.FIRST + number}": True for number in range(3)}
+    clusters.offer(
+        BY_JOIN, TRAINING, held, rules=[{"name": "asks", "datasets": [TRAINING], "approval": "Manual"}]
+    )
+    clusters.offer(BY_TOOL, TRAINING)
+    with package_index.running() as index:
+        index.add(PACKAGE)
+        variables = index.variables(tmp_path / "cache")
+        apply = ("apply", str(project), "--no-watch", "--yes")
+        operators.hanse(old, HUB, *apply, variables=variables)
+    lock = (project / "app" / "pylock.toml").read_bytes()
+    clusters.until(TRAINING, lambda status: of_cluster(status, BY_JOIN).get("reason") == "ApprovalNeeded")
+    eventually(lambda: TRAINING in operators.hanse(old, BY_JOIN, "approve"), "the request")
+    operators.hanse(old, BY_JOIN, "approve", f"{NAMESPACE}/{TRAINING}", "--yes")
     reference = test_deaths.outcome(clusters.ended("undisturbed"), EDGES)
+    test_private.declare(clusters, PRIVATE, test_private.TABLE)
+    spend_budget(clusters, "3")
     if tool == "kubectl":
         operators.examine(HUB)
         operators.examine(BY_JOIN)
 
-    for number, version in enumerate((release.VERSION, OLD), test_deaths.FIRST):
-        test_deaths.works_on(client, number, "the round before")
+    def change_to(version: str, round_number: int) -> None:
+        test_deaths.works_on(client, round_number, "the round before")
         operators.change(HUB, version)
         operators.change_edges(version)
-        test_deaths.works_on(client, number, f"the change to {version}")
+        test_deaths.works_on(client, round_number, f"the change to {version}")
         clusters.release(TRAINING, [BY_JOIN])
 
+    first_unpacking = unpacked_at(client)
+    change_to(release.VERSION, test_deaths.FIRST)
+
+    test_deaths.works_on(client, test_deaths.FIRST + 1, "the upgrade")
+    injector.aggregator_pod()
+    injector.client_pod()
+    test_deaths.works_on(client, test_deaths.FIRST + 1, "the loss of its pod")
+    assert unpacked_at(client) == first_unpacking, "the edge's cache is still in use"
+    spend_budget(clusters, "4.47")
+    # The index is gone, so the wheel can come only from a cache.
+    operators.hanse(ROOT, HUB, *apply, variables=variables)
+    assert (project / "app" / "pylock.toml").read_bytes() == lock
+    clusters.release(TRAINING, [BY_JOIN])
+
+    change_to(OLD, test_deaths.FIRST + 2)
     assert test_deaths.outcome(clusters.ended(TRAINING), EDGES) == reference
     for edge in EDGES:
         (claim,) = clusters.get(edge, "pvc", "hanse", "--field-selector=metadata.name=hanse-gate")
