@@ -1,8 +1,7 @@
 """Provides the environments of apps on an edge's claim for packages.
 
-A pod builds each environment (`package_pods`). Only one such pod runs at a time, so that none removes what
-another has just built. A pod that cannot go on ends, and lets the next training have its turn. An
-environment that is known to be complete needs no pod (`known_environments`).
+A pod builds each environment (`package_pods`). An environment that is known to be complete needs no pod
+(`known_environments`).
 """
 
 from __future__ import annotations
@@ -10,7 +9,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
-import itertools
 import re
 import secrets
 import time
@@ -18,7 +16,7 @@ from collections.abc import Awaitable, Callable
 
 import pydantic
 
-from edge_agent.agent import backends, kube_objects
+from edge_agent.agent import backends, environment_turns, kube_objects
 from edge_agent.agent.clients import (
     environment_mounts,
     known_environments,
@@ -33,7 +31,6 @@ from federation.api import meta, reasons
 from federation.apps import fetch_progress
 from federation.kube import client, containers, errors
 from federation.runtime import pod_states, port
-from federation.system import backoff
 from federation.wire import assignments
 
 Reason = reasons.ClusterReason
@@ -43,8 +40,6 @@ OWNER = "edge-agent-packages"
 
 START_SECONDS = 300.0
 """How long a pod that does not start keeps its turn."""
-
-FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS = 2.0, 30.0
 
 _KEYS = re.compile(r"[0-9a-f]{64}( [0-9a-f]{64})*")
 
@@ -67,7 +62,7 @@ class Environments:
         self._runtime = runtime
         self._settings = settings
         self._claim = claim
-        self._turn = asyncio.Lock()
+        self._turns = environment_turns.Turns()
         self._is_used = asyncio.Event()
         self._events: asyncio.Queue[port.WorkloadEvent] = asyncio.Queue()
         self._built: dict[str, tuple[tuple[str, str, bool], str]] = {}
@@ -112,30 +107,21 @@ class Environments:
             self._known.keep(())
         if self.key_of(assignment) and self._hub_wheels[assignment.uid] == hub_wheels():
             return
-        for failures in itertools.count():
-            if self._turn.locked() and not failures:
-                report(Reason.FETCHING_PACKAGES, "the packages of another training are fetched first")
-            async with self._turn:
-                prepared = dataclasses.replace(await prepare(), hub_wheels=hub_wheels())
-                key, ended = await self._find_or_build(assignment, prepared, report)
-                if key:
-                    self._hub_wheels[assignment.uid] = prepared.hub_wheels
-                    self._built[assignment.uid] = (
-                        (assignment.app_digest, assignment.image, assignment.has_gpu),
-                        key,
-                    )
-                    return
-            if ended is not None and ended.exit_code != orders.TRY_AGAIN and not ended.disrupted:
-                raise backends.NoEnvironment(ended.message or _unexplained(ended))
-            if ended is not None:
-                is_known = ended.reason in (
-                    Reason.STORAGE_FULL,
-                    Reason.DIGEST_MISMATCH,
-                    Reason.PACKAGES_NOT_ALLOWED,
-                )
-                reason = Reason(ended.reason) if is_known else Reason.FETCHING_PACKAGES
-                report(reason, f"{ended.message.rstrip('.')}; the edge tries again")
-            await asyncio.sleep(backoff.seconds(failures, FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS))
+
+        async def attempt() -> bool:
+            prepared = dataclasses.replace(await prepare(), hub_wheels=hub_wheels())
+            key, ended = await self._find_or_build(assignment, prepared, report)
+            if key:
+                self._hub_wheels[assignment.uid] = prepared.hub_wheels
+                inputs = (assignment.app_digest, assignment.image, assignment.has_gpu)
+                self._built[assignment.uid] = (inputs, key)
+            elif ended is not None:
+                if ended.exit_code != orders.TRY_AGAIN and not ended.disrupted:
+                    raise backends.NoEnvironment(ended.message or _unexplained(ended))
+                environment_turns.report_retry(report, ended.reason, ended.message)
+            return bool(key)
+
+        await self._turns.until_built(attempt, report)
 
     async def _find_or_build(
         self, assignment: assignments.Assignment, prepared: package_pods.Prepared, report: backends.Report

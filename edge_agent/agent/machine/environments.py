@@ -8,13 +8,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import itertools
 import json
 import os
 import pathlib
 import sys
 
-from edge_agent.agent import backends
+from edge_agent.agent import backends, environment_turns
 from edge_agent.agent import config as configs
 from edge_agent.agent.machine import places
 from edge_agent.packages import order as orders
@@ -23,10 +22,8 @@ from federation.apps import fetch_progress, image_probe, layout
 from federation.apps import lock as locks
 from federation.runtime import port, processes
 from federation.runtime.sandboxes import runtime as sandboxes
-from federation.system import backoff, interpreter
+from federation.system import interpreter
 from federation.wire import addresses, assignments, proxies
-
-FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS = 2.0, 30.0
 
 _NAME, _ORDER, _IMAGE, _OUTCOME = "packages", "order.json", "image.json", "outcome.json"
 _Reason = reasons.ClusterReason
@@ -38,7 +35,7 @@ class Environments:
         self._machine, self._hub_address, self._settings = config.machine, config.enrollment_address, settings
         self._at = places.Places.of(config)
         self._store, self._directory = self._at.packages, self._at.building
-        self._turn = asyncio.Lock()
+        self._turns = environment_turns.Turns()
         self._keys: dict[str, str] = {}
         """The environments that assignments need, by uid."""
 
@@ -57,26 +54,26 @@ class Environments:
         hub_wheels: backends.HubWheels,
     ) -> None:
         """As `clients.environments.Environments.provide`."""
-        for failures in itertools.count():
-            if self._turn.locked() and not failures:
-                report(_Reason.FETCHING_PACKAGES, "the packages of another training are fetched first")
-            async with self._turn:
-                order = self._order(assignment, hub_wheels())
-                try:
-                    ended = await self._run(await asyncio.to_thread(self._workload, order, lock), report)
-                    outcome = json.loads(order.termination_log.read_bytes() or "{}")
-                finally:
-                    processes.remove_tree(self._directory)  # the order has the proxy's password
-                if ended.succeeded:
-                    self._keys[assignment.uid] = outcome["message"].split()[0]
-                    return
+
+        async def attempt() -> bool:
+            order = self._order(assignment, hub_wheels())
+            try:
+                ended = await self._run(await asyncio.to_thread(self._workload, order, lock), report)
+                outcome = json.loads(order.termination_log.read_bytes() or "{}")
+            finally:
+                processes.remove_tree(self._directory)  # the order has the proxy's password
+            if ended.succeeded:
+                self._keys[assignment.uid] = outcome["message"].split()[0]
+                return True
             message = (
                 outcome.get("message") or ended.message or f"building them failed: {ended.log_tail[-1:]}"
             )
             if ended.exit_code != orders.TRY_AGAIN:
                 raise backends.NoEnvironment(message)
-            report(_Reason(outcome["reason"]), f"{message.rstrip('.')}; the edge tries again")
-            await asyncio.sleep(backoff.seconds(failures, FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS))
+            environment_turns.report_retry(report, outcome["reason"], message)
+            return False
+
+        await self._turns.until_built(attempt, report)
 
     def _order(self, assignment: assignments.Assignment, hub_wheels: tuple[str, ...] | None) -> orders.Order:
         # As the gate, it connects only to the host with which the edge has joined, whatever the hub names.

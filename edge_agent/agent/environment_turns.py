@@ -1,0 +1,42 @@
+"""Lets one environment of an app be built at a time, on a cluster and on a machine.
+
+So no build removes what another has just made. A build that cannot go on ends its turn.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from collections.abc import Awaitable, Callable
+
+from edge_agent.agent import backends
+from federation.api import reasons
+from federation.system import backoff
+
+FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS = 2.0, 30.0
+
+Reason = reasons.ClusterReason
+
+
+class Turns:
+    def __init__(self) -> None:
+        self._turn = asyncio.Lock()
+
+    async def until_built(self, attempt: Callable[[], Awaitable[bool]], report: backends.Report) -> None:
+        """Repeat an attempt until it returns True."""
+        if self._turn.locked():
+            report(Reason.FETCHING_PACKAGES, "the packages of another training are fetched first")
+        for failures in itertools.count():
+            async with self._turn:
+                if await attempt():
+                    return
+            await asyncio.sleep(backoff.seconds(failures, FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS))
+
+
+def report_retry(report: backends.Report, reason: str, message: str) -> None:
+    """Report why an attempt has failed, in the words of the program that builds."""
+    is_known = reason in (Reason.STORAGE_FULL, Reason.DIGEST_MISMATCH, Reason.PACKAGES_NOT_ALLOWED)
+    report(
+        Reason(reason) if is_known else Reason.FETCHING_PACKAGES,
+        f"{message.rstrip('.')}; the edge tries again",
+    )
