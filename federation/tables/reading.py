@@ -55,6 +55,10 @@ class Table:
             raise ValueError(f"column {name}: {self.problems[name]}")
 
 
+class NoLabel(ValueError):
+    """No table has the label's column, or no row has a value in it."""
+
+
 def read(path: str | Path, settings: table_settings.Settings, *, keeps_all_rows: bool = False) -> Table:
     """Read a CSV, Parquet or Excel file, or all in a directory. Raises: ValueError, OSError.
 
@@ -77,12 +81,12 @@ def read(path: str | Path, settings: table_settings.Settings, *, keeps_all_rows:
         table.used[file] = "; ".join(left_out if content.rows else ["a header and no row"])
         parts.append(part)
     if not table.used:
-        raise ValueError(
+        raise NoLabel(
             f"no table has the column {table.label}; set label in training.yaml to one of "
             f"{', '.join(first_header)}"
         )
     if not any(parts):
-        raise ValueError(f"{path} has no row with a value in the column {table.label}")
+        raise NoLabel(f"{path} has no row with a value in the column {table.label}")
     names = dict.fromkeys(name for part in parts for name in part.columns)
     table.columns = {name: cells.Column.joined([part[name] for part in parts]) for name in names}
     return table

@@ -172,7 +172,7 @@ def _table(path, settings, outcome):
     """Read the files that have the outcome. If none has it, `has_texts` refuses."""
     try:
         return reading.read(path, dataclasses.replace(settings, label=outcome), keeps_all_rows=True)
-    except ValueError:
+    except reading.NoLabel:
         return reading.read(path, settings, keeps_all_rows=True)
 
 
