@@ -81,6 +81,11 @@ class Victim:
         """Of the container that runs now."""
         return self._in_pod("logs", "{pod}")
 
+    def release(self) -> None:
+        """End its wait in a round. Unlike `Clusters.release`, this never asks the hub, even if it fails."""
+        program = "open('/tmp/let-go', 'w'); print('told')"
+        assert self._in_pod("exec", "{pod}", "--", "python3", "-c", program) == "told\n"
+
     def saved_files(self) -> str:
         listing = "import os; print(os.listdir('/hanse/state/kept'))"
         return self._in_pod("exec", "{pod}", "--", "python3", "-c", listing)

@@ -69,6 +69,18 @@ class Injector:
     def client_pod(self) -> None:
         self.client.delete()
 
+    def other_processes(self) -> None:
+        """Kill all but the client. The gate ends with its agent, whose container it shares."""
+        self.aggregator_process()
+        self.agent_process()
+        self.coordinator_process()
+
+    def other_pods(self) -> None:
+        """Delete all but the client's."""
+        self.aggregator_pod()
+        self.agent_pod()
+        self.coordinator_pod()
+
     def client_without_a_node(self) -> None:
         """Delete the client's pod while no node accepts another one, until the status shows it."""
         self.clusters.kubectl(self.edge, "cordon", self.edge)

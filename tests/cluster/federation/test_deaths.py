@@ -7,14 +7,16 @@ test_large_model.py tests faults during transfers.
 
 from __future__ import annotations
 
+import contextlib
+import signal
 import time
 from collections.abc import Callable, Sequence
 
 import pytest
 
-from tests.cluster.federation import counting
+from tests.cluster.federation import counting, killing
 from tests.cluster.federation.faults import Injector, link_cut
-from tests.cluster.federation.trainings import Clusters, Manifest, condition, eventually, of_cluster
+from tests.cluster.federation.trainings import HUB, Clusters, Manifest, condition, eventually, of_cluster
 
 pytestmark = pytest.mark.cluster
 
@@ -101,12 +103,37 @@ def reference(clusters: Clusters) -> Manifest:
     return undisturbed
 
 
-def test_the_model_is_the_same_when_the_aggregator_dies(clusters: Clusters, reference: Manifest) -> None:
-    """Killed in the middle of a round; the next one resumes from the journal, and no client works twice."""
+@pytest.mark.promise("On real clusters the model is the same, whichever process or pod is killed")
+@pytest.mark.promise("A client's state survives its pod and a suspension")
+def test_the_model_is_the_same_when_each_process_and_each_pod_dies(
+    clusters: Clusters, reference: Manifest
+) -> None:
+    """Aggregator, agent and coordinator die together, so that the test waits for all three at once."""
     edges = clusters.edges[:2]
-    train(clusters, "aggregator-hit", edges, held_count=1)
-    inject_faults(clusters, "aggregator-hit", [Injector.aggregator_process])
-    assert outcome(clusters.ended("aggregator-hit"), edges) == reference
+    faults = [Injector.other_processes, Injector.client_process, Injector.other_pods, Injector.client_pod]
+    train(clusters, "all-hit", edges, held_count=len(faults))
+    inject_faults(clusters, "all-hit", faults)
+    assert outcome(clusters.ended("all-hit"), edges) == reference
+
+
+@pytest.mark.promise("Rounds continue while an API server is unavailable")
+def test_rounds_go_on_while_api_servers_stand_still(clusters: Clusters, reference: Manifest) -> None:
+    """Those of the hub and of the second edge. test_api_away.py stops them for longer than a Lease."""
+    name, edges = "without-api", clusters.edges[:2]
+    train(clusters, name, edges, held_count=3)
+    client = counting.Victim(clusters, edges[0], name)
+    works_on(client, FIRST, "the start")
+
+    with contextlib.ExitStack() as stopped:
+        for cluster in (HUB, edges[1]):
+            killing.kill_program(clusters, cluster, "kube-apiserver", signal.SIGSTOP)
+            stopped.callback(killing.kill_program, clusters, cluster, "kube-apiserver", signal.SIGCONT)
+        for number in (FIRST + 1, FIRST + 2):
+            client.release()
+            works_on(client, number, "the stop of the API servers")
+
+    clusters.release(name, edges[:1])
+    assert outcome(clusters.ended(name), edges) == reference
 
 
 @pytest.mark.promise("On real clusters the model is the same, whichever process or pod is killed")
