@@ -9,7 +9,7 @@ import pytest
 
 from tests.fakes import tutorials
 
-pytestmark = [pytest.mark.torch, pytest.mark.process]  # torch's environment has scikit-learn
+pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 
 def without_decimals(lines: list[str]) -> list[str]:
@@ -25,6 +25,7 @@ def follow(page: str, directory: Path) -> list[str]:
     return printed
 
 
+@pytest.mark.full
 @pytest.mark.promise("The tutorial from a CSV file to a report works as written")
 def test_the_tutorial_for_a_table_prints_what_its_page_shows(tmp_path: Path) -> None:
     page = "guide/csv-to-report.md"
@@ -38,6 +39,7 @@ def test_the_tutorial_for_a_table_prints_what_its_page_shows(tmp_path: Path) -> 
     assert "confusion, zurich" in report.read_text("utf-8")
 
 
+@pytest.mark.torch
 @pytest.mark.promise("The tutorial for a PyTorch app works as written")
 def test_the_tutorial_for_pytorch_prints_what_its_page_shows(tmp_path: Path) -> None:
     printed = "\n".join(follow("guide/pytorch-app.md", tmp_path))
