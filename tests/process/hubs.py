@@ -45,6 +45,11 @@ class Running:
         await self.coordinator.store.apply(training)
         await self.until(lambda status: status["round"]["total"] == rounds)
 
+    async def change(self, **spec: Any) -> None:
+        training = await self.coordinator.store.get(*KEY)
+        training["spec"] |= spec
+        await self.coordinator.store.apply(training)
+
     async def at_work(self) -> Path:
         """Wait until a client waits at a gate, and return the directory of its process."""
         marker = self.signals / "at-work"

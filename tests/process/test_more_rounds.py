@@ -1,5 +1,7 @@
 """A training whose rounds are raised while it runs, as `kubectl patch` would: its model is that of one that
 had as many from the beginning. A raise comes while a client waits in the last round.
+
+A suspension does not change the model either.
 """
 
 from __future__ import annotations
@@ -116,3 +118,23 @@ async def test_more_rounds_than_an_edge_allows(tmp_path: Path) -> None:
         status = await running.completed()
         assert status["summary"]["round"] == f"{MANY}/{MANY}"
         assert counting.calls(running.signals, "edge-1") == CALLS
+
+
+@pytest.mark.promise("A suspended training resumes in the same round")
+@pytest.mark.promise("A client's state survives its pod and a suspension")
+async def test_a_suspended_training_continues_in_its_round(reference: dict[str, Any], tmp_path: Path) -> None:
+    """Only the call that the suspension has interrupted is made again, from the same state."""
+    async with hubs.federation(tmp_path, MANY, ("edge-1.train-3",), minimum=2) as running:
+        client = await running.at_work()
+        await running.change(suspend=True)
+        await running.until(lambda status: status["phase"] == "Suspended")
+        await running.ended(client)
+
+        (running.signals / "edge-1.train-3").unlink()
+        await running.change(suspend=False)
+        status = await running.completed()
+
+    assert status["model"]["sha256"] == reference["model"]["sha256"]
+    assert status["metrics"] == reference["metrics"]
+    interrupted = CALLS.index(("train-3", 4))
+    assert counting.calls(running.signals, "edge-1") == CALLS[: interrupted + 1] + CALLS[interrupted:]
