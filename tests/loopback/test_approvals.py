@@ -212,7 +212,6 @@ print(type(decision.decide(request, policies, datetime.datetime.now(datetime.UTC
 """
 
 
-@pytest.mark.full
 @pytest.mark.promise("An approval of 0.2.0 keeps its meaning, and 0.2.0 widens no newer decision")
 async def test_decisions_keep_their_meaning_beside_a_real_0_2_0(
     cluster: kubernetes_edge.Cluster,

@@ -13,7 +13,7 @@ from federation.kube import client, errors
 from tests.fakes import controlplane, fast_yaml, resources
 from tests.fakes.terminal import Terminal
 
-pytestmark = [pytest.mark.controlplane, pytest.mark.full]
+pytestmark = pytest.mark.controlplane
 
 HUB = pathlib.Path(__file__).parents[2] / "manifests/hub"
 TEAM, KIND, CREATOR = "harbour", "FederatedTraining", "hanse.dev/creator"

@@ -18,7 +18,7 @@ from tests.fakes import apps, controlplane, earlier_releases, helm, kubectl, pac
 from tests.fakes.earlier_releases import FIRST, ROOT, WITH_CHARTS
 from tools import releasing
 
-pytestmark = [pytest.mark.controlplane, pytest.mark.full]
+pytestmark = pytest.mark.controlplane
 
 NAMESPACES = {"hub": "hanse-system", "edge": "hanse"}
 SETTINGS = ("configmap/hanse-coordinator", "-n", "hanse-system")
@@ -94,6 +94,7 @@ async def attach_claim(cluster: labs.Cluster) -> None:
         assert attaching.cancel()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("form", ["file", "kustomize"])
 @pytest.mark.parametrize("commit", [FIRST, WITH_CHARTS])
 def test_kubectl_upgrades_and_rolls_back(
@@ -140,6 +141,7 @@ def test_kubectl_upgrades_and_rolls_back(
     assert (pod(cluster, "hub"), images(cluster, "edge")) == (old_hub, old_images)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("side", "is_taken_over"), [("edge", False), ("hub", False), ("hub", True)])
 def test_helm_upgrades_with_the_operators_values_and_rolls_back(
     cluster: labs.Cluster, tmp_path: Path, side: str, is_taken_over: bool
@@ -202,6 +204,7 @@ def test_old_definitions_are_refused_while_they_would_drop_a_protection(
     labs.wait_for(lambda: not refusal(), refusal)
 
 
+@pytest.mark.full
 def test_deleting_an_install_file_keeps_namespace_and_definitions(cluster: labs.Cluster, dist: Path) -> None:
     for side, namespace in NAMESPACES.items():
         file = str(dist / f"{side}-install.yaml")
@@ -215,6 +218,7 @@ def test_deleting_an_install_file_keeps_namespace_and_definitions(cluster: labs.
         assert cluster.kubectl("get", "crds", "-o=name") == definitions
 
 
+@pytest.mark.full
 def test_a_hub_of_0_2_gets_nothing_of_an_app_that_brings_files(
     cluster: labs.Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

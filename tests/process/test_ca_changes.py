@@ -5,17 +5,19 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import os
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
 import pytest
 
 from coordinator.hub.enrollment import ca_rotation, ca_secrets
+from federation.system import forkserver
 from federation.trust import certificates, directory
 from tests.chaos import faults, federation, injection, judging, scenario
 from tests.fakes import earlier_releases, waiting
 
-pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
+pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 PLAN = faults.Plan(1, faults.Shape(edges=2, rounds=4, model_bytes=10_000), ())
 Phase = ca_rotation.Phase
@@ -27,7 +29,9 @@ class Training:
     def __init__(self, root: Path) -> None:
         root.mkdir()
         self.places = scenario.Places(root)
-        self.run = federation.RunProcesses(self.places, PLAN, federation.Hosts.of(0), "")
+        self.run = federation.RunProcesses(
+            self.places, PLAN, federation.Hosts.of(0), os.environ[forkserver.VARIABLE]
+        )
         self.run.hub_module = "tests.process.ordered_hub"
         self._state = self.places.coordinator / "state"
 
@@ -93,7 +97,9 @@ def is_signed_by(material: directory.Material, keyring: ca_rotation.Keyring) -> 
     return certificates.is_issued_by(certificates.load(material.chain_pem)[0], keyring.signer.certificate)
 
 
-@pytest.mark.promise("The CA is rotated during a training, and an edge that was off follows when it returns")
+@pytest.mark.full
+@pytest.mark.promise("The CA is rotated during a training")
+@pytest.mark.promise("An edge that was off while the CA was rotated follows when it returns")
 async def test_a_rotation_and_a_replacement_leave_the_model_as_it_is(
     tmp_path: Path, undisturbed_model: str
 ) -> None:

@@ -14,7 +14,7 @@ from tests.fakes import browser, owner_page
 from tests.process import federations
 from tests.process.conftest import Starter
 
-pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
+pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 CLIENT_APP = federations.CLIENT_APP.replace(
     "    values = {name",

@@ -14,7 +14,7 @@ from hanse.simulation.local import reviewed_apps
 from tests.fakes import private_data, trainers
 from tests.process import federations, running
 
-pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
+pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 ROUNDS, EPSILON, PERSONS = 3, 50, len(private_data.PERSONS)
 RULE = {"name": "trainer", "apps": {"digests": [reviewed_apps.PLACEHOLDER]}}

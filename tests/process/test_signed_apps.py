@@ -15,9 +15,10 @@ from hanse.cli import root
 from tests.fakes import waiting
 from tests.process import federations, hubs
 
-pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
+pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 
+@pytest.mark.promise("A client that is no longer allowed ends within seconds")
 @pytest.mark.promise("An edge runs a signed app only while its owner holds the signer's key")
 async def test_a_signature_keeps_a_client_and_a_removed_key_ends_it(tmp_path: Path) -> None:
     key = keys.generate()
