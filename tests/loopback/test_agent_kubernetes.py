@@ -27,8 +27,9 @@ from federation.kube import client, errors
 from federation.runtime import port
 from federation.system import tasks
 from federation.trust import certificates, tls
-from federation.wire import denials, hanse_pb2, protocol
-from tests.fakes import agent_link, controlplane, kubernetes_edge, waiting
+from federation.wire import addresses, denials, hanse_pb2, protocol
+from tests.chaos import proxy
+from tests.fakes import agent_link, controlplane, kubernetes_edge, trainers, waiting
 from tests.fakes.kubernetes_edge import CLIENTS, Agent, Cluster, container
 
 cluster = kubernetes_edge.cluster
@@ -48,6 +49,9 @@ async def client_runs(cluster: Cluster, agent: Agent) -> dict[str, Any]:
     return pod
 
 
+@pytest.mark.promise("Clients can read the data, but not change them")
+@pytest.mark.promise("Deleting a training leaves nothing on any edge but its owner's logs")
+@pytest.mark.promise("A client that is no longer allowed ends within seconds")
 async def test_from_joining_to_a_running_pod_and_back(cluster: Cluster, agent: Agent) -> None:
     """Offer, decide, start a pod; the owner's No ends it; a withdrawn training leaves nothing at all."""
     async with agent.working():
@@ -101,6 +105,8 @@ async def kept(cluster: Cluster) -> dict[str, str]:
     return objects
 
 
+@pytest.mark.promise("A client's state survives its pod and a suspension")
+@pytest.mark.promise("Deleting a training leaves nothing on any edge but its owner's logs")
 async def test_what_a_client_keeps_outlives_its_pod_and_goes_with_the_training(
     cluster: Cluster, agent: Agent
 ) -> None:
@@ -154,6 +160,7 @@ async def test_a_cluster_without_storage_keeps_it_in_the_pod(cluster: Cluster, a
         assert await kept(cluster) == {}
 
 
+@pytest.mark.promise("Status says why a client does not start")
 async def test_what_a_pod_waits_for_is_told(cluster: Cluster, agent: Agent) -> None:
     """The scheduler's word reaches the hub with a reason of the catalogue, and is taken back."""
     async with agent.working():
@@ -172,7 +179,7 @@ async def test_what_a_pod_waits_for_is_told(cluster: Cluster, agent: Agent) -> N
         )
         waiting = await agent.hub.hear_state("WAITING")
         assert waiting.reason == "Unschedulable"
-        assert waiting.message
+        assert "1 Insufficient cpu" in waiting.message
         await cluster.runs(pod)
         await agent.hub.hear_state("RUNNING")
 
@@ -217,6 +224,42 @@ async def test_clients_outlive_their_agent_and_are_taken_over(cluster: Cluster, 
         agent.hub.want()
         await agent.hub.hear_state("STOPPED")
     await cluster.emptied()
+
+
+@pytest.mark.promise("An owner follows a hub to another address with one command, and trainings resume")
+async def test_an_agent_with_the_hubs_new_address_continues_its_training_there(
+    cluster: Cluster, agent: Agent
+) -> None:
+    """As a hub on Kubernetes does, this one names no address. So the edge uses the one in its settings."""
+    new_address, agent.hub.control_address = agent.hub.control_address, ""
+    assignment = agent.hub.assignment(same_address=True)
+    assignment.aggregator_address = ""
+
+    def aggregators() -> list[str]:
+        return [
+            route.aggregator_address for route in routes.RouteDirectory(agent.paths.routes).read().values()
+        ]
+
+    async with agent.working():
+        await cluster.until("Secret", lambda secret: "enrollment.json" in secret.get("data", {}))
+
+    old_door = await proxy.Proxy(*addresses.split(new_address)).start()
+    agent.address = old_door.address
+    async with agent.working():
+        agent.hub.want(assignment)
+        await cluster.runs(await cluster.pod())
+        await agent.hub.hear_state("RUNNING")
+        assert aggregators() == [old_door.address]
+        state = await kept(cluster)
+        await old_door.stop()
+
+    agent.address = new_address
+    async with agent.working():
+        while aggregators() != [new_address]:  # the old session may still take one message
+            agent.hub.want(assignment)
+            await asyncio.sleep(waiting.POLL_SECONDS)
+        await agent.hub.want_until("RUNNING", "", assignment)
+        assert (agent.hub.joins, await kept(cluster)) == (1, state)
 
 
 async def client_file(cluster: Cluster, name: str) -> bytes:
@@ -333,6 +376,7 @@ async def receipt(cluster: Cluster) -> bool:
     return True
 
 
+@pytest.mark.promise("An edge can leave at any time; trainings continue without it")
 async def test_an_agent_that_is_ended_for_good_tells_the_hub_and_ends_its_clients(
     cluster: Cluster, agent: Agent
 ) -> None:
@@ -579,3 +623,30 @@ async def test_an_agent_whose_api_server_is_away_ends_when_it_is_asked_to(
             assert not task.done()
         assert task.done()
         assert task.exception() is None
+
+
+@pytest.mark.promise("A reviewed trainer runs as one pod, with the owner's limits")
+async def test_a_reviewed_trainer_is_one_pod_with_the_owners_limits(cluster: Cluster, agent: Agent) -> None:
+    agent.kubernetes = agent.kubernetes.model_copy(update={"agent_image": "agent:1"})
+    private = {"spec": {"privacy": {"unit": "Record", "parts": 4}}}
+    await cluster.api.patch("EdgeDataset", "heart", cluster.namespace, private)
+    rule = trainers.RULE | {"apps": {"digests": [agent.hub.app.digest]}, "limits": {"memory": "1Gi"}}
+    await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": [rule]})
+
+    def is_trainer(workload: dict[str, Any]) -> bool:
+        return not workload["metadata"]["labels"]["hanse.dev/workload"].endswith("-data")
+
+    async with agent.working():
+        agent.hub.want(agent.hub.assignment(rounds=2, resource_limits={"memory": "100Mi"}))
+        check_of_the_data = await cluster.pod()
+        ended = {"terminated": {"exitCode": 0, "reason": "Completed", "message": "{}"}}
+        await cluster.say(check_of_the_data, phase="Succeeded", containerStatuses=[container(ended)])
+        pod = await cluster.until("Pod", is_trainer, CLIENTS)
+        await cluster.runs(pod)
+        await agent.hub.hear_state("RUNNING")
+
+        jobs = (await cluster.api.list("Job", cluster.namespace, labels=CLIENTS)).items
+        assert len(list(filter(is_trainer, jobs))) == 1
+        assert pod["spec"]["containers"][0]["resources"]["limits"]["memory"] == "1Gi"
+        (route,) = routes.RouteDirectory(agent.paths.routes).read().values()
+        assert route.privacy.turns == [range(1)], "no further copy follows"

@@ -84,6 +84,7 @@ async def gone(cluster: kubernetes_edge.Cluster, kind: str, name: str) -> None:
             return
 
 
+@pytest.mark.promise("Only the Job that copies a data set from a bucket can reach the bucket")
 async def test_from_a_bucket_to_a_client_and_back(
     hub: tuple[agent_link.AgentsHub, str], cluster: kubernetes_edge.Cluster, agent: kubernetes_edge.Agent
 ) -> None:
@@ -128,6 +129,9 @@ async def test_from_a_bucket_to_a_client_and_back(
             await cluster.api.list("NetworkPolicy", cluster.namespace, labels=kubernetes_edge.CLIENTS)
         ).items
         assert "192.0.2.7" not in json.dumps(way)
+        assert "Egress" in way["spec"]["policyTypes"]
+        to_the_gate = [{"port": 8444, "protocol": "TCP"}]
+        assert [rule["ports"] for rule in way["spec"]["egress"]] == [to_the_gate] * 2
         await gone(cluster, "Job", pod["metadata"]["labels"]["hanse.dev/workload"])
         await cluster.runs(client)
         await the_hub.hear_state("RUNNING")

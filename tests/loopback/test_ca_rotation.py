@@ -119,6 +119,7 @@ async def test_the_hub_signs_with_the_new_ca_only_after_a_connected_edge_has_it(
     assert zurich.read().bundle_pem == keyring_of(hub).current.certificate_pem != old.bundle_pem
 
 
+@pytest.mark.promise("An edge that was off while the CA was rotated follows when it returns")
 async def test_an_edge_that_was_off_follows_and_then_the_old_ca_is_refused(hub: LocalHub) -> None:
     zurich, old = await hub.join("zurich"), keyring_of(hub)
     new = await rotated(hub, zurich)

@@ -441,6 +441,8 @@ def test_leave_names_the_trainings_that_lose_the_edge(cluster: Terminal) -> None
     cluster.do(lambda api: api.delete("EdgeDataset", "heart", "busy"))
 
 
+@pytest.mark.promise("A data set's budget survives its renaming, and leaving and joining")
+@pytest.mark.promise("The audit log survives restarts, deleted trainings and leaving")
 def test_an_edge_joins_and_leaves(cluster: Terminal, tmp_path: pathlib.Path) -> None:
     """Everything of the agent is applied; after leaving, the owner's objects are there and nothing else."""
     joined = cluster.hanse(*JOIN, "--apply", "--timeout", "1")
@@ -465,8 +467,17 @@ def test_an_edge_joins_and_leaves(cluster: Terminal, tmp_path: pathlib.Path) -> 
         },
         *(
             claim(name, "learning", **of_the_agent, **{"app.kubernetes.io/component": component})
-            for name, component in (("client-x-state", "client-state"), ("fetched", "dataset"))
+            for name, component in (
+                ("client-x-state", "client-state"), ("fetched", "dataset"), ("hanse-gate", "gate"),
+            )
         ),
+        {
+            "apiVersion": "v1", "kind": "ConfigMap",
+            "metadata": {
+                "name": "hanse-privacy-budgets", "namespace": "learning",
+                "labels": {**of_the_agent, "app.kubernetes.io/component": "gate"},
+            },
+        },
         {
             "apiVersion": "v1", "kind": "Secret",
             "metadata": {"name": "hanse-ca", "namespace": "learning", "labels": of_the_agent},
@@ -502,6 +513,8 @@ def test_an_edge_joins_and_leaves(cluster: Terminal, tmp_path: pathlib.Path) -> 
         assert cluster.get(kind, name, "learning") is None, name
     assert cluster.is_going("PersistentVolumeClaim", "client-x-state", "learning")
     assert not cluster.is_going("PersistentVolumeClaim", "fetched", "learning")
+    assert not cluster.is_going("PersistentVolumeClaim", "hanse-gate", "learning"), "audit log and budgets"
+    assert cluster.get("ConfigMap", "hanse-privacy-budgets", "learning")
     assert cluster.get("EdgePolicy", "mine", "learning")
     assert not cluster.is_going("PersistentVolumeClaim", "patients", "learning")
     assert cluster.get("Secret", "of-the-owner", "learning")
@@ -580,6 +593,7 @@ def test_a_purge_deletes_what_hanse_made_and_no_data_of_the_owner(cluster: Termi
     cluster.do(lambda api: api.delete("EdgePolicy", "theirs", "neighbour"))
 
 
+@pytest.mark.promise("An owner follows a hub to another address with one command, and trainings resume")
 def test_an_edge_that_has_joined_is_upgraded_with_all_its_settings(cluster: Terminal) -> None:
     """`hanse join --apply` needs no token then, and keeps what the owner set."""
     options = ("-n", "settled", "--apply", "--timeout", "1")

@@ -202,6 +202,29 @@ async def test_under_a_release_the_measured_values_stay_at_the_edge(
         assert "0.79" not in str(older)
 
 
+@pytest.mark.promise("A better model takes over at the hub and at edges without a failed request")
+async def test_a_better_model_takes_over_while_the_older_one_answers(
+    hub: tuple[agent_link.AgentsHub, str], cluster: kubernetes_edge.Cluster, agent: kubernetes_edge.Agent
+) -> None:
+    the_hub, _ = hub
+    await policy(cluster, serve="Allow")
+    async with agent.working():
+        await the_hub.hear("datasets")
+        serve(the_hub, "20")
+        await hear(the_hub, "WaitingForModel")
+        await evaluate(the_hub, cluster, "20")
+        await deployed(cluster, "20")
+        await hear(the_hub, "Serving", "20")
+
+        serve(the_hub, "21")
+        await hear(the_hub, "WaitingForModel", "20")
+        await evaluate(the_hub, cluster, "21", value="0.85", beside="hospitals.20", beside_value="0.84")
+        assert (await hear(the_hub, "Starting", "21")).answers
+        deployment = await deployed(cluster, "21")
+        assert deployment["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"] == 0
+        await hear(the_hub, "Serving", "21")
+
+
 async def test_the_model_of_a_signed_app_answers_until_its_key_is_removed(
     hub: tuple[agent_link.AgentsHub, str], cluster: kubernetes_edge.Cluster, agent: kubernetes_edge.Agent
 ) -> None:

@@ -136,6 +136,7 @@ def audited(edge: FilteredEdge) -> list[events.Event]:
     return [events.from_line(line).event for line in lines]
 
 
+@pytest.mark.promise("An app gets no rows past a rule that releases two arrays")
 @pytest.mark.parametrize(("app", "passes"), CHANNELS)
 async def test_apps_with_different_secrets_give_the_hub_the_same_bytes(
     tmp_path: pathlib.Path, app: Callable, passes: bool, logged: list

@@ -212,7 +212,8 @@ async def test_an_aggregator_that_keeps_dying_fails_the_training(hub: LocalHub) 
         assert failed["message"].endswith("exit status 1. Its last log lines have the cause.\nValueError: no")
 
 
-async def test_a_refusal_reaches_the_status_with_its_reason(hub: LocalHub) -> None:
+@pytest.mark.promise("Status says why a client does not start")
+async def test_a_refusal_and_a_wait_reach_the_status_with_their_reasons(hub: LocalHub) -> None:
     """The edge's typed reason and sentence are what people read."""
     async with hub.channel(await hub.join("zurich")) as channel:
         agent = Agent(channel)
@@ -225,6 +226,11 @@ async def test_a_refusal_reaches_the_status_with_its_reason(hub: LocalHub) -> No
         )
         assert status["clusters"][0]["reason"] == "PolicyDenied"
         assert status["clusters"][0]["message"] == "Rule a of zurich says no."
+
+        await agent.report(uid, pb.ASSIGNMENT_STATE_WAITING, "Unschedulable", "No node has enough CPU free.")
+        (entry,) = (await hub.until(first_reason("Unschedulable")))["clusters"]
+        assert entry["state"] == "Waiting"
+        assert "No node has enough CPU free." in entry["message"]
 
 
 async def test_a_new_leader_hears_what_it_is_told_before_it_plans(tmp_path: pathlib.Path) -> None:
@@ -602,6 +608,7 @@ async def test_expelling_cuts_the_stream_and_keeps_it_out(hub: LocalHub) -> None
         await hub.until(said("CertificateValid", "True", "Issued"), zurich)
 
 
+@pytest.mark.promise("An edge can leave at any time; trainings continue without it")
 async def test_leaving_ends_a_membership_until_the_cluster_joins_again(hub: LocalHub) -> None:
     """The hub records that the cluster left. Trainings continue without it, and its certificates are no
     longer valid.

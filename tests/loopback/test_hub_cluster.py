@@ -48,6 +48,7 @@ pytestmark = [pytest.mark.controlplane, pytest.mark.asyncio]
 QUICK_LEASE = {"lease_seconds": 6, "renew_seconds": 4, "retry_seconds": 0.3}
 
 
+@pytest.mark.promise("Deleting a training leaves nothing on any edge but its owner's logs")
 async def test_a_training_becomes_a_job_and_goes_again(scene: Scene) -> None:
     """Applied: Job, Secret, claim, account and policy are there, and status; deleted: all of it is gone."""
     leader = await scene.with_all("a")
@@ -829,6 +830,7 @@ async def acts_no_more(scene: Scene, pod: str) -> None:
     await until(rests)
 
 
+@pytest.mark.promise("Rounds continue while an API server is unavailable")
 @pytest.mark.parametrize("program", ["kube-apiserver", "etcd"])
 async def test_without_an_api_server_the_routes_stay_and_it_leads_again(scene: Scene, program: str) -> None:
     """The process and the way to aggregators outlast it; then status has what was missed meanwhile."""

@@ -316,6 +316,7 @@ async def test_pods_are_restricted(scene: Scene, model: dict[str, Any]) -> None:
         assert not policy.get("egress")
 
 
+@pytest.mark.promise("A better model takes over at the hub and at edges without a failed request")
 @pytest.mark.promise("A ModelService keeps its model if the clusters' evaluation finds the newer one worse")
 async def test_a_worse_model_does_not_take_over(scene: Scene) -> None:
     """The status has the reason, and how to serve it nevertheless."""

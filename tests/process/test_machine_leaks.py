@@ -157,6 +157,7 @@ def seen(fork_server: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator
         }
 
 
+@pytest.mark.promise("Clients can read the data, but not change them")
 @pytest.mark.promise("On a machine, an app has no network, no key of the edge, and only its own data set")
 @pytest.mark.parametrize(
     ("attempt", "want"),
@@ -277,6 +278,7 @@ def look(context):
 """
 
 
+@pytest.mark.promise("Each copy of an app sees only its own persons, and the hub sees none of its failures")
 @pytest.mark.promise("On a machine, each copy of an app sees only its part, and cannot signal by a lock")
 def test_copies_are_apart_and_a_lost_gate_is_no_new_budget(tmp_path_factory: pytest.TempPathFactory) -> None:
     place = tmp_path_factory.mktemp("m")

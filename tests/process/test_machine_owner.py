@@ -16,6 +16,7 @@ import pytest
 from safetensors.numpy import load_file
 
 from federation.api import reasons
+from federation.audit import events
 from hanse.edge import access, machine_access, machines
 from hanse.session.session import Session
 from hanse.ui import owner_views
@@ -54,6 +55,7 @@ def page_problems(site: sites.Site) -> str:
     return " ".join(view["problem"] for view in views).strip()
 
 
+@pytest.mark.promise("The audit log survives restarts, deleted trainings and leaving")
 @pytest.mark.promise(
     "A machine without Kubernetes trains after its owner's approval, and resumes after a kill"
 )
@@ -84,6 +86,8 @@ def test_an_owner_from_joining_to_leaving(place: Path, data: Path) -> None:
         (state / "go").touch()
         site.until(lambda: hub.status()["phase"] == "Completed")
         assert np.all(load_file(hub.model())["bias"] == 1 + 2 + 3)
+        hub.do(hub.coordinator.store.delete(*hub.key))
+        site.until(lambda: not any(site.at.agent.clients.iterdir()))
 
         key = site.hanse("gate", "key").strip()
         replaced = site.document("gate", "replace-keys")
@@ -97,7 +101,10 @@ def test_an_owner_from_joining_to_leaving(place: Path, data: Path) -> None:
             not any(map(os.path.exists, left["deleted"])) and str(site.at.agent.identity) in left["deleted"]
         )
         assert site.agent.wait() == 3
-        assert TRAINING in site.hanse("audit", "show")
+        lines = site.hanse("audit", "show", "-o", "json").splitlines()
+        audited = [events.from_line(line.encode()).event for line in lines]
+        replies = [event for event in audited if (event.kind, event.message_type) == ("Sent", "train")]
+        assert {(event.training, event.round) for event in replies} == {(TRAINING, n) for n in (1, 2, 3)}
         site.hanse("audit", "verify")
         assert "add --yes" in site.hanse("leave", "--purge", status=2)
         assert (site.at.resources / "numbers.yaml").exists()

@@ -20,6 +20,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.machine]
 EDGES = ("edge-1", "edge-2", "edge-3")
 
 
+@pytest.mark.promise("The CA is rotated during a training")
 @pytest.mark.promise("A machine takes part in masks, and the kill of its agent leaves the model as it is")
 def test_masks_through_a_kill_and_a_rotation_of_the_ca(tmp_path_factory: pytest.TempPathFactory) -> None:
     place = tmp_path_factory.mktemp("m")
@@ -60,8 +61,11 @@ def test_masks_through_a_kill_and_a_rotation_of_the_ca(tmp_path_factory: pytest.
         assert warning in (place / "edge-2.log").read_text() and warning not in site.log.read_text()
 
 
+@pytest.mark.promise("A data set's budget survives its renaming, and leaving and joining")
 @pytest.mark.promise("A reviewed trainer runs on a machine")
-def test_a_reviewed_trainer_sees_all_persons(tmp_path_factory: pytest.TempPathFactory) -> None:
+def test_a_reviewed_trainer_sees_all_persons_and_its_charge_stays(
+    tmp_path_factory: pytest.TempPathFactory,
+) -> None:
     place = tmp_path_factory.mktemp("m")
     scenario = sites.write_training(place / "scenario", rounds=1, client_app=trainers.CLIENT_APP)
     initial = federations.INITIAL_ARRAYS.replace(', "bias": np.zeros(3, np.float32)', "")
@@ -77,7 +81,7 @@ def test_a_reviewed_trainer_sees_all_persons(tmp_path_factory: pytest.TempPathFa
         "turnSeconds": 600,
     }
     rule = trainers.RULE | {"apps": {"digests": [bundle.pack(scenario / "app").digest]}}
-    with sites.federation(place, scenario) as (hub, site):
+    with sites.federation(place, scenario, EDGES) as (hub, site):
         site.join(hub.invitation())
         site.declare("data", dataset)
         site.declare("rules", federations.policy([rule]))
@@ -85,3 +89,19 @@ def test_a_reviewed_trainer_sees_all_persons(tmp_path_factory: pytest.TempPathFa
         assert hub.status()["phase"] == "Completed"
         (log,) = site.at.agent.logs.glob("client-*-0.log")
         assert f"SEES {len(private_data.PERSONS)} persons" in log.read_text()
+
+        def budget_of(name: str) -> list[tuple[str, str]]:
+            budgets = site.document("datasets", "budget")
+            return [
+                (entry["spentEpsilon"], entry["leftEpsilon"]) for entry in budgets if entry["dataset"] == name
+            ]
+
+        charged = [("2.83", "0.83")]  # of epsilon 3, without the share of an evaluation
+        site.until(lambda: budget_of(dataset["spec"]["name"]) == charged)
+        site.hanse("leave")
+        site.end()
+        dataset["metadata"]["name"] = dataset["spec"]["name"] = "renamed"
+        site.declare("data", dataset)
+        site.join(hub.invitation("edge-2"))
+        site.until(lambda: budget_of("renamed") == charged)
+        assert "is lost" not in site.hanse("datasets", "budget")

@@ -98,6 +98,7 @@ class Load:
             await self._answered.wait_for(lambda: self.versions[-number:] == [version] * number)
 
 
+@pytest.mark.promise("A better model takes over at the hub and at edges without a failed request")
 @pytest.mark.promise("No request fails while a ModelService gets another model")
 async def test_no_request_fails_while_the_model_is_exchanged(tmp_path: Path) -> None:
     """As Kubernetes does it: the other pod becomes ready, the older one gets SIGTERM, and only then do

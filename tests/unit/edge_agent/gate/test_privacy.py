@@ -181,6 +181,7 @@ async def test_the_noise_that_leaves_is_what_was_charged(edge):
     assert edge.spent() == "3"
 
 
+@pytest.mark.promise("Each copy of an app sees only its own persons, and the hub sees none of its failures")
 @pytest.mark.looptime
 @pytest.mark.parametrize("fault", ["none", "fails", "raises", "nan", "hangs", "slow", "outlasts"])
 async def test_a_copy_changes_neither_the_time_nor_the_other_copies(tmp_path, fault):

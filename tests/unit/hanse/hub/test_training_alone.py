@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import json
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
@@ -10,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from edge_agent.policy import decision
 from federation.api import validation
 from federation.api.errors import ManifestError
 from federation.kube import object_watch
@@ -18,7 +20,7 @@ from federation.models.training_view import KIND, Training
 from hanse.display.model_matrix import Rivals
 from hanse.hub import training_alone
 from hanse.session.session import Session
-from tests.fakes import api_server, histories, resources
+from tests.fakes import api_server, histories, resources, trainers
 
 REFUSAL = {"name": "ulm", "state": "Refused", "reason": "PolicyDenied", "message": "Erika said no."}
 
@@ -29,13 +31,13 @@ async def session(tmp_path: Path) -> AsyncIterator[Session]:
         yield connected
 
 
-def store(directory: Path, trainers: list[str], evaluators: list[str]) -> Path:
+def store(directory: Path, training_clusters: list[str], evaluators: list[str]) -> Path:
     reply = {"outcome": "Reported", "examples": 30, "metrics": {"accuracy": 0.5}}
     kept = {"Evaluate": {"clusters": dict.fromkeys(evaluators, reply)}}
     card = {
         "round": 1,
         "sha256": histories.SHA256,
-        "examples": dict.fromkeys(trainers, 90),
+        "examples": dict.fromkeys(training_clusters, 90),
         "kept_metrics": kept,
     }
     directory.mkdir()
@@ -62,6 +64,7 @@ async def until(session: Session, name: str, holds: Callable[[Any], Any]) -> Non
                 return
 
 
+@pytest.mark.promise("An owner's rules decide whether its own model is made and sent to other clusters")
 async def test_a_refusing_owner_has_no_model_and_evaluates_none(session: Session, tmp_path: Path) -> None:
     run = federated(tmp_path)
     waiting = {"phase": "Waiting", "clusters": [{"name": "bonn", "state": "Ready"}, REFUSAL]}
@@ -114,6 +117,19 @@ def test_owners_read_what_the_training_does_and_no_promise_fits_it(tmp_path: Pat
     manifest["spec"]["privacy"] = {"differentialPrivacy": {"epsilon": "1"}}
     with pytest.raises(ManifestError, match="a model of one cluster shows its updates"):
         validation.parse(manifest, "the comparison")
+
+
+@pytest.mark.promise("An owner's rules decide whether its own model is made and sent to other clusters")
+def test_a_rule_for_one_training_does_not_allow_its_comparison(tmp_path: Path) -> None:
+    def is_allowed(training: str, *named: str) -> bool:
+        policy = trainers.policy_of({"name": "heart", "trainings": [{"name": name} for name in named]})
+        request = dataclasses.replace(trainers.REQUEST, training=training)
+        return isinstance(decision.decide(request, [policy], trainers.NOW), decision.Allowed)
+
+    alone = training_alone.manifest_of(federated(tmp_path), "ulm")["metadata"]["name"]
+    assert is_allowed("heart", "heart")
+    assert not is_allowed(alone, "heart")
+    assert is_allowed(alone, "heart", "heart-alone-*")
 
 
 def test_long_names_stay_distinct() -> None:

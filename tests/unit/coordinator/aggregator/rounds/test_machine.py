@@ -77,6 +77,7 @@ def test_a_link_that_comes_back_gets_the_open_message_again():
     assert instructions.SendMessage("b", 2) in machine.handle(events.NodeConnected(2, 9))
 
 
+@pytest.mark.promise("An edge can leave at any time; trainings continue without it")
 def test_a_round_goes_on_without_who_leaves_or_is_expelled():
     """Their messages end with the reason, and the others count."""
     machine = machine_of(4)

@@ -642,6 +642,7 @@ async def test_expelling_revokes_at_once_and_leaves_the_roster(scene: Scene) -> 
     assert scene.edges.wanted["zurich"] == ()
 
 
+@pytest.mark.promise("An edge can leave at any time; trainings continue without it")
 async def test_a_cluster_that_leaves_is_out_at_once(scene: Scene) -> None:
     """No grace is given to its link, it is asked nothing more, and the status says who ended it."""
     await scene.apply()

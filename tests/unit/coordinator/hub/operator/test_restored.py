@@ -63,6 +63,7 @@ async def train(scene: Scene, *, to_the_end: bool = False) -> list[stores.Object
     return await backup_of(scene)
 
 
+@pytest.mark.promise("A hub that is restored from a backup continues its trainings")
 @pytest.mark.parametrize("with_status", [False, True])
 async def test_a_running_training_keeps_its_uid_and_its_history_twice(with_status: bool) -> None:
     async with hub(1) as scene:

@@ -94,6 +94,7 @@ async def end_division(runtime: FakeRuntime, problem: str = "") -> None:
     runtime.happened.put_nowait(port.Exited(name, int(bool(problem)), None, termination_message=summary))
 
 
+@pytest.mark.promise("Each copy of an app sees only its own persons, and the hub sees none of its failures")
 async def test_copies_take_turns_and_restart_without_an_event(started) -> None:
     copies, backend, name = started
     runtime, events = backend.runtime, copies.events()
