@@ -1,14 +1,17 @@
-"""A field for the client must arrive: from spec.client through the assignment and the wire to the pod."""
+"""A field of a training must arrive: at the rules of a round, or through the wire at each kind of client."""
 
 import dataclasses
+import pathlib
 from typing import Any
 
 import pytest
 
+from coordinator.aggregator.rounds import round_rules
 from coordinator.hub.planning import desired, snapshot
+from edge_agent.agent import facts, lifecycle
 from edge_agent.agent.clients import workloads
 from edge_agent.policy import decision
-from federation.api import training
+from federation.api import meta, training
 from federation.runtime import port
 from federation.wire import assignments
 from tests.fakes import client_pods, specs
@@ -28,6 +31,9 @@ OF_THE_AGENT = {
     "packages": "the backend, which prepares an environment",
 }
 """The fields of an assignment that the pod does not get directly, and who reads them."""
+
+OF_THE_RUNTIME = {"image", "limits", "requests", "maximum_restarts"}
+"""The fields that say how a client is started. The client itself does not read them."""
 
 IN_A_MANIFEST = {
     "image": "registry.example/app:2",
@@ -53,10 +59,37 @@ def assignment_of(client: dict[str, Any]) -> assignments.Assignment:
     "name", [field.alias or name for name, field in training.Client.model_fields.items()]
 )
 def test_each_field_of_spec_client_changes_the_pod(name: str) -> None:
-    assert name in IN_A_MANIFEST, "add a value for the new field"
+    assert name in IN_A_MANIFEST, "add a value for the new field to IN_A_MANIFEST"
     assert pod(assignment_of({name: IN_A_MANIFEST[name]})) != pod(assignment_of({})), (
         f"spec.client.{name} does not reach the pod; see the recipe in CONTRIBUTING.md"
     )
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        field.alias or name
+        for name, field in training.Client.model_fields.items()
+        if any(isinstance(doc, meta.Doc) and doc.change is meta.Change.NEXT_START for doc in field.metadata)
+    ],
+)
+def test_a_field_for_the_next_start_leaves_a_running_client_alone(name: str) -> None:
+    before, after = (
+        dataclasses.replace(assignment_of(client), aggregator_address="hub.example:443")
+        for client in ({}, {name: IN_A_MANIFEST[name]})
+    )
+    table = lifecycle.Table()
+    table.handle(
+        0,
+        facts.AssignmentsReceived((before,)),
+        facts.Decided(before.uid, decision.Allowed("rule")),
+        facts.BundleFetched(before.uid, before.app_digest),
+        facts.CertificateIssued(before.uid),
+    )
+    table.handle(1, facts.ClientStarted(before.uid))
+    assert table.states() == {before.uid: lifecycle.State.RUNNING}
+
+    assert table.handle(2, facts.AssignmentsReceived((after,))) == [], "reset it in _work of lifecycle.py"
 
 
 def another(name: str, value: Any) -> Any:
@@ -75,3 +108,48 @@ def test_each_other_field_of_an_assignment_changes_the_pod(name: str) -> None:
     usual = client_pods.ASSIGNMENT
     changed = dataclasses.replace(usual, **{name: another(name, getattr(usual, name))})
     assert pod(changed) != pod(usual), f"pass {name} on in clients/workloads.py, or list it in OF_THE_AGENT"
+
+
+def configuration(assignment: assignments.Assignment) -> bytes:
+    """Return the configuration of a client on a machine or in a simulation."""
+    process = workloads.process(
+        assignment,
+        decision.Allowed("rule"),
+        cluster="zurich",
+        paths=workloads.AgentPaths(pathlib.Path("/state")),
+        node_config={},
+        state_key=b"",
+        way_out=workloads.WayOut("127.0.0.1:8444", "gate"),
+        python="python3",
+        log_level="INFO",
+    )
+    return process.files[workloads.CONFIG_NAME]
+
+
+@pytest.mark.parametrize(
+    "name",
+    sorted({f.name for f in dataclasses.fields(assignments.Assignment)} - {*OF_THE_AGENT, *OF_THE_RUNTIME}),
+)
+def test_each_field_for_the_client_itself_is_in_its_configuration(name: str) -> None:
+    """The clients of a pool share one process, so they get no own arguments or environment variables."""
+    usual = client_pods.ASSIGNMENT
+    changed = dataclasses.replace(usual, **{name: another(name, getattr(usual, name))})
+    assert configuration(changed) != configuration(usual), (
+        f"pass {name} on in _configuration of clients/workloads.py, or list it in OF_THE_RUNTIME"
+    )
+
+
+def test_zero_and_false_do_not_become_the_default_on_the_wire() -> None:
+    zeros = {
+        field.name: type(field.default)()
+        for field in dataclasses.fields(assignments.Assignment)
+        if isinstance(field.default, int | float)
+    }
+    sent = dataclasses.replace(client_pods.ASSIGNMENT, **zeros)
+    assert assignments.from_wire(assignments.to_wire(sent)) == sent, "make the field optional in hanse.proto"
+
+
+def test_each_field_of_spec_round_is_a_rule_of_the_same_name() -> None:
+    """`round_rules.of_spec` copies by name, and drops other fields without an error."""
+    rules = {field.name for field in dataclasses.fields(round_rules.RoundRules)}
+    assert training.Round.model_fields.keys() - rules == set()

@@ -1,8 +1,13 @@
 """The table of abilities agrees with the greetings of the protocol."""
 
+import pathlib
+import re
+
 from federation.wire import abilities
 from federation.wire import hanse_pb2 as pb
 from federation.wire.abilities import Ability
+
+ROOT = pathlib.Path(__file__).resolve().parents[4]
 
 STATES = {"is_duplicate", "has_datasets"}
 """Flags that describe this session, and not the release."""
@@ -20,3 +25,10 @@ def test_this_release_has_all_abilities_and_the_first_has_none() -> None:
     welcome = pb.AgentWelcome(**abilities.flags(pb.AgentWelcome))
     assert abilities.named_in(hello) | abilities.named_in(welcome) == set(Ability)
     assert not abilities.named_in(pb.AgentHello(agent_version="0.1.0"))
+
+
+def test_hub_or_agent_asks_for_each_ability() -> None:
+    """A row alone changes nothing: an older agent would still get the assignment, and ignore the field."""
+    files = [*(ROOT / "coordinator/hub").rglob("*.py"), *(ROOT / "edge_agent/agent").rglob("*.py")]
+    asked = {name for file in files for name in re.findall(r"\bAbility\.(\w+)", file.read_text("utf-8"))}
+    assert Ability.__members__.keys() - asked == set()

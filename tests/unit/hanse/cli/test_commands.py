@@ -1,5 +1,6 @@
 """The commands as a person types them; what needs processes is in tests/process."""
 
+import inspect
 import json
 import os
 import re
@@ -90,6 +91,13 @@ def test_json_for_all(path: tuple[str, ...]) -> None:
     options = {name for parameter in TREE[path].params for name in parameter.opts}
 
     assert ({"-o", "--output"} <= options) == (path not in ONE_FORM)
+
+
+def test_a_command_that_calls_a_cluster_lets_the_user_choose_it() -> None:
+    for path, command in TREE.items():
+        if command.callback is not None and "session.run(" in inspect.getsource(command.callback):
+            options = {name for parameter in command.params for name in parameter.opts}
+            assert "--kubeconfig" in options, f"hanse {' '.join(path)} needs connects=True"
 
 
 def test_a_mistyped_command_is_corrected_once() -> None:
