@@ -92,7 +92,7 @@ class KubernetesConfig(_Model):
     """Other images that trainings may name for their aggregators, as patterns in which `*` stands for any
     text: registry.example/apps/*@sha256:*. Empty: HANSE_AGGREGATOR_IMAGES, separated by commas; else none."""
     client_image: str = ""
-    """The image of clients whose training names none; empty: the client image of each edge's own release."""
+    """The image of clients whose training names none; empty: the client image of each edge's own version."""
     pauses_for_lost_edges: bool = True
     """Whether a training that cannot continue without a disconnected edge pauses until the edge returns.
     Otherwise it fails after `link_grace_seconds`, as in a simulation."""

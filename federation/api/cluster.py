@@ -107,7 +107,7 @@ class ClusterDataset(Model):
 class AgentStatus(Model):
     """The edge agent that is connected, or was connected last."""
 
-    version: Annotated[meta.Word, Doc("is the agent's release.", Change.BY_HUB)]
+    version: Annotated[meta.Word, Doc("is the agent's version of Hanse.", Change.BY_HUB)]
     protocol: Annotated[
         meta.Count | None, Doc("is the version of the protocol that agent and hub use.", Change.BY_HUB)
     ] = None

@@ -370,7 +370,7 @@ class Client(Model):
         Image | None,
         Doc(
             "is the container image, best by its digest as NAME@sha256:..., which owners' policies can "
-            "require; without it, the image of the edge's release.",
+            "require; without it, the image of the edge's version of Hanse.",
             Change.NEVER,
         ),
     ] = None
@@ -378,7 +378,7 @@ class Client(Model):
         Resources,
         Doc(
             "are the resources of the client on each edge. A change replaces a client that has not started "
-            "yet, or that runs under a rule with release.",
+            "yet, or that runs under a rule with `release`.",
             Change.NEXT_START,
         ),
     ] = Resources()

@@ -276,7 +276,7 @@ spec:
                 description: agent is the agent that is or was connected. Set by the hub.
                 properties:
                   version:
-                    description: version is the agent's release. At most 128 characters. Set by the hub.
+                    description: version is the agent's version of Hanse. At most 128 characters. Set by the hub.
                     maxLength: 128
                     type: string
                   protocol:

@@ -405,14 +405,14 @@ spec:
                 properties:
                   image:
                     description: image is the container image, best by its digest as NAME@sha256:..., which owners'
-                      policies can require; without it, the image of the edge's release. No default. At most 1024
-                      characters. Cannot change after creation.
+                      policies can require; without it, the image of the edge's version of Hanse. No default. At
+                      most 1024 characters. Cannot change after creation.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   resources:
                     description: resources are the resources of the client on each edge. A change replaces a client
-                      that has not started yet, or that runs under a rule with release. May change at any time;
+                      that has not started yet, or that runs under a rule with `release`. May change at any time;
                       applies to processes that start afterwards.
                     properties:
                       requests:

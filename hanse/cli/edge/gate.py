@@ -79,7 +79,7 @@ def evidence(
     of CPUs. Accept only a Kata guest whose default policy (AGENT_POLICY_FILE) denies all requests. Otherwise
     a host can state the hash of Hanse's policy, and start the guest without it.
 
-    images: digests of aggregators' images that you trust, such as those of a signed release.
+    images: digests of aggregators' images that you trust, such as those of a signed version of Hanse.
 
     minimumTcb: for each family of processors, the oldest firmware that AMD's security bulletins call safe.
     Hanse does not read AMD's revocation lists.

@@ -58,7 +58,7 @@ def join(
         str | None,
         typer.Option(
             metavar="PLACE",
-            help="The registry with the images, such as localhost/hanse (default: the release's).",
+            help="The registry with the images, such as localhost/hanse (default: that of this version).",
         ),
     ] = None,
     client_state: Annotated[
