@@ -3,6 +3,10 @@
 The agent publishes each request in the status of the EdgePolicy that asks. `hanse approve` copies the
 request's terms into a verdict, in an annotation of that policy. An agent that does not know this annotation
 ignores it, so the training waits.
+
+A field of the spec would fight with GitOps tools, and the annotation of 0.2.0 would let an older agent run
+any app under that name. The agent keeps waiting apps in ConfigMaps, so that owners read them with their own
+permissions and without the hub.
 """
 
 from __future__ import annotations
