@@ -46,7 +46,7 @@ class Image(pydantic.BaseModel):
                 return cls.model_validate_json(stream.read(MAXIMUM_BYTES))
         except (OSError, pydantic.ValidationError):
             raise errors.UnfitLock(
-                "the chosen image did not list its packages; build it on an image of this release of Hanse"
+                "the chosen image did not list its packages; build it on an image of this version of Hanse"
             ) from None
 
     def write(self, path: str) -> None:

@@ -64,7 +64,7 @@ def verify(evidence: pb.Evidence, challenge: bytes, roots: snp.Roots, now: dt.da
         certificate = x509.load_pem_x509_certificate(evidence.certificate_pem)
         key_sha256 = certificates.key_sha256(certificate.public_key())
     except pydantic.ValidationError as error:
-        raise snp.NotAttested("this release of Hanse cannot read its settings") from error
+        raise snp.NotAttested("this version of Hanse cannot read its settings") from error
     except (ValueError, x509.InvalidVersion, exceptions.UnsupportedAlgorithm) as error:
         raise snp.NotAttested("its TLS certificate cannot be read") from error
     expected = report_data(challenge, key_sha256)

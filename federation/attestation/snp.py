@@ -165,7 +165,7 @@ def verify(report: bytes, chip_certificate: bytes, roots: Roots, now: dt.datetim
         raise NotAttested("its chip has not signed its report")
     chip = _load(chip_certificate).fields
     _check_dates(chip, "its chip's certificate", now)
-    _check_dates(roots[family], f"AMD's certificate for {family} in this release of Hanse", now)
+    _check_dates(roots[family], f"AMD's certificate for {family} in this version of Hanse", now)
     tcb = tcb_of(report, family)
     # The key of an old, broken firmware must not sign for a new one.
     if not _certifies(chip, report[FIELDS["chip_id"]], tcb):

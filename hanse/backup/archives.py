@@ -64,7 +64,7 @@ def read(file: Path) -> bytes:
             raise Refused(f"{file} is not a file of `hanse export`, which has at most 1 GiB")
         if header != _HEADER:
             raise Refused(
-                f"{file} is of a newer release, or was copied as text; upgrade Hanse, or copy it again"
+                f"{file} is of a newer version, or was copied as text; upgrade Hanse, or copy it again"
             )
         return stream.read(MAXIMUM_BYTES)
 

@@ -80,7 +80,7 @@ async def plan(session: Session, archive: archives.Archive, namespace: str, *, m
 
 async def _check_hub(api: client.Client, archive: archives.Archive, authority: stores.Key) -> None:
     if findings.minor_version(archive.version) > findings.minor_version(version.version()):
-        raise Refused(f"the file is from Hanse {archive.version}; import it with that release")
+        raise Refused(f"the file is from Hanse {archive.version}; import it with that version")
     contents.check(archive)
     if not await api.may("patch", TRAINING, subresource="status"):
         raise Refused("you may not write statuses; ask the cluster's administrator to run this")

@@ -41,7 +41,7 @@ def worth(matrix: Matrix, metrics: Sequence[str]) -> _Section:
         yield element("h3", "What the owners' rules have held back")
         yield element("ul", *(element("li", text) for text in changes))
     if matrix.run.card and "gate_notices" not in matrix.run.card:
-        unknown = "An older release has made this model, and did not record what the owners' rules held back."
+        unknown = "An older version has made this model, and did not record what the owners' rules held back."
         yield element("p", unknown, look="note")
     if rivals.note:
         yield element("p", rivals.note, look="note")

@@ -81,7 +81,7 @@ async def guard(edge: Installation) -> Findings:
         if await stores.find(edge.api, kind, name) is None:
             release = findings.minor_version((await probes.program(edge))["version"])
             if release < _FIRST_WITH_GUARD:
-                raise findings.NotChecked("this release installs none; the upgrade adds it")
+                raise findings.NotChecked("this version installs none; the upgrade adds it")
             yield findings.warning(
                 f"{kind} {name} is missing, so nothing refuses to delete the namespace", edge.side.repair
             )

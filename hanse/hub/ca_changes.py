@@ -31,7 +31,7 @@ async def rotate(session: Session, namespace: str, *, timeout: float) -> ca_stat
         session.note("a rotation is under way already, so no other one is started")
     elif older := [member.name for member in before.members if member.is_of_older_release]:
         session.note(
-            f"these clusters run an older release: {sentences.listed(older)}. They follow when they renew "
+            f"these clusters run an older version: {sentences.listed(older)}. They follow when they renew "
             "their certificates, so the old CA stays for some days. If one of them is later switched off "
             "until its certificate expires, its owner has to confirm the new CA"
         )

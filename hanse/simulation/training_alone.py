@@ -122,7 +122,7 @@ def _older_model(run: Record, name: str, entry: Mapping[str, Any]) -> Model:
     reply = dataclasses.replace(
         run.evaluations[name], metrics=round_history.phase_from(entry).metrics, lists={}
     )
-    why = "An earlier release of Hanse has measured this model only on the rows of its own cluster."
+    why = "An earlier version of Hanse has measured this model only on the rows of its own cluster."
     return Model({name: reply}, dict.fromkeys(model_matrix.clusters_of(run), why))
 
 

@@ -88,7 +88,7 @@ async def test_an_operator_rotates_and_replaces_the_ca(scene: Scene) -> None:
     await join(scene, leader)
     async with scene.agent(leader):  # it greets as an earlier release does
         printed, notes = await hanse(scene, "ca", "rotate")
-    assert f"run an older release: {scene.cluster}" in notes
+    assert f"run an older version: {scene.cluster}" in notes
     assert "OlderRelease" in printed
     assert "under way already" in (await hanse(scene, "ca", "rotate"))[1]
 

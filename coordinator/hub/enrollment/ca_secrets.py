@@ -57,7 +57,7 @@ def read(data: Mapping[str, str], trust_domain: str) -> Stored:
     try:
         state = _State.model_validate_json(_decoded(data, _STATE) or b"{}")
     except pydantic.ValidationError as error:
-        raise ValueError(f"its {_STATE} is damaged, or of a later release") from error
+        raise ValueError(f"its {_STATE} is damaged, or of a later version") from error
     current = _authority(data, _CURRENT, trust_domain) if f"{_CURRENT}.key" in data else supplied
     is_final = state.phase in (ca_rotation.Phase.STABLE, ca_rotation.Phase.REPLACING)
     successor = None if is_final else _authority(data, _NEXT, trust_domain)

@@ -258,5 +258,5 @@ class Environments:
 def _unexplained(ended: port.Exited) -> str:
     return (
         f"the pod that fetches the app's packages ended with {ended.signal or ended.exit_code}; the client's "
-        "image must have python3, and Hanse of this release or a later one"
+        "image must have python3, and this version of Hanse or a later one"
     )

@@ -188,7 +188,7 @@ def join(
         if plan.invitation.proxy_login:
             output.note(
                 f"Secret {proxies.LOGIN_SECRET} has the proxy's password: do not commit it. An agent of an "
-                "older release does not read it, so upgrade the agent too"
+                "older version does not read it, so upgrade the agent too"
             )
         if sys.stdout.isatty():
             output.note(

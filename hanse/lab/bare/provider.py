@@ -202,7 +202,7 @@ class Bare(base.Lab):
         if problem := first.problem():
             raise port.LabError(f"{edge} does not work ({problem}); first run `hanse lab up`")
         if not first.credentials.file(f"{components.kubelet_user(second.cluster)}.token").exists():
-            raise port.LabError(f"an earlier release made lab {self.name}; take it down and up again")
+            raise port.LabError(f"an earlier version made lab {self.name}; take it down and up again")
         tools = programs.ensure(lab.plan.kubernetes, lambda text: progress(self.name, text))
         shell = busybox.read(lambda text: progress(self.name, text))
         progress(second.cluster.name, "starting")

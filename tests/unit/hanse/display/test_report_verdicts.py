@@ -193,4 +193,4 @@ def test_the_figures_of_release_020_are_shown_if_the_data_are_gone(tmp_path: Pat
     page = words(Matrix(run, training_alone.compare(Session(), run, None, is_asked=False)))
 
     assert "bern gains on its own rows" in page
-    assert "An earlier release of Hanse has measured this model only on the rows of its own cluster." in page
+    assert "An earlier version of Hanse has measured this model only on the rows of its own cluster." in page
