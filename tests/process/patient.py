@@ -8,11 +8,8 @@ import os
 import sys
 
 from hanse.apps import probe
-from hanse.cli import main, root
+from hanse.cli import main
 from hanse.simulation.local import engine
-
-for _name, _entry in root.COMMANDS.items():  # the fork server imports them once for all tests
-    _entry.load(_name)
 
 DAY_SECONDS = 86_400.0
 GRACE_VARIABLE = "HANSE_TEST_LINK_GRACE"

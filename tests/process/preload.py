@@ -9,8 +9,13 @@ import edge_agent.fetch.storage
 import edge_agent.gate.filtering.session
 import edge_agent.gate.masking.steps
 import edge_agent.gate.privacy.step  # noqa: F401
+import hanse.simulation.local.engine  # noqa: F401
 from federation.api import validation
+from hanse.cli import root
 from tests.process import federations, running
+
+for name, entry in root.COMMANDS.items():
+    entry.load(name)
 
 # A process's first validation builds the parser of CEL, which takes longer than a small training.
 for manifest in (

@@ -257,9 +257,16 @@ def test_the_digest_covers_a_declared_file_whatever_the_patterns_say(
 
 
 def test_apply_names_everything_that_is_missing_at_once(
-    tmp_path: Path, session: Session, notes: Notes, index: package_index.Index
+    tmp_path: Path,
+    session: Session,
+    notes: Notes,
+    index: package_index.Index,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     index.files["ancient-1.0.tar.gz"] = b"source"
+    monkeypatch.setenv(
+        "UV_HTTP_RETRIES", "0"
+    )  # uv takes the damaged archive for a broken download, and waits
     app = write_app(tmp_path, "ancient", "misspelt", "survival", more='[tool.hanse]\nfiles = ["lost.npy"]')
     (app / "study.py").write_text("import statsmodels\nopen('table.csv')\n")
     (app / "table.csv").write_text("a\n")

@@ -14,6 +14,7 @@ import pytest
 import yaml
 from typer import testing
 
+from federation.system import forkserver
 from hanse.cli import root
 from tests.fakes import disks
 from tests.process import federations
@@ -189,8 +190,10 @@ def refused(words: list[str], *arguments: object) -> None:
 
 @pytest.mark.promise("Bad input ends with one sentence and exit code 2, before anything starts")
 @pytest.mark.parametrize("case", CASES)
-def test_bad_input(case: str, directory: Path) -> None:
+def test_bad_input(case: str, fork_server: str, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """One sentence that names what is wrong, exit code 2, and no file."""
+    if case != "app does not import":  # one case shows that the command removes its own fork server
+        monkeypatch.setenv(forkserver.VARIABLE, fork_server)
     change, words, arguments = CASES[case]
     change(directory)
     refused(words, directory, *(text.format(scenario=directory) for text in arguments))
