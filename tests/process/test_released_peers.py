@@ -11,7 +11,7 @@ import pytest
 from tests.chaos import faults, federation, injection, judging, scenario
 from tests.fakes import earlier_releases, waiting
 
-pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
+pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 PLAN = faults.Plan(1, faults.Shape(edges=2, rounds=3, model_bytes=3_000_000), ())
 
@@ -35,6 +35,18 @@ async def train(
 
 
 @pytest.mark.promise("Hubs and edges of earlier releases train with those of this version")
+async def test_a_hub_and_an_edge_of_the_last_release_give_the_same_model(
+    tmp_path: Path, fork_server: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old = earlier_releases.checkout(earlier_releases.WITH_PACKAGES, tmp_path)
+    monkeypatch.chdir(tmp_path)
+    plan = faults.Plan(1, faults.Shape(edges=2, rounds=2, model_bytes=100_000), ())
+    with_old_edge = await train(tmp_path / "old-edge", {"edge-1": old}, plan, fork_server)
+    assert await train(tmp_path / "old-hub", {"coordinator": old}, plan, fork_server) == with_old_edge
+
+
+@pytest.mark.promise("Hubs and edges of earlier releases train with those of this version")
+@pytest.mark.full
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize(
     "commit, old_gates",
@@ -55,6 +67,7 @@ async def test_a_mixed_federation_gives_the_released_model(
     assert await train(tmp_path / "old-edge", {"edge-1": old}) == (model, 1 + old_gates)
 
 
+@pytest.mark.full
 @pytest.mark.timeout(900)
 async def test_a_release_that_does_not_pace_uploads_trains_among_many_edges(
     tmp_path: Path, fork_server: str
@@ -66,6 +79,7 @@ async def test_a_release_that_does_not_pace_uploads_trains_among_many_edges(
     assert await train(tmp_path / "old-hub", {"coordinator": old}, plan, fork_server) == with_old_edge
 
 
+@pytest.mark.full
 @pytest.mark.timeout(900)
 async def test_an_edge_that_lacks_the_reader_of_tables_is_told_to_upgrade(
     tmp_path: Path, fork_server: str, monkeypatch: pytest.MonkeyPatch
