@@ -88,7 +88,7 @@ def server(session: Session, *, changes: bool = False) -> MCPServer[Any]:
         recorded = await _result(rounds.read(session.api, current.namespace, current.name))
         return {
             "training": training,
-            "round": current.status.get("round"),
+            "round": current.status.round.stored() if current.status.round else None,
             "rounds": [_round(record) for record in recorded[-last:]],
         }
 
@@ -119,7 +119,7 @@ def server(session: Session, *, changes: bool = False) -> MCPServer[Any]:
         """List the newest model of each training: where it is, its SHA-256, and its round."""
         listed = await _result(trainings.listed(session, namespace, everywhere=not namespace))
         return [
-            {"training": training.full_name, "state": training.phase, **training.model}
+            {"training": training.full_name, "state": training.phase, **training.model.stored()}
             for training in listed
             if training.model
         ]
@@ -184,30 +184,30 @@ def _listed(training: Training) -> dict[str, Any]:
     return {
         "training": training.full_name,
         "state": training.phase,
-        "reason": summary.get("reason"),
-        "round": summary.get("round"),
-        "clusters": summary.get("clusters"),
+        "reason": summary.reason,
+        "round": summary.round,
+        "clusters": summary.clusters,
         "dataset": training.dataset,
-        "metric": _untrusted(summary.get("metric")),
+        "metric": _untrusted(summary.metric),
     }
 
 
 def _described(training: Training) -> dict[str, Any]:
-    clusters = sorted(training.clusters, key=lambda cluster: cluster["state"] in _WORKS)
+    clusters = sorted(training.clusters, key=lambda cluster: cluster.state in _WORKS)
     return {
         **_listed(training),
-        "model": training.model or None,
+        "model": training.model.stored() if training.model else None,
         "conditions": [
             {
-                "type": condition["type"], "status": condition["status"], "reason": condition["reason"],
-                "message": _untrusted(condition.get("message", "")),
+                "type": condition.type, "status": str(condition.status), "reason": condition.reason,
+                "message": _untrusted(condition.message),
             }
-            for condition in training.status.get("conditions") or ()
+            for condition in training.status.conditions
         ],
         "clusterStates": [
             {
-                "cluster": cluster["name"], "state": cluster["state"], "reason": cluster.get("reason"),
-                "examples": cluster.get("examples"), "message": _untrusted(cluster.get("message", "")),
+                "cluster": cluster.name, "state": str(cluster.state), "reason": cluster.reason,
+                "examples": cluster.examples, "message": _untrusted(cluster.message or ""),
             }
             for cluster in clusters[:MAXIMUM_CLUSTERS]
         ],

@@ -50,7 +50,7 @@ class Comparison:
 
     document: Mapping[str, Any]
     before: Mapping[str, Any] | None = None
-    clusters: Sequence[Mapping[str, Any]] = ()
+    clusters: Sequence[training_api.ClusterStatus] = ()
 
 
 def training_for(
@@ -104,9 +104,7 @@ async def on_hub(session: Session, training: training_api.FederatedTraining, tim
         await submission.apply_as_user(session, manifest)
     ended = await trainings.follow(session, name, timeout)
     if ended.phase != "Completed":
-        cause = failure_report.in_one_line(
-            training_status.explanation(ended.status)["message"], ended.clusters
-        )
+        cause = failure_report.in_one_line(training_status.explanation(ended.status).message, ended.clusters)
         raise Failed(f"{name}: {ended.phase}: {cause}")
     document = await _document(session, ended)
     if document is None:
@@ -176,14 +174,14 @@ def simulated(
         session.note(warning)
     outcome = local_run.run(session, plan, timeout, shows_progress=shows_progress)
     if not outcome.succeeded:
-        cause = failure_report.in_one_line(outcome.message, outcome.clusters)
+        cause = failure_report.in_one_line(outcome.message, outcome.cluster_statuses)
         raise Failed(f"{outcome.training}: {cause}")
     where = Path(outcome.results)
     document = read(where / model_store.MODEL)
     source = str(directory.resolve())
     before = _previous_document(where, source)
     (where / STATISTICS_FILE).write_text(json.dumps({"source": source, **document}) + "\n", encoding="utf-8")
-    return Comparison(document, before, outcome.clusters)
+    return Comparison(document, before, outcome.cluster_statuses)
 
 
 def _previous_document(run: Path, source: str) -> dict[str, Any] | None:
@@ -203,14 +201,14 @@ def summary(dataset: str, run: Comparison) -> dict[str, Any]:
     answered = {answer.name for answer in answers}
     absent = [
         {
-            "name": cluster["name"],
+            "name": cluster.name,
             "rows": 0,
-            "problem": cluster.get("message") or cluster["state"],
+            "problem": cluster.message or str(cluster.state),
             "columns": {},
             "files": [],
         }
         for cluster in run.clusters
-        if cluster["name"] not in answered and cluster.get("reason") != reasons.ClusterReason.NOT_SELECTED
+        if cluster.name not in answered and cluster.reason != reasons.ClusterReason.NOT_SELECTED
     ]
     return {
         "dataset": dataset,

@@ -94,7 +94,7 @@ def _simulation(directory: Path) -> Record:
     if outcomes.is_running(directory):
         raise Refused(f"{directory} is still running; wait for its end")
     run = records.read(directory)
-    if not run.training.status:
+    if not run.training.resource.get("status"):
         raise Refused(
             f"{directory} has no training; give the directory of a run, as hanse simulate prints it"
         )

@@ -17,6 +17,7 @@ from coordinator.aggregator import hub_messages
 from coordinator.aggregator.recording import recorder
 from coordinator.aggregator.rounds import events, instructions
 from federation.api import failures, reasons, training
+from federation.api import training as training_api
 from federation.models import app_metrics
 
 MAXIMUM_TEXT_CHARACTERS = 2000
@@ -234,7 +235,9 @@ class Collector:
         """Return the errors of ClientApps that no later reply has made good."""
         with self._lock:
             return failures.of_clusters(
-                {"name": name, "reason": entry.reason, "message": entry.message}
+                training_api.ClusterStatus(
+                    name=name, state=reasons.ClusterState.FAILED, reason=entry.reason, message=entry.message
+                )
                 for name, entry in sorted(self._clusters.items())
                 if entry.reason == reasons.ClusterReason.CLIENT_APP_FAILED
             )

@@ -44,7 +44,7 @@ def _seconds(time: str | None) -> float | None:
 
 def description(run: Record) -> str:
     """Return the user's note, or else why the training has ended."""
-    ending = training_status.explanation(run.training.status)["message"] if run.training.has_ended else ""
+    ending = training_status.explanation(run.training.status).message if run.training.has_ended else ""
     return run.notes.note or ending
 
 

@@ -17,10 +17,13 @@ from __future__ import annotations
 
 import dataclasses
 import re
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
 
 from federation.api import reasons, sentences
+
+if TYPE_CHECKING:
+    from federation.api.training import ClusterStatus
 
 ERROR_CHARACTERS = 400
 
@@ -140,11 +143,11 @@ def fitted(text: str, characters: int) -> str:
     return sentences.bounded(text, characters)
 
 
-def of_clusters(entries: Iterable[Mapping[str, Any]]) -> list[Cause]:
+def of_clusters(entries: Iterable[ClusterStatus]) -> list[Cause]:
     """Group entries of `status.clusters` by cause: one type of exception in one line, or equal sentences."""
     causes: dict[tuple[str, str, str], Cause] = {}
     for entry in entries:
-        reason, text, location = entry.get("reason") or "", entry.get("message") or "", ""
+        reason, text, location = entry.reason or "", entry.message or "", ""
         error, _, details = text.partition("\n")
         if reason == reasons.ClusterReason.CLIENT_APP_FAILED:
             error, _, details = message(error.removesuffix("."), details.split("\n")).partition("\n")
@@ -152,7 +155,7 @@ def of_clusters(entries: Iterable[Mapping[str, Any]]) -> list[Cause]:
                 location, error = located.groups()
         kind = error.partition(":")[0] if location else error
         cause = causes.setdefault((reason, location, kind), Cause(reason, location))
-        cause.errors.setdefault(error, []).append(entry["name"])
+        cause.errors.setdefault(error, []).append(entry.name)
         cause.details = cause.details or details
     return list(causes.values())
 

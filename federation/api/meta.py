@@ -6,6 +6,8 @@ it. The CRDs and the validation without Kubernetes are both derived from them (s
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
@@ -14,10 +16,18 @@ from decimal import Decimal
 from enum import StrEnum
 from typing import Annotated, Any, ClassVar, NamedTuple
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, GetJsonSchemaHandler, WithJsonSchema
+from pydantic import (
+    BaseModel,
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    GetCoreSchemaHandler,
+    GetJsonSchemaHandler,
+    WithJsonSchema,
+)
 from pydantic.alias_generators import to_camel
 from pydantic.json_schema import JsonSchemaValue
-from pydantic_core import CoreSchema
+from pydantic_core import CoreSchema, core_schema
 
 GROUP = "hanse.dev"
 VERSION = "v1alpha1"
@@ -129,6 +139,81 @@ class Model(BaseModel):
         applied: defaults would undo what others changed, such as `suspend: true`.
         """
         return self.model_dump(mode="json", by_alias=True, exclude_none=True, exclude_unset=not defaults)
+
+
+class StatusModel(Model):
+    """A part of a status. An older or a newer release may have written it, so validation is tolerant.
+
+    Unknown fields, unknown words of an enum and values beyond their bounds are kept. A value of another type
+    counts as absent. An absent field that the schema requires is empty, 0, or the start of 1970.
+
+    The CRD has the declared rules, and `model_validate_json` checks them.
+    """
+
+    @classmethod
+    def __get_pydantic_core_schema__(
+        cls, source: type[BaseModel], handler: GetCoreSchemaHandler
+    ) -> CoreSchema:
+        """Give the model tolerant fields for Python objects, beside the declared ones for JSON."""
+        schema = handler(source)
+        model: Any = handler.resolve_ref_schema(schema)
+        if (declared := model["schema"])["type"] == "model-fields":  # each use of the class calls this again
+            fields = {
+                name: field | {"schema": _or_default(field["schema"], handler)}
+                for name, field in declared["fields"].items()
+            }
+            tolerant = declared | {"fields": fields, "extra_behavior": "allow"}
+            model["schema"] = core_schema.json_or_python_schema(declared, tolerant, serialization=tolerant)
+            model["extra_behavior"] = "allow"
+        return schema
+
+    def stored(self) -> dict[str, Any]:
+        """Return the fields that were read, known or not, as JSON types."""
+        return self.model_dump(mode="json", by_alias=True, exclude_unset=True)
+
+
+_BOUNDS = frozenset({"min_length", "max_length", "pattern", "ge", "le"})
+_EMPTY = {"str": "", "int": 0, "datetime": datetime.fromtimestamp(0, UTC)}
+
+
+def _or_default(schema: Any, handler: GetCoreSchemaHandler) -> Any:
+    """Return the core schema of a field that has its default if its value is absent or of another type."""
+    if schema["type"] != "default":
+        target: Any = handler.resolve_ref_schema(schema)
+        empty = _word(target["cls"], "") if target["type"] == "enum" else _EMPTY[target["type"]]
+        schema = core_schema.with_default_schema(schema, default=empty)
+    return _unbounded(schema, handler) | {"on_error": "default"}
+
+
+def _unbounded(schema: Any, handler: GetCoreSchemaHandler) -> Any:
+    """Return a core schema that checks only types. Lists and maps leave out the items of other types."""
+
+    def or_omitted(item: Any) -> CoreSchema:
+        return core_schema.with_default_schema(_unbounded(item, handler), on_error="omit")
+
+    result = {key: value for key, value in schema.items() if key not in _BOUNDS}
+    target: Any = handler.resolve_ref_schema(schema)
+    match target["type"]:
+        case "default" | "nullable":
+            result["schema"] = _unbounded(schema["schema"], handler)
+        case "tuple":
+            result["items_schema"] = [or_omitted(item) for item in schema["items_schema"]]
+        case "dict":
+            result["values_schema"] = or_omitted(schema["values_schema"])
+        case "enum":
+            word = functools.partial(_word, target["cls"])
+            return core_schema.no_info_after_validator_function(word, core_schema.str_schema())
+    return result
+
+
+@functools.lru_cache(maxsize=256)
+def _word(words: type[StrEnum], text: str) -> StrEnum:
+    """Return the member of an enum. Another release's word has the enum's type, but is not listed in it."""
+    with contextlib.suppress(ValueError):
+        return words(text)
+    unknown = str.__new__(words, text)
+    unknown._name_ = unknown._value_ = text
+    return unknown
 
 
 # ---- value types -----------------------------------------------------------------------------------------
@@ -284,7 +369,7 @@ class ConditionStatus(StrEnum):
     UNKNOWN = "Unknown"
 
 
-class Condition(Model):
+class Condition(StatusModel):
     """One aspect of an object's state, like Kubernetes' metav1.Condition."""
 
     type: Annotated[Word, Field(min_length=1), Doc("is the condition's type, in CamelCase.", Change.BY_HANSE)]

@@ -5,6 +5,7 @@ The phases and reasons in its status are in `reasons`.
 
 from __future__ import annotations
 
+import operator
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from enum import StrEnum
@@ -13,7 +14,7 @@ from typing import Annotated, Any, Literal
 from pydantic import ConfigDict, Field, ValidationError
 
 from federation.api import meta, model_urls
-from federation.api.meta import Change, Doc, Model, Rule
+from federation.api.meta import Change, Doc, Model, Rule, StatusModel
 from federation.api.reasons import ClusterState, TrainingPhase
 
 MAXIMUM_CLUSTERS = 1000  # limits status.clusters, so that an object stays far below etcd's 1.5 MiB
@@ -1027,7 +1028,7 @@ def _without(value: Any, paths: Collection[tuple[str | int, ...]], own: tuple[st
 # ---- status ----------------------------------------------------------------------------------------------
 
 
-class RoundStatus(Model):
+class RoundStatus(StatusModel):
     """The round counters."""
 
     current: Annotated[
@@ -1053,7 +1054,7 @@ class RoundStatus(Model):
     ] = None
 
 
-class ClusterTransfer(Model):
+class ClusterTransfer(StatusModel):
     """A message on its way. Bytes are counted as decoded, so with differences fewer cross the line."""
 
     direction: Annotated[Direction, Doc("is Download for a message to the cluster.", Change.BY_HUB)]
@@ -1067,7 +1068,7 @@ class ClusterTransfer(Model):
     )
 
 
-class ClusterStatus(Model):
+class ClusterStatus(StatusModel):
     """The state of one cluster in the training."""
 
     name: Annotated[meta.DnsLabel, Doc("is the EdgeCluster's name.", Change.BY_HUB)]
@@ -1092,7 +1093,7 @@ class ClusterStatus(Model):
     ] = None
 
 
-class MetricsEntry(Model):
+class MetricsEntry(StatusModel):
     """The metrics of one phase of one round."""
 
     round: Annotated[meta.Count, Doc("is the round.", Change.BY_HUB)]
@@ -1104,7 +1105,7 @@ class MetricsEntry(Model):
     ] = Field(default_factory=dict)
 
 
-class ModelStatus(Model):
+class ModelStatus(StatusModel):
     """The last stored model."""
 
     uri: Annotated[meta.Uri, Doc("is where the model is.", Change.BY_HUB)]
@@ -1112,7 +1113,7 @@ class ModelStatus(Model):
     round: Annotated[meta.Count, Doc("is the round that made it.", Change.BY_HUB)]
 
 
-class PackageStoreStatus(Model):
+class PackageStoreStatus(StatusModel):
     """Where the hub keeps the wheels and files of an app."""
 
     claim: Annotated[meta.ShortText, Doc("is the claim in the training's namespace.", Change.BY_HUB)]
@@ -1132,7 +1133,7 @@ class PackageStoreStatus(Model):
     ] = ()
 
 
-class AppStatus(Model):
+class AppStatus(StatusModel):
     """The app that the hub has read."""
 
     digest: Annotated[meta.Digest, Doc("is the SHA-256 of the packed app.", Change.BY_HUB)]
@@ -1142,7 +1143,7 @@ class AppStatus(Model):
     ] = None
 
 
-class Transfer(Model):
+class Transfer(StatusModel):
     """The bytes that were sent since the start."""
 
     bytes_up: Annotated[
@@ -1153,7 +1154,7 @@ class Transfer(Model):
     ] = 0
 
 
-class RunStatus(Model):
+class RunStatus(StatusModel):
     """The current run of a training that trained again because its spec had changed."""
 
     number: Annotated[
@@ -1163,7 +1164,7 @@ class RunStatus(Model):
     created_at: Annotated[datetime, Doc("is when the change was seen.", Change.BY_HUB)]
 
 
-class TrainingSummary(Model):
+class TrainingSummary(StatusModel):
     """The text of print columns, because a column can show only one field."""
 
     round: Annotated[Annotated[str, Field(max_length=32)] | None, Doc("is like 7/20.", Change.BY_HUB)] = None
@@ -1180,7 +1181,7 @@ class TrainingSummary(Model):
     ] = None
 
 
-class FederatedTrainingStatus(Model):
+class FederatedTrainingStatus(StatusModel):
     """The state of the training. Only the hub writes it."""
 
     observed_generation: Annotated[
@@ -1211,7 +1212,7 @@ class FederatedTrainingStatus(Model):
     ] = ()
     metrics: Annotated[
         tuple[MetricsEntry, ...],
-        Field(max_length=KEPT_METRICS),
+        Field(max_length=KEPT_METRICS, exclude_if=operator.not_),
         meta.keyed(
             "are ten entries, oldest first: the stored model's and the last.", Change.BY_HUB, "round", "phase"
         ),
@@ -1223,7 +1224,7 @@ class FederatedTrainingStatus(Model):
     ] = None
     phase_seconds: Annotated[
         dict[str, meta.DecimalText],
-        Field(max_length=32),
+        Field(max_length=32, exclude_if=operator.not_),
         Doc("is how much time each phase has taken, in seconds.", Change.BY_HUB),
     ] = Field(default_factory=dict)
     spec_digest: Annotated[
@@ -1247,6 +1248,29 @@ class FederatedTrainingStatus(Model):
     summary: Annotated[TrainingSummary | None, Doc("has the texts of kubectl's columns.", Change.BY_HUB)] = (
         None
     )
+
+    @property
+    def current_round(self) -> int:
+        """The current or last round; 0 before the first."""
+        return self.round.current if self.round else 0
+
+    def condition(self, type_: str) -> meta.Condition:
+        """Return a condition. If the status lacks it, its type and all its texts are empty."""
+        return next((entry for entry in self.conditions if entry.type == type_), _NO_CONDITION)
+
+
+_NO_CONDITION = meta.Condition.model_validate({})
+
+
+def read_status(stored: object) -> FederatedTrainingStatus:
+    """Return a status as any release has stored it; see `StatusModel`. One that is no object is empty.
+
+    A status that was read before is returned as it is.
+    """
+    try:
+        return FederatedTrainingStatus.model_validate(stored or {}, by_name=False)
+    except ValidationError:
+        return FederatedTrainingStatus()
 
 
 class FederatedTraining(meta.Resource):

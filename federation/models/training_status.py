@@ -5,15 +5,17 @@ The hub's print columns, the commands, the page and the tracker all use these ru
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from federation.api import conditions, failures, metric_directions, reasons
+from federation.api import failures, meta, metric_directions, reasons
+from federation.api import training as training_api
 from federation.models import app_metrics
 
-Status = Mapping[str, Any]
+Status = training_api.FederatedTrainingStatus
 Entry = Mapping[str, Any]
-"""The metrics of one phase of a round: {"round", "phase", "values"}. Cards and reports have them, too."""
+"""The metrics of one phase of a round as cards and reports have them: {"round", "phase", "values"}."""
 Phase = reasons.TrainingPhase
 Condition = reasons.TrainingCondition
 State = reasons.ClusterState
@@ -33,60 +35,74 @@ _AT_WORK = frozenset({"", "RoundInProgress", "Starting", "NotStarted"})
 
 
 def phase(status: Status) -> str:
-    return str(status.get("phase") or Phase.PENDING)
+    return str(status.phase or Phase.PENDING)
 
 
 def has_ended(status: Status) -> bool:
     return phase(status) in FINAL_PHASES
 
 
-def explanation(status: Status) -> Mapping[str, str]:
+def explanation(status: Status) -> meta.Condition:
     """Return the condition that explains the phase; one with empty texts if the status lacks it."""
-    type_ = _EXPLAINS.get(phase(status), phase(status))
-    return conditions.get(status, type_)
+    return status.condition(_EXPLAINS.get(phase(status), phase(status)))
 
 
 def message(status: Status) -> str:
     """Return the sentence that says what the training does, what it waits for, or how it ended."""
-    return explanation(status)["message"].partition("\n")[0]
+    return explanation(status).message.partition("\n")[0]
 
 
 def message_with_errors(status: Status) -> str:
     """Return `message`, and in the same line the exceptions that have ended the training."""
-    failed = conditions.get(status, Condition.FAILED)
-    if failed["reason"] in ("ServerAppFailed", "ClientAppFailed"):
-        return failures.without_frames(failed["message"]).replace("\n", " ")
+    failed = status.condition(Condition.FAILED)
+    if failed.reason in ("ServerAppFailed", "ClientAppFailed"):
+        return failures.without_frames(failed.message).replace("\n", " ")
     return message(status)
 
 
 def obstacle(status: Status) -> str:
     """Return why a training that should run makes no progress, such as StorageFull; empty if it does."""
     should_run = phase(status) in (Phase.WAITING, Phase.PREPARING, Phase.RUNNING)
-    reason = conditions.get(status, Condition.RUNNING)["reason"]
+    reason = status.condition(Condition.RUNNING).reason
     return reason if should_run and reason not in _AT_WORK else ""
 
 
 def diverged(status: Status) -> str:
     """Return what the ServerApp did differently when it ran again after a crash; empty if nothing."""
-    return conditions.get(status, Condition.DIVERGED)["message"]
+    return status.condition(Condition.DIVERGED).message
 
 
-def of_simulation(status: Status) -> dict[str, Any]:
+def of_simulation(status: Status) -> Status:
     """Return a status whose messages have the next steps of a simulation."""
-    return dict(status) | {
-        field: [
-            {**entry, "message": failures.for_simulation(entry["message"])} if entry.get("message") else entry
-            for entry in status[field]
-        ]
-        for field in ("conditions", "clusters")
-        if status.get(field)
+    changed = {
+        field: tuple(
+            entry.model_copy(update={"message": failures.for_simulation(entry.message)})
+            if entry.message
+            else entry
+            for entry in entries
+        )
+        for field, entries in (("conditions", status.conditions), ("clusters", status.clusters))
+        if entries
     }
+    return status.model_copy(update=changed)
 
 
-def numbers(entry: Entry) -> dict[str, Any]:
-    """Return an entry with its values as numbers. In a status they are decimal strings."""
-    values = {name: float(value) for name, value in entry["values"].items()}
-    return {"round": entry["round"], "phase": entry["phase"], "values": values}
+def number(text: str) -> float:
+    """Return a decimal string of a status as a number; NaN if it is none."""
+    try:
+        return float(text)
+    except ValueError:
+        return math.nan
+
+
+def numbers(entry: training_api.MetricsEntry) -> dict[str, Any]:
+    """Return the metrics of a status as an `Entry`."""
+    values = {name: number(value) for name, value in entry.values.items()}
+    return {"round": entry.round, "phase": str(entry.phase), "values": values}
+
+
+def phase_seconds(status: Status) -> dict[str, float]:
+    return {name: number(seconds) for name, seconds in status.phase_seconds.items()}
 
 
 def deciding_metric(training: Mapping[str, Any]) -> str:
@@ -103,7 +119,7 @@ def direction(training: Mapping[str, Any], metric: str) -> metric_directions.Dir
 
 def summary_metric(status: Status) -> str:
     """Return the name of the metric that the hub shows first: spec.model.keep.metric, if there is one."""
-    return str((status.get("summary") or {}).get("metric", "")).rpartition("=")[0]
+    return (status.summary.metric or "").rpartition("=")[0] if status.summary else ""
 
 
 def total_rounds(status: Status) -> int | None:
@@ -111,9 +127,8 @@ def total_rounds(status: Status) -> int | None:
 
     An app with its own loop can run more rounds than its run config states. Older hubs then keep the total.
     """
-    progress = status.get("round") or {}
-    total: int | None = progress.get("total")
-    return total if total and total >= progress.get("current", 0) else None
+    total = status.round.total if status.round else None
+    return total if total and total >= status.current_round else None
 
 
 def main_entry(entries: Iterable[Entry], deciding: str = "", kept_round: int | None = None) -> Entry | None:
@@ -134,9 +149,9 @@ def main_entry(entries: Iterable[Entry], deciding: str = "", kept_round: int | N
 def metrics(status: Status, deciding: str = "") -> Entry | None:
     """Return the entry that stands for a training: the newest, and after the end that of its model."""
     # Until a further run completes, the status may name the model of the run before.
-    is_kept = phase(status) == Phase.COMPLETED if "run" in status else has_ended(status)
-    kept_round = (status.get("model") or {}).get("round") if is_kept else None
-    return main_entry(status.get("metrics") or (), deciding, kept_round)
+    is_kept = phase(status) == Phase.COMPLETED if status.run else has_ended(status)
+    kept_round = status.model.round if status.model and is_kept else None
+    return main_entry(map(numbers, status.metrics), deciding, kept_round)
 
 
 def main_metric(status: Status, deciding: str = "") -> tuple[str, float] | None:
@@ -144,5 +159,4 @@ def main_metric(status: Status, deciding: str = "") -> tuple[str, float] | None:
     if (entry := metrics(status, deciding)) is None:
         return None
     name = app_metrics.main(entry["values"], deciding)
-    value = entry["values"][name]
-    return name, float("nan" if value is None else value)
+    return name, entry["values"][name]

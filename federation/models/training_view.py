@@ -1,17 +1,19 @@
 """A typed view of a FederatedTraining as an API server or a simulation has stored it. Pure.
 
 The object may come from an older or a newer hub, and a training that has not begun has no status. So the
-view validates nothing, and each property has a value for a missing field. `federation.api.training` has the
-strict type, for manifests.
+view validates neither metadata nor spec, reads the status tolerantly, and has a value for each missing field.
 """
 
 from __future__ import annotations
 
 import dataclasses
+import datetime as dt
+import functools
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from federation.api import metric_directions
+from federation.api import training as training_api
 from federation.models import training_status
 
 KIND: Final = "FederatedTraining"
@@ -88,14 +90,14 @@ class Training:
 
     # ---- status ----
 
-    @property
-    def status(self) -> Fields:
-        return self._fields("status")
+    @functools.cached_property
+    def status(self) -> training_status.Status:
+        return training_api.read_status(self.resource.get("status"))
 
     @property
     def trains_again(self) -> bool:
         """Whether the spec has changed and starts another run, which the status does not show yet."""
-        is_observed = self._field("status", "observedGeneration") == self._field("metadata", "generation")
+        is_observed = self.status.observed_generation == self._field("metadata", "generation")
         return self._field("spec", "retrainPolicy") == "OnChange" and not is_observed
 
     @property
@@ -113,8 +115,7 @@ class Training:
 
     @property
     def current_round(self) -> int:
-        """The current or last round; 0 before the first."""
-        return int(self._field("status", "round", "current") or 0)
+        return self.status.current_round
 
     @property
     def total_rounds(self) -> int | None:
@@ -122,25 +123,24 @@ class Training:
 
     @property
     def started_at(self) -> str | None:
-        return self._text("status", "startedAt")
+        return _time_text(self.status.started_at)
 
     @property
     def ended_at(self) -> str | None:
-        return self._text("status", "completedAt")
+        return _time_text(self.status.completed_at)
 
     @property
-    def clusters(self) -> Sequence[Fields]:
-        """Name, state, reason and message of each cluster."""
-        return self._field("status", "clusters") or []
+    def clusters(self) -> Sequence[training_api.ClusterStatus]:
+        return self.status.clusters
 
     @property
-    def columns(self) -> Fields:
+    def columns(self) -> training_api.TrainingSummary:
         """The texts that `kubectl get` shows: round, clusters, metric and reason."""
-        return self._fields("status", "summary")
+        return self.status.summary or training_api.TrainingSummary()
 
     @property
     def metric_entries(self) -> Sequence[training_status.Entry]:
-        return self._field("status", "metrics") or []
+        return [training_status.numbers(entry) for entry in self.status.metrics]
 
     @property
     def main_entry(self) -> training_status.Entry | None:
@@ -148,18 +148,16 @@ class Training:
         return training_status.metrics(self.status, self.deciding_metric)
 
     @property
-    def model(self) -> Fields:
-        """The uri, sha256 and round of the last stored model; empty if there is none."""
-        return self._fields("status", "model")
+    def model(self) -> training_api.ModelStatus | None:
+        return self.status.model
 
     @property
     def model_uri(self) -> str | None:
-        return self._text("status", "model", "uri")
+        return self.model.uri if self.model else None
 
     @property
     def kept_round(self) -> int | None:
-        number: int | None = self._field("status", "model", "round")
-        return number
+        return self.model.round if self.model else None
 
     def _field(self, *path: str) -> Any:
         value: Any = self.resource
@@ -173,3 +171,7 @@ class Training:
     def _text(self, *path: str) -> str | None:
         value = self._field(*path)
         return None if value is None else str(value)
+
+
+def _time_text(moment: dt.datetime | None) -> str | None:
+    return moment.isoformat().replace("+00:00", "Z") if moment else None

@@ -58,11 +58,7 @@ async def plan(session: Session, archive: archives.Archive, namespace: str, *, m
         if (live := await stores.find(session.api, *key)) and not _is_same(training, live):
             raise Refused(f"this hub has another {exporting.title(key)}; delete it first")
         claim = exporting.journal_claim(training, settings)
-        if (
-            "startedAt" in status
-            and not snapshot.is_over(status)
-            and not await stores.find(session.api, *claim)
-        ):
+        if status.started_at and not snapshot.is_over(status) and not await stores.find(session.api, *claim):
             if not may_restart:
                 raise Refused(
                     f"{key.namespace}/{key.name} continues from its journal on {exporting.title(claim)}, "

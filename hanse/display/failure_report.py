@@ -7,11 +7,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import PurePath
 from typing import Any
 
-from federation.api import conditions, failures, reasons, sentences, untrusted_text
+from federation.api import failures, reasons, sentences, untrusted_text
+from federation.api.training import ClusterStatus, FederatedTrainingStatus
 from federation.models import round_history
 from hanse.display import log_lines
 
-Entries = Sequence[Mapping[str, Any]]
+Entries = Sequence[ClusterStatus]
 
 _EARLIER_ERRORS = 5
 _HEADLINE_CHARACTERS = 240
@@ -26,9 +27,9 @@ _SUBJECTS: Mapping[str, str] = {
 }
 
 
-def has_failed(cluster: Mapping[str, Any]) -> bool:
+def has_failed(cluster: ClusterStatus) -> bool:
     """Whether an entry of `status.clusters` belongs to a cause. A client outlives its app's exception."""
-    return cluster["state"] == reasons.ClusterState.FAILED or cluster.get("reason") in _SUBJECTS
+    return cluster.state == reasons.ClusterState.FAILED or cluster.reason in _SUBJECTS
 
 
 def causes(reason: str, message: str, clusters: Entries) -> list[failures.Cause]:
@@ -47,10 +48,10 @@ def causes(reason: str, message: str, clusters: Entries) -> list[failures.Cause]
     return all_causes
 
 
-def causes_in(status: Mapping[str, Any]) -> list[failures.Cause]:
+def causes_in(status: FederatedTrainingStatus) -> list[failures.Cause]:
     """Return the `causes` in the status of a FederatedTraining."""
-    failed = conditions.get(status, reasons.TrainingCondition.FAILED)
-    return causes(failed["reason"], failed["message"], status.get("clusters") or ())
+    failed = status.condition(reasons.TrainingCondition.FAILED)
+    return causes(failed.reason, failed.message, status.clusters)
 
 
 def headline(reason: str, message: str, clusters: Entries) -> str:
@@ -68,10 +69,10 @@ def headline(reason: str, message: str, clusters: Entries) -> str:
     return untrusted_text.text(f"{text} After that, the ServerApp failed too.")
 
 
-def headline_of(status: Mapping[str, Any]) -> str:
+def headline_of(status: FederatedTrainingStatus) -> str:
     """Return the `headline` for the status of a FederatedTraining."""
-    failed = conditions.get(status, reasons.TrainingCondition.FAILED)
-    return headline(failed["reason"], failed["message"], status.get("clusters") or ())
+    failed = status.condition(reasons.TrainingCondition.FAILED)
+    return headline(failed.reason, failed.message, status.clusters)
 
 
 def earlier_errors(history: Iterable[str], current_causes: Sequence[failures.Cause]) -> list[str]:
@@ -97,7 +98,8 @@ def earlier_errors(history: Iterable[str], current_causes: Sequence[failures.Cau
             if reply.outcome == reason and cluster not in explained
         }
         for cause in failures.of_clusters(
-            {"name": cluster, "reason": reason, "message": message} for cluster, message in messages.items()
+            ClusterStatus(name=cluster, state=reasons.ClusterState.FAILED, reason=reason, message=message)
+            for cluster, message in messages.items()
         ):
             occurrences = {(cluster, cause.location) for cluster in cause.clusters}
             if not occurrences <= reported:
@@ -134,7 +136,7 @@ def in_one_line(message: str, clusters: Entries) -> str:
     """Return why a training with an app of Hanse has failed. Its code is not the user's to correct."""
     sentence, _, errors = failures.without_frames(message).partition("\n")
     parts = [errors.replace("\n", " ") or sentence]
-    for cause in failures.of_clusters(cluster for cluster in clusters if cluster.get("reason")):
+    for cause in failures.of_clusters(cluster for cluster in clusters if cluster.reason):
         parts += [
             f"{sentences.listed(names)}: {error}"
             for error, names in cause.errors.items()

@@ -41,7 +41,7 @@ def _absences(run: Record) -> Iterator[str]:
     trainings = [
         phase.clusters for record in rounds if (phase := record.phases.get("Train")) and phase.clusters
     ]
-    reasons = {cluster["name"]: cluster.get("reason", "") for cluster in run.training.clusters}
+    reasons = {cluster.name: cluster.reason or "" for cluster in run.training.clusters}
     failures, counts = collections.defaultdict[str, set[str]](set), collections.Counter[str]()
     for replies in trainings:
         for name, reply in replies.items():

@@ -87,7 +87,7 @@ def _unfinished(run: Record) -> _Section:
     if run.diverged:
         yield element("p", run.diverged, look="warning")
     if (phase := training_status.phase(status)) != "Completed":
-        reason = training_status.explanation(status)["reason"]
+        reason = training_status.explanation(status).reason
         ending = f"{phase}{f' ({reason})' if reason and phase == 'Failed' else ''}"
         model = f"This is the model of round {run.card['round']}." if run.card else "There is no model."
         yield element("p", f"The training has not completed: {ending}. {model}", look="warning")
@@ -222,7 +222,7 @@ def _curves(run: Record) -> _Section:
 
 def _data(matrix: model_matrix.Matrix) -> _Section:
     run = matrix.run
-    states = {cluster["name"]: cluster.get("state", "") for cluster in run.training.clusters}
+    states = {cluster.name: str(cluster.state) for cluster in run.training.clusters}
     dataset, rows = run.training.dataset or run.card.get("dataset", ""), []
     for name in sorted(states.keys() | run.examples.keys()):
         stated = run.evaluations.get(name, round_history.Reply()).examples
@@ -270,7 +270,7 @@ def _size(arrays: Mapping[str, Mapping[str, Any]], round_number: int) -> str:
 
 
 def _origin(run: Record) -> _Section:
-    card, status, metadata = run.card, run.training.status, run.training.resource["metadata"]
+    card, metadata = run.card, run.training.resource["metadata"]
     versions = card.get("configuration", {}).get("versions", {})
     yield definitions(
         {
@@ -278,8 +278,8 @@ def _origin(run: Record) -> _Section:
             "Where": "In a simulation on one machine"
             if run.simulation
             else "On the clusters of a federation",
-            "Started": status.get("startedAt"),
-            "Ended": status.get("completedAt"),
+            "Started": run.training.started_at,
+            "Ended": run.training.ended_at,
             "App": " ".join(filter(None, (run.app_text("project", key) for key in ("name", "version")))),
             "App's digest": card.get("app_digest"),
             "Model": card

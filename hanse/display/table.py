@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import collections
 import dataclasses
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
 
 from rich.console import Console, ConsoleOptions, RenderableType
 from rich.table import Table
 from rich.text import Text
 
 from federation.api import failures, sentences
+from federation.api.training import ClusterStatus
 from federation.models import app_metrics, training_status
 
 _STATE_STYLES = {
@@ -44,7 +44,7 @@ _WHY_WIDTH = 16
 """If the reasons get fewer columns than this, the last numeric columns are omitted."""
 
 
-def render(status: Mapping[str, Any], note: str = "") -> RenderableType:
+def render(status: training_status.Status, note: str = "") -> RenderableType:
     """Return the training's status: round, metrics and times, a note, and as many edges as fit."""
     return _Picture(status, note)
 
@@ -53,7 +53,7 @@ def render(status: Mapping[str, Any], note: str = "") -> RenderableType:
 class _Picture:
     """A status that is rendered for the terminal's current size."""
 
-    status: Mapping[str, Any]
+    status: training_status.Status
     note: str
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[RenderableType]:
@@ -64,12 +64,12 @@ class _Picture:
             for line in _at_most(most, list(text.wrap(console, width)), width)
         ]
         yield from head
-        clusters = self.status.get("clusters", [])
+        clusters = list(self.status.clusters)
         if not clusters:
             return
-        if self.status.get("phase") == "Failed":
-            clusters = [{**cluster, "message": ""} for cluster in clusters]
-        longest_name = max(len(name) for name in ("edge", *(cluster["name"] for cluster in clusters)))
+        if self.status.phase == "Failed":
+            clusters = [cluster.model_copy(update={"message": None}) for cluster in clusters]
+        longest_name = max(len(name) for name in ("edge", *(cluster.name for cluster in clusters)))
         room = options.max_height - len(head) - 2  # for the titles, and for the last note above the table
         if len(clusters) > room:
             fitting = max(room - 1, 0)
@@ -79,39 +79,38 @@ class _Picture:
             return
         table, why_width = _table(clusters, longest_name, width)
         yield table
-        if self.status.get("phase") in ("Completed", "Failed"):
+        if self.status.phase in ("Completed", "Failed"):
             return  # the summary follows, with the whole messages
         room -= len(clusters)
-        transfers = [cluster for cluster in clusters if "transfer" in cluster]
+        transfers = [(cluster.name, cluster.transfer) for cluster in clusters if cluster.transfer]
         for cause in failures.of_clusters(sorted(clusters, key=_urgency)):
             if cause.reason and len(cause.location) + max(map(len, cause.errors)) > why_width:
                 lines = Text(cause.line(), style="dim").wrap(console, width)
                 if len(lines) <= room:
                     yield from lines
                     room -= len(lines)
-        for cluster in transfers[:room]:  # the last column is too narrow for them
-            line = f"{cluster['name']} {sentences.transfer(cluster['transfer'])}"
+        for name, transfer in transfers[:room]:  # the last column is too narrow for them
+            line = f"{name} {sentences.transfer(transfer)}"
             yield Text(line, style="dim", no_wrap=True, overflow="ellipsis")
 
 
-def _head(status: Mapping[str, Any]) -> Iterator[tuple[Text, int]]:
+def _head(status: training_status.Status) -> Iterator[tuple[Text, int]]:
     """Yield the most important texts, each with its maximum number of lines: phase, round and what the
     training waits for; metrics; differences after a crash; times.
     """
-    current = status.get("round", {})
-    total = training_status.total_rounds(status)
+    current, total = status.current_round, training_status.total_rounds(status)
     headline = Text()
-    headline.append(f"{status.get('phase', 'Pending')}", style="bold")
-    if current.get("current"):
-        headline.append(f"  round {current['current']}{f' of {total}' if total else ''}")
+    headline.append(training_status.phase(status), style="bold")
+    if current:
+        headline.append(f"  round {current}{f' of {total}' if total else ''}")
     message = training_status.message(status)
-    if message and status.get("phase") != "Failed":  # the summary follows
-        prefix = f"Round {current.get('current')}, "
+    if message and status.phase != "Failed":  # the summary follows
+        prefix = f"Round {current}, "
         headline.append(
             f"  {message.removeprefix(prefix)}", style="yellow" if training_status.obstacle(status) else "dim"
         )
     # The message about a round changes constantly, and the table already shows which edges have not replied.
-    in_round = training_status.explanation(status)["reason"] == "RoundInProgress"
+    in_round = training_status.explanation(status).reason == "RoundInProgress"
     sentence_lines = _OBSTACLE_LINES if training_status.obstacle(status) else _SENTENCE_LINES
     yield headline, 1 if in_round else sentence_lines
     deciding = training_status.summary_metric(status)
@@ -120,9 +119,8 @@ def _head(status: Mapping[str, Any]) -> Iterator[tuple[Text, int]]:
         yield Text(f"round {metrics['round']}: {app_metrics.line(metrics['values'], deciding)}"), 1
     if divergence := training_status.diverged(status):
         yield Text(divergence, style="yellow"), _SENTENCE_LINES
-    seconds = status.get("phaseSeconds", {})
-    if seconds:
-        times = ", ".join(f"{name} {float(value):.2f} s" for name, value in seconds.items())
+    if seconds := training_status.phase_seconds(status):
+        times = ", ".join(f"{name} {value:.2f} s" for name, value in seconds.items())
         yield Text(f"time: {times}", style="dim"), 1
 
 
@@ -138,7 +136,7 @@ def _at_most(most: int, lines: list[Text], width: int) -> list[Text]:
     return [*lines[: most - 1], last]
 
 
-def _table(clusters: Sequence[Mapping[str, Any]], longest_name: int, width: int) -> tuple[Table, int]:
+def _table(clusters: Sequence[ClusterStatus], longest_name: int, width: int) -> tuple[Table, int]:
     """Return one row for each cluster, and the width of the last column, which shows the reason."""
     name_width = min(longest_name, width // 3)
     figures = dict(_FIGURES)
@@ -157,41 +155,39 @@ def _table(clusters: Sequence[Mapping[str, Any]], longest_name: int, width: int)
     table.add_column("why", width=why_width, no_wrap=True)
     for cluster in clusters:
         cells = {
-            "round": str(cluster.get("round", "")),
-            "examples": str(cluster.get("examples", "")),
-            "up": sentences.size(cluster.get("bytesUp", 0)),
-            "down": sentences.size(cluster.get("bytesDown", 0)),
+            "round": "" if cluster.round is None else str(cluster.round),
+            "examples": "" if cluster.examples is None else str(cluster.examples),
+            "up": sentences.size(cluster.bytes_up or 0),
+            "down": sentences.size(cluster.bytes_down or 0),
         }
-        state = cluster["state"]
         table.add_row(
-            cluster["name"],
-            Text(state, style=_STATE_STYLES.get(state, "")),
+            cluster.name,
+            Text(cluster.state, style=_STATE_STYLES.get(cluster.state, "")),
             *(cells[title] for title in figures),
             Text(_why(cluster), style="dim"),
         )
     return table, why_width
 
 
-def _why(cluster: Mapping[str, Any]) -> str:
+def _why(cluster: ClusterStatus) -> str:
     """Return the first line of a cluster's message; empty for a cluster that took part until the end."""
-    if cluster["state"] == "Completed" and not cluster.get("reason"):
+    if cluster.state == "Completed" and not cluster.reason:
         return ""
-    if (transfer := cluster.get("transfer")) and not cluster.get("reason"):
-        return f"{transfer['direction'].lower()} {transfer['doneBytes'] / max(transfer['totalBytes'], 1):.0%}"
-    explanation: str = cluster.get("message") or cluster.get("reason", "")
-    return explanation.partition("\n")[0]
+    if (transfer := cluster.transfer) and not cluster.reason:
+        return f"{transfer.direction.lower()} {transfer.done_bytes / max(transfer.total_bytes, 1):.0%}"
+    return (cluster.message or cluster.reason or "").partition("\n")[0]
 
 
-def _urgency(cluster: Mapping[str, Any]) -> int:
+def _urgency(cluster: ClusterStatus) -> int:
     """Return the order in which edges are shown if not all fit: first those with a reason, then active ones,
     then excluded ones.
     """
-    if cluster["state"] == "Excluded":
+    if cluster.state == "Excluded":
         return 2
-    return 0 if cluster.get("reason") or "transfer" in cluster else 1
+    return 0 if cluster.reason or cluster.transfer else 1
 
 
-def _others(clusters: Sequence[Mapping[str, Any]]) -> Text:
+def _others(clusters: Sequence[ClusterStatus]) -> Text:
     """Return `and 7 more: 5 training, 2 reported`."""
-    states = collections.Counter(cluster["state"].lower() for cluster in clusters).most_common()
+    states = collections.Counter(cluster.state.lower() for cluster in clusters).most_common()
     return Text(f"and {len(clusters)} more: {', '.join(f'{number} {state}' for state, number in states)}")

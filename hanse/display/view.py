@@ -9,14 +9,16 @@ from __future__ import annotations
 import collections
 import contextlib
 import time
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Protocol
+from collections.abc import Callable, Sequence
+from typing import Protocol
 
 from rich.console import Console, RenderableType
 from rich.live import Live
 from rich.text import Text
 
+from federation.api.training import ClusterStatus
 from federation.models import app_metrics, training_status
+from federation.models.training_status import Status
 from hanse.display import failure_report, table
 
 FIRST_REPORT_SECONDS = 30.0
@@ -55,7 +57,7 @@ class View:
     def start(self, text: str) -> None:
         """Show a step of the start."""
 
-    def status(self, status: Mapping[str, Any]) -> None:
+    def status(self, status: Status) -> None:
         """Show the training's status. Called after every change."""
 
     def note(self, text: str) -> None:
@@ -85,22 +87,22 @@ class Lines(View):
         self._round: tuple[int, str] = (0, "")
         self._diverged = ""
         self._reported_seconds = 0.0
-        self._status: Mapping[str, Any] = {}
+        self._status = Status()
         self._show_packages = at_intervals(self.start)
 
     def start(self, text: str) -> None:
         self._console.print(text, highlight=False, markup=False, soft_wrap=True)
 
-    def status(self, status: Mapping[str, Any]) -> None:
+    def status(self, status: Status) -> None:
         """Print what has changed since the last status: clusters, finished rounds, and why it waits."""
-        clusters = self._arrivals.with_starting(status)["clusters"]
+        clusters = self._arrivals.with_starting(status).clusters
         for cluster in clusters:
-            if cluster["state"] == _STARTING:
+            if cluster.state == _STARTING:
                 continue  # every simulation begins like this
             # Training and Reported alternate many times a second. Only lasting states get a line.
-            state = "Training" if cluster["state"] in ("Reported", "Ready") else cluster["state"]
-            now = (state, cluster.get("reason", ""))
-            name = cluster["name"]
+            state = "Training" if cluster.state in ("Reported", "Ready") else cluster.state
+            now = (state, cluster.reason or "")
+            name = cluster.name
             if self._clusters.get(name) != now:
                 self._clusters[name] = now
                 self._entries[now] += 1
@@ -108,7 +110,7 @@ class Lines(View):
                     parts = (name, " ".join(now).rstrip(), self._new_message(cluster, status))
                     self.start(": ".join(part for part in parts if part))
         if len(clusters) > _MOST_NAMED:
-            self._print_counts([self._clusters.get(cluster["name"], (_STARTING, "")) for cluster in clusters])
+            self._print_counts([self._clusters.get(cluster.name, (_STARTING, "")) for cluster in clusters])
         if (steps := _package_steps(status)) and steps != _package_steps(self._status):
             self._show_packages(" ".join(steps))
         self._print_rounds(status)
@@ -118,21 +120,20 @@ class Lines(View):
         before, obstacle = training_status.obstacle(self._status), training_status.obstacle(status)
         if obstacle and obstacle != before:
             self.start(f"{obstacle}: {training_status.message(status)}")
-        elif before and not obstacle and status.get("phase") == "Running":
+        elif before and not obstacle and status.phase == "Running":
             self.start("the training continues")
         self._status = status
 
-    def _print_rounds(self, status: Mapping[str, Any]) -> None:
-        progress = status.get("round", {})
+    def _print_rounds(self, status: Status) -> None:
         total, deciding = training_status.total_rounds(status), training_status.summary_metric(status)
         of_total = f" of {total}" if total else ""
-        evaluations = [entry for entry in status.get("metrics", []) if entry["phase"] != "Train"]
+        evaluations = [entry for entry in status.metrics if entry.phase != "Train"]
         for entry in evaluations:
-            if (key := (entry["round"], entry["phase"])) > self._round:
-                self._round = key
-                self.start(f"round {entry['round']}{of_total}: {app_metrics.line(entry['values'], deciding)}")
-        finished = progress.get("current", 0) - 1
-        if not evaluations and 0 < self._status.get("round", {}).get("current", 0) <= finished:
+            if (key := (entry.round, entry.phase)) > self._round:
+                self._round, values = key, training_status.numbers(entry)["values"]
+                self.start(f"round {entry.round}{of_total}: {app_metrics.line(values, deciding)}")
+        finished = status.current_round - 1
+        if not evaluations and 0 < self._status.current_round <= finished:
             self.start(f"round {finished}{of_total} is done")
 
     def _print_counts(self, states: Sequence[tuple[str, str]]) -> None:
@@ -149,13 +150,13 @@ class Lines(View):
             parts = (f"{count:,} {' '.join(state).rstrip()}" for state, count in counts.most_common())
             self.start(f"edges: {', '.join(parts)}")
 
-    def _new_message(self, cluster: Mapping[str, Any], status: Mapping[str, Any]) -> str:
+    def _new_message(self, cluster: ClusterStatus, status: Status) -> str:
         """Return a cluster's sentence. An error is printed once, and not directly before the summary."""
-        message: str = cluster.get("message", "")
+        message = cluster.message or ""
         if not failure_report.has_failed(cluster):
             return message
         error = message.partition("\n")[0]
-        if error in self._errors or status.get("phase") in ("Failed", "Completed"):
+        if error in self._errors or status.phase in ("Failed", "Completed"):
             return ""
         self._errors.add(error)
         return error
@@ -187,7 +188,7 @@ class LiveTable(View):
     def __init__(self, console: Console, *, starts_edges: bool = True, screen: Screen | None = None) -> None:
         """Start drawing on the screen (default: the console's terminal). starts_edges: see `for_console`."""
         self._arrivals = _Arrivals(starts_edges)
-        self._status: Mapping[str, Any] = {}
+        self._status = Status()
         self._console = console
         if screen is None:
             screen = Live(Text("starting"), console=console, refresh_per_second=10, transient=False)
@@ -198,7 +199,7 @@ class LiveTable(View):
         """Show a step of the start until the first status arrives."""
         self._live.update(Text(text, style="dim"))
 
-    def status(self, status: Mapping[str, Any]) -> None:
+    def status(self, status: Status) -> None:
         self._status = self._arrivals.with_starting(status)
         self._live.update(table.render(self._status))
 
@@ -226,18 +227,18 @@ def for_console(console: Console, *, starts_edges: bool = True) -> View:
     return kind(console, starts_edges=starts_edges)
 
 
-def _package_steps(status: Mapping[str, Any]) -> list[str]:
+def _package_steps(status: Status) -> list[str]:
     """Return how far the hub and the first edges are with an app's packages."""
     message = training_status.message(status)
     of_hub = [message] if message.startswith("The hub is ") else []
-    fetching = [entry for entry in status.get("clusters", ()) if entry.get("reason") == "FetchingPackages"]
-    return [*of_hub, *(f"{entry['name']}: {entry.get('message', '')}" for entry in fetching[:_EXAMPLES])]
+    fetching = [entry for entry in status.clusters if entry.reason == "FetchingPackages"]
+    return [*of_hub, *(f"{entry.name}: {entry.message or ''}" for entry in fetching[:_EXAMPLES])]
 
 
-def _long_wait(status: Mapping[str, Any], seconds: float, *details: str) -> str:
+def _long_wait(status: Status, seconds: float, *details: str) -> str:
     minutes, remainder = divmod(int(seconds), 60)
     duration = f"{minutes} min {remainder} s" if minutes else f"{remainder} s"
-    subject = "the start" if status.get("phase") in _BEFORE_ROUNDS else "this round"
+    subject = "the start" if status.phase in _BEFORE_ROUNDS else "this round"
     return "; ".join([f"{subject} has taken {duration}", *filter(None, details)])
 
 
@@ -253,19 +254,18 @@ class _Arrivals:
         self._starts_edges = starts_edges
         self._connected: set[str] = set()
 
-    def with_starting(self, status: Mapping[str, Any]) -> dict[str, Any]:
+    def with_starting(self, status: Status) -> Status:
         """Return the status with edges that have not connected yet as Starting, until the first
         round begins.
         """
-        clusters = list(status.get("clusters", []))
-        self._connected |= {
-            cluster["name"] for cluster in clusters if cluster.get("reason") != "NotConnected"
-        }
-        if self._starts_edges and status.get("phase", "Pending") in _BEFORE_ROUNDS:
-            clusters = [
-                cluster
-                if cluster["name"] in self._connected
-                else {"name": cluster["name"], "state": _STARTING, "message": "not joined yet"}
-                for cluster in clusters
-            ]
-        return {**status, "clusters": clusters}
+        self._connected |= {cluster.name for cluster in status.clusters if cluster.reason != "NotConnected"}
+        if not self._starts_edges or training_status.phase(status) not in _BEFORE_ROUNDS:
+            return status
+        starting = {"state": _STARTING, "message": "not joined yet"}
+        clusters = tuple(
+            cluster
+            if cluster.name in self._connected
+            else ClusterStatus.model_validate({"name": cluster.name, **starting})
+            for cluster in status.clusters
+        )
+        return status.model_copy(update={"clusters": clusters})

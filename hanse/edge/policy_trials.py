@@ -16,7 +16,12 @@ from edge_agent.policy import answers, decision, private_data, reviews
 from edge_agent.policy.privacy import accountant, budget
 from federation.api import manifests, meta, policy, reasons, release_words, validation
 from federation.api.dataset import EdgeDataset
-from federation.api.training import CREATOR_ANNOTATION, FederatedTraining, FederatedTrainingSpec
+from federation.api.training import (
+    CREATOR_ANNOTATION,
+    FederatedTraining,
+    FederatedTrainingSpec,
+    FederatedTrainingStatus,
+)
 from federation.apps import bundle, lock_summary
 from federation.apps import config as app_config
 from federation.apps import lock as locks
@@ -96,7 +101,7 @@ def _trial(session: Session, place: Path, settings: Sequence[str], signature_pat
         uid="",
         generation=1,
         spec=FederatedTrainingSpec.model_validate(spec),
-        status={},
+        status=FederatedTrainingStatus(),
         creator=training.metadata.annotations.get(CREATOR_ANNOTATION, ""),
         app=snapshot.App(
             digest,

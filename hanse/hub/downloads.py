@@ -14,10 +14,11 @@ import hashlib
 import json
 import secrets
 import tempfile
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any, BinaryIO
 
+from federation.api import training as training_api
 from federation.apps import written_files
 from federation.kube import client, containers, errors
 from federation.models import model_store, stored_models
@@ -67,6 +68,7 @@ async def fetch(session: Session, training: Training, where: Path, hub_namespace
 
     training: as `trained` returns it. Raises: Refused, OSError.
     """
+    assert training.model is not None
     with _staging(where) as staging:
         async with _copying(session.api, training, staging, hub_namespace) as copy:
             await _copy_files(staging, copy)
@@ -92,7 +94,7 @@ async def _copying(
     api: client.Client, training: Training, staging: Path, hub_namespace: str
 ) -> AsyncIterator[Callable[[str], Awaitable[None]]]:
     """Yield a function that copies a file of a training's last model to `staging`, by its name."""
-    uri, namespace = training.model["uri"], training.namespace
+    uri, namespace = training.model_uri or "", training.namespace
     claim = claim_of(uri)
     if claim is None:
         key, source = await _key(api, training)
@@ -140,13 +142,13 @@ def _staging(where: Path) -> Iterator[Path]:
         yield Path(temporary)
 
 
-def _verify_and_move(session: Session, staging: Path, where: Path, model: Mapping[str, Any]) -> None:
+def _verify_and_move(session: Session, staging: Path, where: Path, model: training_api.ModelStatus) -> None:
     """Move the files to `where` if they match the status. Raises: Refused."""
     sha256 = _sha256(staging / model_store.MODEL)
-    if sha256 != model["sha256"]:
+    if sha256 != model.sha256:
         raise Failed(
-            f"the model at {model['uri']} has SHA-256 {sha256}, and the training's status says "
-            f"{model['sha256']}; it was changed, or a round ended meanwhile: run this command again"
+            f"the model at {model.uri} has SHA-256 {sha256}, and the training's status says "
+            f"{model.sha256}; it was changed, or a round ended meanwhile: run this command again"
         )
     _set_aside(session, where, sha256)
     (where / stored_models.APP).unlink(missing_ok=True)  # of an older release's copy of the same model

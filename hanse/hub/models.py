@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import datetime as dt
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -44,7 +44,7 @@ def _of_run(run: Record) -> Listed:
         "run": run.simulation,
         "training": card.get("training"),
         "round": card.get("round"),
-        "metrics": _values(card, card.get("round"), deciding),
+        "metrics": _values(card.get("metrics") or (), card.get("round"), deciding),
         "sha256": card.get("sha256"),
         "storedAt": meta.timestamp(dt.datetime.fromtimestamp(run.stored_at, dt.UTC)),
         "uri": str(run.files / stored_models.MODEL),
@@ -52,20 +52,23 @@ def _of_run(run: Record) -> Listed:
     return Listed(document, deciding)
 
 
-def _values(card_or_status: model_cards.Card, number: int | None, deciding: str) -> dict[str, Any]:
-    entries = [entry for entry in card_or_status.get("metrics") or () if entry["round"] == number]
+def _values(
+    all_entries: Iterable[training_status.Entry], number: int | None, deciding: str
+) -> dict[str, Any]:
+    entries = [entry for entry in all_entries if entry["round"] == number]
     return dict((training_status.main_entry(entries, deciding) or {}).get("values", {}))
 
 
 def of_training(training: Training) -> Listed:
-    status, model, deciding = training.status, training.model, training.deciding_metric
+    model, deciding = training.model, training.deciding_metric
+    assert model is not None
     document = {
         "training": training.full_name,
-        "round": model["round"],
-        "metrics": {name: float(value) for name, value in _values(status, model["round"], deciding).items()},
-        "sha256": model["sha256"],
+        "round": model.round,
+        "metrics": _values(training.metric_entries, model.round, deciding),
+        "sha256": model.sha256,
         "storedAt": training.ended_at,
-        "uri": model["uri"],
+        "uri": model.uri,
     }
     return Listed(document, deciding)
 

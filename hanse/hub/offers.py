@@ -88,10 +88,10 @@ def _planned(training: training_api.FederatedTraining | None, dataset: str) -> s
     if training is None:
         app = training_api.App(source=training_api.AppSource(path="."))
         spec = training_api.FederatedTrainingSpec(app=app, dataset=dataset)
-        return snapshot.Training("", "", "", 1, spec, {}, snapshot.App())
+        return snapshot.Training("", "", "", 1, spec, training_status.Status(), snapshot.App())
     spec = training.spec.model_copy(update={"dataset": dataset})
     name, where = training.metadata.name, training.metadata.namespace or "default"
-    return snapshot.Training(where, name, "", 1, spec, {}, snapshot.App())
+    return snapshot.Training(where, name, "", 1, spec, training_status.Status(), snapshot.App())
 
 
 def _cluster(edge_cluster: client.Object, training: snapshot.Training) -> snapshot.Cluster:
@@ -120,11 +120,11 @@ def _earlier_answer(cluster: str, dataset: str, earlier: Sequence[Training]) -> 
             continue
         name = training.full_name
         for entry in training.clusters:
-            if entry["name"] != cluster:
+            if entry.name != cluster:
                 continue
-            if entry["state"] == selection.State.REFUSED:
-                return f"It refused {name}: {entry.get('message', '')}"
-            if entry["state"] in {*training_status.ACTIVE_STATES, selection.State.COMPLETED}:
+            if entry.state == selection.State.REFUSED:
+                return f"It refused {name}: {entry.message or ''}"
+            if entry.state in {*training_status.ACTIVE_STATES, selection.State.COMPLETED}:
                 return f"It allowed {name}."
     return ""
 

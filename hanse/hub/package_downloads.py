@@ -29,15 +29,13 @@ async def fetch(session: Session, training: Training, model: Path, hub_namespace
 
     Raises: Refused, AppError, KubernetesError.
     """
-    store = (training.status.get("app") or {}).get("packageStore")
+    store = training.status.app.package_store if training.status.app else None
     if store is None or not (lacking := await asyncio.to_thread(_lacking, model / stored_models.APP)):
         return
     size = sentences.size(sum(blob.size for blob in lacking))
     session.note(f"fetching {len(lacking)} of the app's wheels and files from the hub: {size}")
     with scratch.directory("blobs") as place, cache.explained():
-        async with downloads.reading_pod(
-            session.api, training.namespace, store["claim"], hub_namespace
-        ) as pod:
+        async with downloads.reading_pod(session.api, training.namespace, store.claim, hub_namespace) as pod:
             for blob in lacking:
                 with contextlib.suppress(errors.CommandFailed, cache.OtherContent):
                     file = place / "blob"

@@ -18,7 +18,8 @@ from typing import Any, ParamSpec
 
 from coordinator.aggregator.packages import receiver
 from coordinator.hub.storage import package_claims
-from federation.api import conditions, reasons, sentences
+from federation.api import reasons, sentences
+from federation.api.training import PackageStoreStatus
 from federation.apps import bundle, contents, layout
 from federation.apps import lock as locks
 from federation.kube import client, containers, errors, object_watch
@@ -63,7 +64,7 @@ async def upload(
         if app is None or lock is None or not lock.blobs:
             continue  # the status says what is wrong with the app
         if store := await _store_of(session.api, training, bundle.digest(app)):
-            of_hub, *others = store.get("processors") or lock.machines
+            of_hub, *others = store.processors or lock.machines
             # The aggregator starts when the wheels for its own processor are there, so these come last.
             machines = [
                 *(name for name in (lock.machines if all_processors else others) if name != of_hub),
@@ -72,9 +73,9 @@ async def upload(
             # The hub's Python and the wheels without a GPU come last for the same reason.
             pythons = [
                 *(lock.pythons if all_processors else ()),
-                *reversed(store.get("pythons") or [lock.python]),
+                *reversed(store.pythons or [lock.python]),
             ]
-            needs_first = all_processors or training.full_name in with_older_agents or "pythons" not in store
+            needs_first = all_processors or training.full_name in with_older_agents or not store.pythons
             gpus = contents.gpu_kinds(training.spec, has_older_agent=needs_first)[::-1]
             wanted = contents.blobs_for(lock, machines, pythons, gpus)
             if (directory := (apps or {}).get(training.full_name)) is not None:
@@ -98,7 +99,7 @@ async def interruptibly(work: Callable[_P, object], *arguments: _P.args, **optio
     await asyncio.wrap_future(outcome)
 
 
-async def _store_of(api: client.Client, training: Training, digest: str) -> Mapping[str, Any] | None:
+async def _store_of(api: client.Client, training: Training, digest: str) -> PackageStoreStatus | None:
     """Wait for `status.app.packageStore`. Return None if the training needs nothing any more."""
     why = "its coordinator does not run, or is too old to deliver packages"
     fields = f"metadata.name={training.name}"
@@ -111,18 +112,18 @@ async def _store_of(api: client.Client, training: Training, digest: str) -> Mapp
                 if training.name not in present:
                     continue
                 current = Training(present[training.name])
-                app = current.status.get("app") or {}
-                if app.get("digest") == digest and "packageStore" in app:
-                    return dict(app["packageStore"])
+                app = current.status.app
+                if app and app.digest == digest and app.package_store:
+                    return app.package_store
                 if current.has_ended and not current.trains_again:
-                    if app.get("digest") == digest:  # an older coordinator has run it without them
+                    if app and app.digest == digest:  # an older coordinator has run it without them
                         break
                     return None
-                accepted = conditions.get(current.status, reasons.TrainingCondition.ACCEPTED)
+                accepted = current.status.condition(reasons.TrainingCondition.ACCEPTED)
                 generation = present[training.name]["metadata"].get("generation")
-                if accepted["status"] == "False" and current.status.get("observedGeneration") == generation:
-                    why = accepted["message"].rstrip(".")
-                    if accepted["reason"] == reasons.TrainingReason.INVALID_SPEC:
+                if accepted.status == "False" and current.status.observed_generation == generation:
+                    why = accepted.message.rstrip(".")
+                    if accepted.reason == reasons.TrainingReason.INVALID_SPEC:
                         break
     except TimeoutError:
         pass
@@ -130,19 +131,17 @@ async def _store_of(api: client.Client, training: Training, digest: str) -> Mapp
 
 
 async def _upload(
-    session: Session, training: Training, store: Mapping[str, Any], blobs: Sequence[locks.Blob], source: Path
+    session: Session, training: Training, store: PackageStoreStatus, blobs: Sequence[locks.Blob], source: Path
 ) -> None:
-    api, namespace, place = session.api, training.namespace, f"claim {training.namespace}/{store['claim']}"
-    claim = await kube_api.absent_is_none(api.get("PersistentVolumeClaim", store["claim"], namespace))
+    api, namespace, place = session.api, training.namespace, f"claim {training.namespace}/{store.claim}"
+    claim = await kube_api.absent_is_none(api.get("PersistentVolumeClaim", store.claim, namespace))
     if claim is None:
         raise Failed(
             f"the app's packages and files need the {place}, which is missing; ask the hub's operator"
         )
     platform = workload_pods.Platform(assigns_users=await api.serves(workload_pods.OPENSHIFT))
     name = f"hanse-upload-{secrets.token_hex(4)}"
-    pod = downloads.reader(
-        name, namespace, store["claim"], store["image"], platform, writes_seconds=POD_SECONDS
-    )
+    pod = downloads.reader(name, namespace, store.claim, store.image, platform, writes_seconds=POD_SECONDS)
     directory = f"{downloads.MOUNT}/{layout.ON_MODELS_CLAIM}"
     command = ("python3", "-P", "-m", receiver.__name__, directory)
     try:

@@ -172,9 +172,9 @@ async def _steer(session: Session, name: str, trainer: str, clusters: list[str])
             before = _absent_before(own)
             absent = before | _absent_now(own, clusters)
             for cluster in own.clusters:
-                is_waiting = cluster["state"] == _State.WAITING or cluster["name"] in absent
-                line = f"{name}: {cluster['name']}: {cluster.get('message')}"
-                if is_waiting and cluster.get("message") and line not in told:
+                is_waiting = cluster.state == _State.WAITING or cluster.name in absent
+                line = f"{name}: {cluster.name}: {cluster.message}"
+                if is_waiting and cluster.message and line not in told:
                     told.add(line)
                     session.note(line)
             if absent != before:
@@ -190,13 +190,13 @@ def _absent_now(own: Training, clusters: list[str]) -> dict[str, str]:
     """Return the reasons of clusters that will not take part. One that waits for approval or a slot may."""
     if not own.clusters:
         return {}
-    listed = {cluster["name"]: cluster for cluster in own.clusters}
-    gone = {"state": _State.LEFT, "reason": reasons.ClusterReason.CLUSTER_LEFT}
+    listed = {cluster.name: (cluster.state, cluster.reason) for cluster in own.clusters}
+    gone = _State.LEFT, reasons.ClusterReason.CLUSTER_LEFT
+    standing = {name: listed.get(name, gone) for name in clusters}
     return {
-        name: str(cluster.get("reason") or cluster["state"])
-        for name in clusters
-        if (cluster := listed.get(name, gone))["state"] in _ABSENT_STATES
-        and cluster.get("reason") != reasons.ClusterReason.TOO_MANY_TRAININGS
+        name: str(reason or state)
+        for name, (state, reason) in standing.items()
+        if state in _ABSENT_STATES and reason != reasons.ClusterReason.TOO_MANY_TRAININGS
     }
 
 
@@ -212,14 +212,14 @@ async def _model(session: Session, run: Record, own: Training, trainer: str, hub
         return Model(problem=f"Its cluster takes no part. {own_models.explained(absent[trainer])}")
     if not own.has_ended:
         waiting = [
-            f"{cluster['name']} ({cluster.get('reason')})"
+            f"{cluster.name} ({cluster.reason})"
             for cluster in own.clusters
-            if cluster["state"] == _State.WAITING
+            if cluster.state == _State.WAITING
         ]
         cause = f" It waits for {sentences.listed(waiting)}." if waiting else ""
         return Model(problem=f"Its training {own.full_name} has not ended.{cause}")
     if own.phase != "Completed" or not own.model:
-        reason = own_models.explained(training_status.explanation(own.status)["reason"])
+        reason = own_models.explained(training_status.explanation(own.status).reason)
         return Model(problem=f"Its training {own.full_name} has no result. {reason}")
     try:
         card = await downloads.card_of(session.api, own, hub_namespace)

@@ -99,8 +99,8 @@ def ending(session: Session, training: Training) -> list[str]:
         lines += [*failure_report.lines(causes), ""]
     if training.model:
         lines += [
-            f"model   {training.model_uri}",
-            f"sha256  {training.model['sha256']}",
+            f"model   {training.model.uri}",
+            f"sha256  {training.model.sha256}",
             f"next    {session.command('models', name)}",
         ]
     elif training.phase == "Failed":

@@ -164,13 +164,20 @@ def _from_report(directory: Path) -> dict[str, Any]:
             "round": {"current": rounds},
             "clusters": report.get("clusters") or [],
             "metrics": [
-                entry for entry in report.get("metrics") or () if entry["round"] in (rounds, kept_round)
+                entry | {"values": _texts(entry["values"])}
+                for entry in report.get("metrics") or ()
+                if entry["round"] in (rounds, kept_round)
             ],
             "model": report.get("model"),
             "transfer": {f"bytes{way.title()}": value for way, value in (report.get("bytes") or {}).items()},
-            "phaseSeconds": report.get("phaseSeconds") or {},
+            "phaseSeconds": _texts(report.get("phaseSeconds") or {}),
         },
     }
+
+
+def _texts(numbers: dict[str, float | None]) -> dict[str, str]:
+    """Return a report's numbers as a status has them. A report has null for NaN."""
+    return {name: "nan" if value is None else str(float(value)) for name, value in numbers.items()}
 
 
 def read_json(file: Path) -> dict[str, Any]:

@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from federation.api import sentences
+from federation.api import training as training_api
 from federation.apps import written_files
 from federation.audit import files as audit_files
 from federation.models import round_history, runs, stored_models, training_status
@@ -86,47 +87,45 @@ class Outcome:
         """Whether the command ended the training, because of a signal or a time limit."""
         return self.state in (INTERRUPTED, TIMED_OUT)
 
+    @property
+    def cluster_statuses(self) -> list[training_api.ClusterStatus]:
+        return [training_api.ClusterStatus.model_validate(cluster) for cluster in self.clusters]
+
     def to_json(self) -> str:
         return json_text.indented(asdict(self))
 
 
 def outcome_of(
     training: str,
-    status: Mapping[str, Any],
-    metrics: Sequence[Mapping[str, Any]],
+    status: training_status.Status,
+    metrics: Sequence[training_api.MetricsEntry],
     seconds: Mapping[str, float],
 ) -> Outcome:
     """Return the result from a training's last status. `metrics` has all metrics, because a status keeps only
     the last ten.
     """
     explanation = training_status.explanation(status)
-    model = status.get("model") or None
-    transfer = status.get("transfer", {})
+    model, transfer = status.model, status.transfer or training_api.Transfer()
     return Outcome(
         state=training_status.phase(status),
-        reason=explanation["reason"],
-        message=explanation["message"],
-        rounds=status.get("round", {}).get("current", 0),
+        reason=explanation.reason,
+        message=explanation.message,
+        rounds=status.current_round,
         metrics=[training_status.numbers(entry) for entry in metrics],
         clusters=[
             {
-                key: cluster.get(key, default)
-                for key, default in (
-                    ("name", ""),
-                    ("state", ""),
-                    ("reason", ""),
-                    ("message", ""),
-                    ("examples", None),
-                )
+                "name": cluster.name,
+                "state": str(cluster.state),
+                "reason": cluster.reason or "",
+                "message": cluster.message or "",
+                "examples": cluster.examples,
             }
-            for cluster in status.get("clusters", [])
+            for cluster in status.clusters
         ],
-        model={"sha256": model["sha256"], "round": model.get("round"), "path": model["uri"]}
-        if model
-        else None,
+        model={"sha256": model.sha256, "round": model.round, "path": model.uri} if model else None,
         seconds={name: round(value, 3) for name, value in seconds.items()},
-        bytes={"up": transfer.get("bytesUp", 0), "down": transfer.get("bytesDown", 0)},
-        phaseSeconds={name: float(value) for name, value in status.get("phaseSeconds", {}).items()},
+        bytes={"up": transfer.bytes_up, "down": transfer.bytes_down},
+        phaseSeconds=training_status.phase_seconds(status),
         training=training,
     )
 

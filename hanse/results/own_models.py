@@ -63,7 +63,7 @@ def spec_of(
 
 def reasons_of(training: Training) -> dict[str, str]:
     """Return the reason of each cluster that has one."""
-    return {cluster["name"]: cluster["reason"] for cluster in training.clusters if cluster.get("reason")}
+    return {cluster.name: cluster.reason for cluster in training.clusters if cluster.reason}
 
 
 def explained(reason: str) -> str:

@@ -76,7 +76,7 @@ def show(
     state = divergence.WORD if has_diverged else outcome.state
     console.print(f"{outcome.training}: {state}", style=style, highlight=False, markup=False)
     if (
-        message := failure_report.headline(outcome.reason, outcome.message, outcome.clusters)
+        message := failure_report.headline(outcome.reason, outcome.message, outcome.cluster_statuses)
         or outcome.message
     ):
         console.print(message.partition("\n")[0], highlight=False, markup=False, emoji=False)
@@ -107,7 +107,7 @@ def show(
 def problems(outcome: outcomes.Outcome) -> Iterator[str]:
     """Yield why clusters did not take part, and then each failure with the lines of the app."""
     yield from _absences(outcome)
-    causes = failure_report.causes(outcome.reason, outcome.message, outcome.clusters)
+    causes = failure_report.causes(outcome.reason, outcome.message, outcome.cluster_statuses)
     history_file = Path(outcome.results, round_history.FILE)
     if history_file.is_file():
         with history_file.open(encoding="utf-8", errors="replace") as history:
@@ -125,11 +125,11 @@ def _absences(outcome: outcomes.Outcome) -> Iterator[str]:
     """Yield a line for each sentence. Of many that differ only in details, one stands for all."""
     by_state: dict[str, dict[str, list[str]]] = {}
     is_unexplained = outcome.state not in ("Completed", "Failed")
-    for cluster in outcome.clusters:
-        if (cluster.get("reason") or is_unexplained) and not failure_report.has_failed(cluster):
-            state = f"{cluster['state']} {cluster.get('reason', '')}".rstrip()
-            text = ": ".join(part for part in (state, cluster.get("message")) if part)
-            by_state.setdefault(state, {}).setdefault(text, []).append(cluster["name"])
+    for cluster in outcome.cluster_statuses:
+        if (cluster.reason or is_unexplained) and not failure_report.has_failed(cluster):
+            state = f"{cluster.state} {cluster.reason or ''}".rstrip()
+            text = ": ".join(part for part in (state, cluster.message) if part)
+            by_state.setdefault(state, {}).setdefault(text, []).append(cluster.name)
     for state, clusters_by_text in by_state.items():
         groups = list(clusters_by_text.items())
         if len(groups) > _MOST_SENTENCES:

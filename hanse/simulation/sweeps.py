@@ -14,9 +14,8 @@ import functools
 import secrets
 import shlex
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any
 
 from federation.models import app_metrics, divergence, training_status
 from federation.models.runs import Notes, Record
@@ -189,10 +188,10 @@ class _Progress(view.View):
         self._display = display
         self._shown_at = time.monotonic()
 
-    def status(self, status: Mapping[str, Any]) -> None:
+    def status(self, status: training_status.Status) -> None:
         if time.monotonic() - self._shown_at >= view.FIRST_REPORT_SECONDS:
             self._shown_at = time.monotonic()
-            number = status.get("round", {}).get("current")
+            number = status.current_round
             self.note(f"round {number}" if number else training_status.message(status))
 
     def note(self, text: str) -> None:

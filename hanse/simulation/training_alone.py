@@ -222,7 +222,7 @@ def _train(session: Session, run: Record, plan: scenario.Scenario, name: str) ->
         if not outcome.succeeded:
             preflight.check(simulation.plan, results=simulation.directory, port=0)  # names a missing package
             session.note(f"its training failed: {own.message or outcome.message}")
-            reason = training_status.explanation(own.training.status)["reason"] or outcome.state
+            reason = training_status.explanation(own.training.status).reason or outcome.state
             return Model(problem=f"Its training failed. {own_models.explained(reason)}")
         own.with_model()
     if name.startswith(_WITHOUT):

@@ -225,8 +225,8 @@ class Hub:
             raise source.Unavailable(f"{_named(key)} has no model yet")
         if self._models is None:
             self._models = tempfile.TemporaryDirectory(prefix="hanse-ui-")
-        place = Path(self._models.name, model["sha256"])
-        async with self._fetching.setdefault(model["sha256"], asyncio.Lock()):
+        place = Path(self._models.name, model.sha256)
+        async with self._fetching.setdefault(model.sha256, asyncio.Lock()):
             if not (place / name).is_file():
                 with _unavailable_after_errors():
                     await downloads.fetch(self._session, training, place, kube_api.HUB_NAMESPACE)

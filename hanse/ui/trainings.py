@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from federation.api import conditions, failures
+from federation.api.training import ClusterStatus, RoundStatus
 from federation.models import app_metrics, runs, stored_models, training_status
 from federation.models.runs import Record
 from federation.models.training_view import Training
@@ -99,7 +100,7 @@ def summary(entry: Entry) -> dict[str, Any]:
         "round": training.current_round,
         "rounds": training.total_rounds,
         "metric": _main_metric(entry),
-        "clusters": training.columns.get("clusters") or (str(len(clusters)) if clusters else ""),
+        "clusters": training.columns.clusters or (str(len(clusters)) if clusters else ""),
         "createdAt": training.created_at,
         "startedAt": training.started_at,
         "endedAt": training.ended_at,
@@ -111,11 +112,11 @@ def row(entry: Entry) -> dict[str, Any]:
     deciding = entry.training.deciding_metric
     main = training_status.metrics(entry.training.status, deciding) or {"round": None, "values": {}}
     metrics = {
-        f"{measured['phase']}/{name}": float(value)
+        f"{measured['phase']}/{name}": value
         for measured in entry.training.metric_entries
         if measured["round"] == main["round"]
         for name, value in measured["values"].items()
-        if value is not None and math.isfinite(float(value))
+        if math.isfinite(value)
     }
     general_names = app_metrics.shown(class_metrics.general(main["values"]), deciding)
     leading = dict.fromkeys(filter(None, [app_metrics.main(main["values"], deciding), *general_names]))
@@ -131,35 +132,35 @@ def row(entry: Entry) -> dict[str, Any]:
 def detail(entry: Entry) -> dict[str, Any]:
     """Return everything about a training but the history of its rounds."""
     status = entry.training.status
-    rounds, overview = status.get("round") or {}, summary(entry)
+    rounds, overview = status.round or RoundStatus(), summary(entry)
     return {
         **overview,
         "isOver": entry.record.is_over,
         "dataset": entry.training.dataset or entry.card.get("dataset"),
         "diverged": training_status.diverged(status),
-        "awaited": [] if entry.record.is_over else list(rounds.get("awaited") or ()),
-        "roundStartedAt": rounds.get("startedAt"),
+        "awaited": [] if entry.record.is_over else list(rounds.awaited or ()),
+        "roundStartedAt": rounds.stored().get("startedAt"),
         "memberships": [
             {**_while_joining(entry, cluster), "hasFailed": failure_report.has_failed(cluster)}
-            for cluster in status.get("clusters") or ()
+            for cluster in status.clusters
         ],
         "failures": [_failure(cause) for cause in _causes(entry)],
         "nextStep": failure_report.next_step(
             overview["phase"], _causes(entry), is_simulation=bool(entry.place)
         ),
         "appDirectory": failure_report.app_directory(entry.training.resource) if entry.place else "",
-        "transfer": status.get("transfer") or {},
-        "phaseSeconds": {name: float(value) for name, value in (status.get("phaseSeconds") or {}).items()},
+        "transfer": status.transfer.stored() if status.transfer else {},
+        "phaseSeconds": training_status.phase_seconds(status),
         "model": _model(entry),
         "settings": [{"name": name, "value": value} for name, value in entry.settings.items()],
         "processes": list(entry.processes),
     }
 
 
-def _while_joining(entry: Entry, membership: Object) -> Object:
+def _while_joining(entry: Entry, membership: ClusterStatus) -> Object:
     """The hub of a simulation starts before its edges, and excludes each until it is there."""
     is_starting = bool(entry.place) and not entry.record.is_over and not entry.training.started_at
-    reason, name = membership.get("reason"), membership["name"]
+    reason, name = membership.reason, membership.name
     has_offers = any(
         edge["metadata"]["name"] == name and (edge.get("status") or {}).get("datasets")
         for edge in (entry.clusters if is_starting else ())
@@ -167,11 +168,11 @@ def _while_joining(entry: Entry, membership: Object) -> Object:
     is_expected = reason in ("NotConnected", "NotAccepted") or (
         reason == "DatasetNotOffered" and not has_offers
     )
-    return {"name": name, "state": "Starting"} if is_starting and is_expected else membership
+    return {"name": name, "state": "Starting"} if is_starting and is_expected else membership.stored()
 
 
 def _causes(entry: Entry) -> list[failures.Cause]:
-    if "conditions" in entry.training.status:
+    if entry.training.status.conditions:
         return failure_report.causes_in(entry.training.status)
     # The run has only its report.
     return failure_report.causes("", _ending(entry)[1], entry.training.clusters)
@@ -192,18 +193,18 @@ def _failure(cause: failures.Cause) -> dict[str, Any]:
 
 def _model(entry: Entry) -> dict[str, Any] | None:
     """Return the stored model with its lineage: the app, and the clusters with their examples."""
-    model = entry.training.model
+    model, app = entry.training.model, entry.training.status.app
     if not model or not entry.model:
         return None
     card = entry.card
     examples = card.get("examples") or {
-        cluster["name"]: cluster["examples"] for cluster in entry.training.clusters if cluster.get("examples")
+        cluster.name: cluster.examples for cluster in entry.training.clusters if cluster.examples
     }
     return {
         "place": entry.model,
-        "sha256": model["sha256"],
-        "round": model.get("round"),
-        "appDigest": card.get("app_digest") or (entry.training.status.get("app") or {}).get("digest"),
+        "sha256": model.sha256,
+        "round": model.round,
+        "appDigest": card.get("app_digest") or (app.digest if app else None),
         "examples": examples,
         "arrays": {name: array.get("shape") for name, array in (card.get("arrays") or {}).items()},
         "versions": (card.get("configuration") or {}).get("versions") or {},

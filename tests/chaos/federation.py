@@ -21,6 +21,7 @@ from typing import Any
 from coordinator.aggregator.serverapp import snapshots
 from coordinator.hub import config as coordinator_config
 from coordinator.hub.enrollment import tokens
+from federation.api.training import read_status
 from federation.models import training_status
 from federation.runtime.processes import Child
 from federation.system import failpoints, operating_system
@@ -243,7 +244,7 @@ class RunProcesses:
                 continue
             if resource.get("kind") == "FederatedTraining" and resource.get("status"):
                 self.status = resource["status"]
-                if training_status.has_ended(self.status) and not self._final.is_set():
+                if training_status.has_ended(read_status(self.status)) and not self._final.is_set():
                     self.asked_rounds = (resource["spec"].get("strategy") or {}).get("rounds", 0)
                     self._final.set()
         await child.process.wait()

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from federation.api.training import read_status
 from federation.system import failpoints
 from hanse.results import outcomes
 from tests.chaos import faults, scenario
@@ -166,7 +167,7 @@ def _ending(plan: faults.Plan, observed: Observation, want: Reference) -> tuple[
     status = observed.status
     if observed.trouble:
         return "", f"{observed.trouble} (phase {status.get('phase', 'unknown')}: {_message(status)})"
-    outcome = outcomes.outcome_of("", status, [], {})
+    outcome = outcomes.outcome_of("", read_status(status), [], {})
     if outcome.state != "Completed":
         if outcome.reason in plan.may_end_as:
             return str(outcome.reason), ""

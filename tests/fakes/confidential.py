@@ -11,6 +11,7 @@ from coordinator.hub import config
 from coordinator.hub.enrollment import authority
 from coordinator.hub.planning import prerequisites, snapshot
 from coordinator.hub.trainings import pod_launcher
+from federation.api.training import read_status
 from federation.attestation import snp
 from federation.kube import memory
 from federation.runtime import pods
@@ -67,7 +68,9 @@ async def pod(image: str = f"registry.example/hanse@{IMAGE}", runtime_classes=()
         model={"store": "s3://models", "credentials": {"secretName": "store"}},
         server={"resources": {"limits": {"cpu": "2"}}},
     )
-    training = snapshot.Training("demo", "hospitals", "u", 1, spec, {}, snapshot.App("", "heart:app"))
+    training = snapshot.Training(
+        "demo", "hospitals", "u", 1, spec, read_status({}), snapshot.App("", "heart:app")
+    )
     return pods.pod(await launcher.launch(training, 3), pods.Platform(runtime_class="gvisor"))
 
 

@@ -12,6 +12,7 @@ from edge_agent.agent import facts, lifecycle
 from edge_agent.agent.clients import workloads
 from edge_agent.policy import decision
 from federation.api import meta, training
+from federation.api.training import read_status
 from federation.runtime import port
 from federation.wire import assignments
 from tests.fakes import client_pods, specs
@@ -52,7 +53,9 @@ def pod(assignment: assignments.Assignment) -> port.Workload:
 
 def assignment_of(client: dict[str, Any]) -> assignments.Assignment:
     app = snapshot.App(client_pods.DIGEST)
-    return desired.assignment_of(snapshot.Training("demo", "t", "u", 1, specs.spec(client=client), {}, app))
+    return desired.assignment_of(
+        snapshot.Training("demo", "t", "u", 1, specs.spec(client=client), read_status({}), app)
+    )
 
 
 @pytest.mark.parametrize(

@@ -14,6 +14,7 @@ from coordinator.hub.planning import edge_serving, evaluations, served_models, s
 from coordinator.hub.sessions import links
 from federation.api import reasons, server_pods, service
 from federation.kube import errors, stores
+from federation.models import training_status
 from federation.models.training_view import Training
 from federation.telemetry import logs
 from federation.wire import served_models as wire
@@ -190,7 +191,7 @@ class Edges:
         if snapshot.is_over(status):  # edges report soon, or it is tried again later
             has_all = all(evaluations.evaluates_at(evaluation, cluster) for cluster in needing)
             return bool(needing) and has_all and not self._is_old(status)
-        waits_in_vain = "startedAt" not in status and evaluation["spec"]["clusters"]["minimum"] > len(needing)
+        waits_in_vain = not status.started_at and evaluation["spec"]["clusters"]["minimum"] > len(needing)
         return not waits_in_vain and not is_late
 
     def _is_settled(self, service_key: _Key, counted: tuple[str, int]) -> bool:
@@ -207,9 +208,9 @@ class Edges:
         is_for_many = evaluation["spec"]["clusters"]["minimum"] > 1
         return waits and is_for_many and self._clock() >= created + START_SECONDS
 
-    def _is_old(self, status: Mapping[str, Any]) -> bool:
-        ended = status.get("completedAt")
-        return ended is not None and self._clock() >= snapshot.moment(ended) + RETRY_SECONDS
+    def _is_old(self, status: training_status.Status) -> bool:
+        ended = status.completed_at
+        return ended is not None and self._clock() >= ended.timestamp() + RETRY_SECONDS
 
 
 def _about(evaluation: Mapping[str, Any]) -> str:

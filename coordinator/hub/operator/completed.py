@@ -72,7 +72,7 @@ class Completed:
         self._cleared: set[str] = set()
         self._forgetting: dict[stores.Key, asyncio.Task[None]] = {}
 
-    async def recall(self, resource: stores.Object) -> dict[str, Any] | None:
+    async def recall(self, resource: stores.Object) -> api.FederatedTrainingStatus | None:
         """Return the recorded status of a new object whose training was completed before; None for other
         objects.
 
@@ -88,20 +88,21 @@ class Completed:
         self._asked.add(uid)
         with contextlib.suppress(KeyError, TypeError, ValueError):  # there is no record, or it was edited
             record = json.loads(config_map["data"][KEY])
-            if _task(record["spec"]) == _task(resource["spec"]):
-                return _restored(record["status"], resource["metadata"].get("generation", 1))
+            status = api.read_status(record["status"])
+            if snapshot.is_over(status) and _task(record["spec"]) == _task(resource["spec"]):
+                return _restored(status, resource["metadata"].get("generation", 1))
         return None
 
-    async def keep(self, resource: stores.Object, status: Mapping[str, Any]) -> None:
+    async def keep(self, resource: stores.Object, status: api.FederatedTrainingStatus) -> None:
         """Record a training that is about to be completed. If the API server rejects the record, this is only
         logged.
         """
         before = Training(resource).phase
         completed = reasons.TrainingPhase.COMPLETED
-        if status.get("phase") != completed or before == completed:
+        if status.phase != completed or before == completed:
             return
         record_key = _record_key(resource)
-        data = {KEY: json.dumps({"spec": resource["spec"], "status": status})}
+        data = {KEY: json.dumps({"spec": resource["spec"], "status": status.manifest(defaults=False)})}
         try:
             with contextlib.suppress(errors.NotFound):
                 await self._store.delete(*record_key)
@@ -158,7 +159,7 @@ class Completed:
         if self._aggregators.find(training.uid) is not None:
             return  # its end triggers the next reconcile
         await self.clear(training)
-        first = runs.next_status(training.status, self._now())
+        first = runs.next_status(training.status, self._now()).manifest(defaults=False)
         with contextlib.suppress(errors.NotFound, errors.Conflict):  # the newer state arrives soon
             stored = await self._store.replace_status(*key, first, stores.version_of(resource))
             _log.info("training begins again", training=f"{key.namespace}/{key.name}", uid=training.uid)
@@ -204,19 +205,19 @@ class Completed:
 
 def _has_status(resource: stores.Object) -> bool:
     """Return whether the hub has written the object's status. The API server fills in a default."""
-    return "phase" in Training(resource).status
+    return Training(resource).status.phase is not None
 
 
-def _restored(status: dict[str, Any], generation: int) -> dict[str, Any]:
-    conditions = [
-        {**entry, "message": f"{entry['message']}{_AGAIN}", "observedGeneration": generation}
-        if entry["type"] == reasons.TrainingCondition.COMPLETED
+def _restored(status: api.FederatedTrainingStatus, generation: int) -> api.FederatedTrainingStatus:
+    observed = {"observed_generation": generation}
+    conditions = tuple(
+        entry.model_copy(update={**observed, "message": f"{entry.message}{_AGAIN}"})
+        if entry.type == reasons.TrainingCondition.COMPLETED
         else entry
-        for entry in status["conditions"]
-    ]
+        for entry in status.conditions
+    )
     # Users can edit this record, so it must not choose the uid.
-    first = {name: value for name, value in status.items() if name not in ("run", runs.ORIGINAL_UID)}
-    return {**first, "conditions": conditions, "observedGeneration": generation}
+    return status.model_copy(update={**observed, "conditions": conditions, "run": None, "original_uid": None})
 
 
 def _record_key(training: stores.Object) -> stores.Key:

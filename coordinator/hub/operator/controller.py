@@ -12,7 +12,7 @@ import asyncio
 import dataclasses
 import functools
 from collections.abc import Callable, Collection, Mapping, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from coordinator.hub.enrollment import edge_clusters
 from coordinator.hub.operator import cache, completed, rests
@@ -23,6 +23,7 @@ from coordinator.hub.trainings import exports, workloads
 from federation.api import cluster as cluster_api
 from federation.api import reasons
 from federation.kube import errors, events, object_watch, stores
+from federation.models import training_status
 from federation.runtime import port as runtimes
 from federation.system import allocator, failpoints
 from federation.telemetry import logs
@@ -144,7 +145,7 @@ class Controller:
         self._unsent: set[str] = set()
         """Clusters whose changed assignments have not been sent yet."""
         self._due_trainings, self._due_clusters = cache.Queue(), cache.Queue()
-        self._written: dict[str, tuple[dict[str, Any], Mapping[str, Any]]] = {}
+        self._written: dict[str, tuple[status.Status, status.Status]] = {}
         self._dirty = asyncio.Event()
         self._exports = exports.Exports(runtime, launcher.track, now, self.notify)
         self._workloads = workloads.Workloads(
@@ -428,10 +429,8 @@ class Controller:
 
     async def _export(self, training: snapshot.Training) -> float | None:
         """Log the training in its experiment tracker if that is due. Return when to look again."""
-        previous_round = int((training.status.get("round") or {}).get("current", 0))
-        return await self._exports.reconcile(
-            training, max(previous_round, self._aggregators.observed(training.uid).progress.round)
-        )
+        reported_round = self._aggregators.observed(training.uid).progress.round
+        return await self._exports.reconcile(training, max(training.status.current_round, reported_round))
 
     def _slots_changed(self, clusters: Collection[str]) -> None:
         """Update what depends on taken or freed slots: the clusters' statuses, and waiting trainings."""
@@ -507,25 +506,28 @@ class Controller:
         if _has_transition(before, rendered):
             self.notify(snap.training.uid)  # the next plan may depend on it
         await self._record(key, snap.training.object_uid, status_events.between(before, rendered))
-        if rendered["phase"] != before.get("phase"):
+        if rendered.phase != before.phase:
             _log.info(
                 "training changed phase",
                 training=f"{key.namespace}/{key.name}",
-                previous=before.get("phase", ""),
-                state=rendered["phase"],
-                reason=rendered["summary"]["reason"],
+                previous=str(before.phase or ""),
+                state=str(rendered.phase),
+                reason=training_status.explanation(rendered).reason,
             )
         return True
 
-    async def _write_status(self, key: stores.Key, resource: stores.Object, rendered: dict[str, Any]) -> bool:
+    async def _write_status(self, key: stores.Key, resource: stores.Object, rendered: status.Status) -> bool:
         """Replace a training's status. Return whether the resource was still the newest."""
         try:
-            stored = await self._store.replace_status(*key, rendered, stores.version_of(resource))
+            stored = await self._store.replace_status(
+                *key, rendered.manifest(defaults=False), stores.version_of(resource)
+            )
         except (errors.Conflict, errors.NotFound):
             return False
         failpoints.reach("coordinator.status-written")
-        self._written[resource["metadata"]["uid"]] = rendered, stored.get("status") or {}
-        self._caches[key.kind].observe(stores.Change("MODIFIED", runs.of_run(stored)))
+        training = runs.of_run(stored)
+        self._written[resource["metadata"]["uid"]] = rendered, training["status"]
+        self._caches[key.kind].observe(stores.Change("MODIFIED", training))
         return True
 
     async def _record(self, key: stores.Key, uid: str, happened: Sequence[status_events.Record]) -> None:
@@ -590,9 +592,8 @@ class Controller:
         deletion = snapshot.Problem(reasons.TrainingReason.CANCELLED, "The training was deleted.")
         training = snapshot.training_of(resource, deletion)
         began = training.has_begun or self._workloads.find(training.uid) is not None
-        status = training.status
-        has_model = "model" in status and "run" not in status  # it may be that of an earlier run
-        stopped = status.get("phase") == reasons.TrainingPhase.STOPPED and not has_model
+        has_model = training.status.model and not training.status.run  # it may be that of an earlier run
+        stopped = training.status.phase == reasons.TrainingPhase.STOPPED and not has_model
         if not began or (training.has_ended and not stopped):
             return None
         try:
@@ -608,18 +609,18 @@ def _is_restored(cached: stores.Object, training: stores.Object) -> bool:
     return is_same and runs.original_uid(cached) != runs.original_uid(training)
 
 
-def _has_transition(before: Mapping[str, Any], now: Mapping[str, Any]) -> bool:
+def _has_transition(before: status.Status, now: status.Status) -> bool:
     """Whether the phase or a condition has changed, apart from its message."""
     previous, current = (
-        [(entry["type"], entry["status"], entry["reason"]) for entry in status.get("conditions") or ()]
-        for status in (before, now)
+        [(entry.type, entry.status, entry.reason) for entry in conditions]
+        for conditions in (before.conditions, now.conditions)
     )
-    return before.get("phase") != now["phase"] or previous != current
+    return before.phase != now.phase or previous != current
 
 
 def _ran(training: snapshot.Training) -> bool:
     """Whether the status shows that an aggregator has run rounds."""
-    return training.status.get("phase") == reasons.TrainingPhase.RUNNING
+    return training.status.phase == reasons.TrainingPhase.RUNNING
 
 
 def _unexpected(error: Exception) -> Exception | None:

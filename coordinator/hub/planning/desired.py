@@ -153,7 +153,7 @@ def failure_of(snap: snapshot.Snapshot) -> snapshot.Problem | None:
 
 def had_assignments(training: snapshot.Training) -> bool:
     """Return whether clusters had assignments of the training when its last status was written."""
-    phase = training.status.get("phase")
+    phase = training.status.phase
     return phase in _ASSIGNING_PHASES or (phase == reasons.TrainingPhase.SUSPENDED and training.has_begun)
 
 
@@ -180,14 +180,8 @@ def start_grace_ends(snap: snapshot.Snapshot, memberships: tuple[selection.Membe
     is_full = placed >= snap.training.spec.clusters.maximum
     if not coming or (is_full and all(m.agreed for m in memberships if m.placed)):
         return None
-    enough_since = next(
-        (
-            snapshot.moment(condition["lastTransitionTime"])
-            for condition in snap.training.status.get("conditions") or ()
-            if condition["type"] == reasons.TrainingCondition.QUORUM_REACHED and condition["status"] == "True"
-        ),
-        snap.now,
-    )
+    quorum = snap.training.status.condition(reasons.TrainingCondition.QUORUM_REACHED)
+    enough_since = quorum.last_transition_time.timestamp() if quorum.status == "True" else snap.now
     return enough_since + snap.limits.start_grace_seconds
 
 
@@ -299,7 +293,7 @@ def rounds_total(training: snapshot.Training) -> int:
         and (app.trouble or snapshot.is_over(training.status))
     ):
         # The app is no longer read. Edges would refuse a training that stops stating its rounds.
-        rounds = (training.status.get("round") or {}).get("total")
+        rounds = training.status.round.total if training.status.round else None
     return rounds if isinstance(rounds, int) and rounds > 0 else 0
 
 

@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from federation.models import round_history
+from federation.models import round_history, training_status
 from federation.models.training_view import Training
 from federation.telemetry import metrics
 
@@ -40,17 +40,17 @@ def of_trainings(resources: Iterable[Resource], newest: Newest) -> Iterator[metr
     for resource in resources:
         current = Training(resource)
         training = current.full_name
-        for phase, values in _last_metrics(current.status).items():
+        for phase, values in _last_metrics(current.metric_entries).items():
             for metric, label, value in named(values):
                 yield metrics.Sample(_OVERALL[metric], value, (training, phase, *label))
         for entry in current.clusters[:MAXIMUM_CLUSTERS]:
-            if "bytesDown" in entry:
+            if entry.bytes_down is not None:
                 yield metrics.Sample(
-                    metrics.CLUSTER_BYTES_SENT, float(entry["bytesDown"]), (training, entry["name"])
+                    metrics.CLUSTER_BYTES_SENT, float(entry.bytes_down), (training, entry.name)
                 )
-            if "bytesUp" in entry:
+            if entry.bytes_up is not None:
                 yield metrics.Sample(
-                    metrics.CLUSTER_BYTES_RECEIVED, float(entry["bytesUp"]), (training, entry["name"])
+                    metrics.CLUSTER_BYTES_RECEIVED, float(entry.bytes_up), (training, entry.name)
                 )
         if (record := newest(current.namespace, current.name)) is not None:
             yield from _of_round(training, record)
@@ -88,16 +88,13 @@ _BY_CLUSTER: Final = {
 }
 
 
-def _last_metrics(status: Mapping[str, Any]) -> dict[str, dict[str, float]]:
-    """Return the metrics of the last round of each phase. In a status they are decimal strings."""
-    last: dict[str, Mapping[str, Any]] = {}
-    for entry in status.get("metrics") or ():
+def _last_metrics(entries: Iterable[training_status.Entry]) -> dict[str, dict[str, float]]:
+    """Return the metrics of the last round of each phase."""
+    last: dict[str, training_status.Entry] = {}
+    for entry in entries:
         if entry["phase"] in _MEASURED and entry["round"] >= last.get(entry["phase"], entry)["round"]:
             last[entry["phase"]] = entry
-    return {
-        phase: {name: float(value) for name, value in entry["values"].items()}
-        for phase, entry in last.items()
-    }
+    return {phase: entry["values"] for phase, entry in last.items()}
 
 
 def _of_round(training: str, record: round_history.Round) -> Iterator[metrics.Sample]:

@@ -18,13 +18,13 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from coordinator.hub.planning import snapshot
-from federation.api import conditions, images, reasons, sentences
+from federation.api import images, reasons, sentences
 from federation.api import training as training_api
 from federation.models.training_view import Training
 
 Reason = reasons.TrainingReason
 
-_NOT_BEGUN = frozenset({Reason.NOT_STARTED, Reason.SUSPEND_REQUESTED})
+_NOT_BEGUN = frozenset({"", Reason.NOT_STARTED, Reason.SUSPEND_REQUESTED})
 
 BLOCKED_RECHECK_SECONDS = 15.0
 """After how long a missing app that a training needs is read again. No event reports its repair."""
@@ -33,16 +33,15 @@ WARNING_RECHECK_SECONDS = 60.0
 """After how long a changed source that blocks nothing is checked again."""
 
 
-def began(status: Mapping[str, Any]) -> bool:
+def began(status: training_api.FederatedTrainingStatus) -> bool:
     """Return whether the status shows that the training has started or is starting."""
-    running = conditions.find(status, reasons.TrainingCondition.RUNNING)
-    return "startedAt" in status or (running is not None and running.get("reason") not in _NOT_BEGUN)
+    running = status.condition(reasons.TrainingCondition.RUNNING)
+    return status.started_at is not None or running.reason not in _NOT_BEGUN
 
 
-def has_journal_of_another_app(status: Mapping[str, Any]) -> bool:
+def has_journal_of_another_app(status: training_api.FederatedTrainingStatus) -> bool:
     """Return whether the journal belongs to another app than the one in the status."""
-    running = conditions.find(status, reasons.TrainingCondition.RUNNING)
-    return running is not None and running.get("reason") == Reason.JOURNAL_OF_ANOTHER_APP
+    return status.condition(reasons.TrainingCondition.RUNNING).reason == Reason.JOURNAL_OF_ANOTHER_APP
 
 
 def app_to_keep(
@@ -117,7 +116,7 @@ def with_first_model(
     model = Training(earlier or {}).model
     if earlier is not None and model and first.training != training.name:
         output = training_api.read_spec(earlier["spec"])[0].model
-        first_model = snapshot.FirstModel(model["uri"], model["sha256"], output, first.training)
+        first_model = snapshot.FirstModel(model.uri, model.sha256, output, first.training)
         return dataclasses.replace(training, first_model=first_model)
     if started or began(training.status):
         return training

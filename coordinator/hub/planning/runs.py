@@ -35,18 +35,23 @@ _NOT_TRAINED = frozenset(
 def original_uid(training: Mapping[str, Any]) -> str:
     """Return the uid of a FederatedTraining's first run: the object's own, unless it was restored."""
     metadata, status = training["metadata"], Training(training).status
-    return str(status.get(ORIGINAL_UID) or metadata.get(OBJECT_UID) or metadata["uid"])
+    return str(status.original_uid or metadata.get(OBJECT_UID) or metadata["uid"])
 
 
 def uid(training: Mapping[str, Any]) -> str:
     """Return the uid of a FederatedTraining's current run."""
-    own = original_uid(training)
-    number = (Training(training).status.get("run") or {}).get("number", 1)
+    own, number = original_uid(training), _number(Training(training).status)
     return own if number == 1 else str(uuid.uuid5(uuid.NAMESPACE_OID, f"{own}/{number}"))
 
 
+def _number(status: api.FederatedTrainingStatus) -> int:
+    return max(status.run.number, 1) if status.run else 1
+
+
 def of_run(training: dict[str, Any], previous: Mapping[str, Any] | None = None) -> dict[str, Any]:
-    """Return a FederatedTraining as the API server has it, with the uid of its current run.
+    """Return a FederatedTraining of the API server with the uid of its current run, and with a typed status.
+
+    The controller keeps the result, so that it reads each status once, and not for each plan.
 
     previous: the last result for this name. An object keeps its original uid if a backup tool overwrites its
     status.
@@ -55,10 +60,16 @@ def of_run(training: dict[str, Any], previous: Mapping[str, Any] | None = None) 
     if "uid" not in metadata:
         return training
     own = metadata.get(OBJECT_UID) or metadata["uid"]
-    if previous is not None and previous["metadata"][OBJECT_UID] == own and original_uid(previous) != own:
-        training = training | {
-            "status": (training.get("status") or {}) | {ORIGINAL_UID: original_uid(previous)}
-        }
+    if previous is not None and previous["metadata"][OBJECT_UID] != own:
+        previous = None
+    version = metadata.get("resourceVersion")
+    if previous is not None and version and previous["metadata"].get("resourceVersion") == version:
+        status = previous["status"]  # the watch repeats what the hub has written
+    else:
+        status = api.read_status(training.get("status"))
+    if previous is not None and original_uid(previous) != own:
+        status = status.model_copy(update={"original_uid": original_uid(previous)})
+    training = training | {"status": status}
     return {**training, "metadata": {**metadata, "uid": uid(training), OBJECT_UID: own}}
 
 
@@ -81,18 +92,18 @@ def counts(spec: api.FederatedTrainingSpec) -> bool:
 
 def is_due(training: snapshot.Training) -> bool:
     """Return whether a training has ended and must train again, because its spec has changed since."""
-    trained = training.status.get("specDigest")
+    trained = training.status.spec_digest
     if not counts(training.spec) or trained is None or training.spec.stop:
         return False
     return training.has_ended and digest(training.spec) != trained
 
 
-def next_status(status: Mapping[str, Any], now: float) -> dict[str, Any]:
+def next_status(status: api.FederatedTrainingStatus, now: float) -> api.FederatedTrainingStatus:
     """Return the first status of the next run. The last model stays in it until there is another one."""
-    number = (status.get("run") or {}).get("number", 1) + 1
-    carried_over = {name: status[name] for name in ("model", ORIGINAL_UID) if name in status}
-    run = {"number": number, "createdAt": snapshot.timestamp(now)}
-    return {"observedGeneration": meta.NOT_OBSERVED, "run": run, **carried_over}
+    run = api.RunStatus(number=_number(status) + 1, created_at=snapshot.status_time(now))
+    return api.FederatedTrainingStatus(
+        observed_generation=meta.NOT_OBSERVED, run=run, model=status.model, original_uid=status.original_uid
+    )
 
 
 Place = tuple[str, str]
@@ -110,11 +121,10 @@ def surplus(trainings: Iterable[Mapping[str, Any]], history_limit: int | None) -
         return ()
     finished: dict[str, list[tuple[str, str]]] = {}
     for resource in trainings:
-        metadata, status = resource["metadata"], Training(resource).status
+        training = Training(resource)
         again = resource.get("spec", {}).get("retrainPolicy") == api.RetrainPolicy.ON_CHANGE
-        if snapshot.is_over(status) and not again:  # a GitOps tool would create it again
-            namespace, ended_at = metadata.get("namespace") or "default", str(status.get("completedAt") or "")
-            finished.setdefault(namespace, []).append((ended_at, metadata["name"]))
+        if snapshot.is_over(training.status) and not again:  # a GitOps tool would create it again
+            finished.setdefault(training.namespace, []).append((training.ended_at or "", training.name))
     return tuple(
         (namespace, name)
         for namespace, ended in sorted(finished.items())
@@ -127,7 +137,7 @@ def expires_at(training: snapshot.Training) -> float | None:
 
     If the object was created after the end, from a backup or by a GitOps tool, its own creation time is used.
     """
-    seconds, completed = training.spec.ttl_seconds_after_finished, training.status.get("completedAt")
+    seconds, completed = training.spec.ttl_seconds_after_finished, training.status.completed_at
     if seconds is None or not completed or not training.has_ended:
         return None
-    return max(snapshot.moment(completed), training.created_at) + seconds
+    return max(completed.timestamp(), training.created_at) + seconds

@@ -16,7 +16,8 @@ from collections.abc import Callable, Collection, Sequence
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.rounds import round_rules
 from coordinator.hub.planning import snapshot
-from federation.api import conditions, meta, reasons
+from federation.api import meta, reasons
+from federation.api import training as training_api
 from federation.wire.abilities import Ability
 
 State = reasons.ClusterState
@@ -281,8 +282,8 @@ _RESTART_SECONDS = 15.0
 
 def was_paused(training: snapshot.Training) -> bool:
     """Return whether its last status says that it is paused until enough clusters can take part."""
-    running = conditions.find(training.status, reasons.TrainingCondition.RUNNING)
-    return running is not None and running["reason"] == reasons.TrainingReason.WAITING_FOR_CLUSTERS
+    running = training.status.condition(reasons.TrainingCondition.RUNNING)
+    return running.reason == reasons.TrainingReason.WAITING_FOR_CLUSTERS
 
 
 def _client_may_reconnect(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> bool:
@@ -300,7 +301,7 @@ def _client_may_reconnect(cluster: snapshot.Cluster, snap: snapshot.Snapshot) ->
 
 def _refused_before(name: str, snap: snapshot.Snapshot) -> bool:
     """Return whether a started training only knows that the cluster refused or failed."""
-    previous_state = snap.training.cluster_status(name).get("state")
+    previous_state = snap.training.cluster_status(name).state
     return (
         snap.training.has_begun
         and name not in snap.reports
@@ -313,7 +314,7 @@ def _lacked_a_slot(name: str, snap: snapshot.Snapshot) -> bool:
     before.
     """
     previous = snap.training.cluster_status(name)
-    return snap.training.has_begun and previous.get("reason") == Reason.TOO_MANY_TRAININGS
+    return snap.training.has_begun and previous.reason == Reason.TOO_MANY_TRAININGS
 
 
 def _membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Membership:
@@ -333,19 +334,13 @@ def _membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Membershi
         )
     previous = snap.training.cluster_status(name)
     if _refused_before(name, snap):
-        return Membership(
-            name,
-            State(previous["state"]),
-            previous.get("reason", ""),
-            previous.get("message", ""),
-            assigned=True,
-        )
+        return Membership(name, previous.state, previous.reason or "", previous.message or "", assigned=True)
     if cluster.lacks_ca:  # an owner may need days, and a lost cluster would end the training after minutes
         return _with_slot(name, State.WAITING, Reason.CA_REPLACED, _LACKS_CA, agreed=False, expected=False)
     # The clients of a paused training end, so what its ending aggregator reports about them is not a loss.
     progress = None if was_paused(snap.training) else snap.aggregator.progress.clusters.get(name)
     # A restarted aggregator does not know the client's state yet, but the previous one did.
-    client = None if progress is None else progress.state or previous.get("state")
+    client = None if progress is None else progress.state or previous.state
     if not cluster.connected and client in _CLIENT_CONNECTED:
         # Agent and client have separate connections, so a client that answers takes part.
         return _with_slot(name, State(client), Reason.LINK_LOST, _AGENT_DISCONNECTED)
@@ -551,7 +546,7 @@ def _is_available(snap: snapshot.Snapshot, membership: Membership) -> bool:
         return False
     # A running training tolerates a lost connection. A waiting one does not start for a disconnected cluster,
     # which may have to wait again when it reconnects.
-    waits = snap.training.status.get("phase") == reasons.TrainingPhase.WAITING
+    waits = snap.training.status.phase == reasons.TrainingPhase.WAITING
     return not (waits and membership.state is State.LOST)
 
 
@@ -574,12 +569,8 @@ def needs(snap: snapshot.Snapshot) -> hub_messages.Needs:
         or progress.reason == reasons.TrainingReason.APP_WAITS_FOR_CLUSTERS
     ):
         return progress.needs
-    round_status = snap.training.status.get("round") or {}
-    return hub_messages.Needs(
-        round_status.get("asked") or 0,
-        round_status.get("reported") or 0,
-        frozenset(round_status.get("awaited") or ()),
-    )
+    counters = snap.training.status.round or training_api.RoundStatus()
+    return hub_messages.Needs(counters.asked or 0, counters.reported or 0, frozenset(counters.awaited or ()))
 
 
 _BEFORE_A_ROUND = frozenset({"", "WaitingForClients"})

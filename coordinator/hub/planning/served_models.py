@@ -23,38 +23,37 @@ _OVER = frozenset({reasons.TrainingPhase.FAILED, reasons.TrainingPhase.STOPPED})
 class Trained:
     """What a ModelService needs to know about a training.
 
-    model: `status.model` of the training.
     metrics: the evaluation metrics of this model by name, as decimal numbers; empty if they are not known.
     """
 
     phase: str
-    model: Mapping[str, Any] | None
+    model: training.ModelStatus | None
     spec: Mapping[str, Any]
     metrics: Mapping[str, str] = dataclasses.field(default_factory=dict)
 
     @property
     def version(self) -> str | None:
         """The version of the model: the last part of its URL. None without a model."""
-        return None if not self.model else str(self.model["uri"]).rstrip("/").rpartition("/")[2]
+        return None if not self.model else self.model.uri.rstrip("/").rpartition("/")[2]
 
 
 def trained(resource: Mapping[str, Any]) -> Trained:
     """Return what a FederatedTraining contributes."""
     current = Training(resource)
-    status, spec = current.status, current.spec
+    app, spec = current.status.app, current.spec
     needed = {
         "model": spec.get("model") or {},
         "server": {"image": (spec.get("server") or {}).get("image")},
         "client": {"image": (spec.get("client") or {}).get("image")},
         "dataset": spec.get("dataset"),
-        "digest": (status.get("app") or {}).get("digest"),
-        "packageClaim": ((status.get("app") or {}).get("packageStore") or {}).get("claim"),
+        "digest": app.digest if app else None,
+        "packageClaim": app.package_store.claim if app and app.package_store else None,
     }
-    model, metrics = status.get("model"), dict[str, str]()
+    model, metrics = current.model, dict[str, str]()
     for phase in (training.MetricPhase.SERVER_EVALUATE, training.MetricPhase.EVALUATE):  # clients' count more
-        for entry in current.metric_entries:
-            if model and entry["phase"] == phase and entry["round"] == model["round"]:
-                metrics |= entry["values"]
+        for entry in current.status.metrics:
+            if model and entry.phase == phase and entry.round == model.round:
+                metrics |= entry.values
     return Trained(current.phase, model, needed, metrics)
 
 
@@ -166,7 +165,7 @@ def _model(name: str, training: Trained) -> service.ModelInService:
     return service.ModelInService(
         training=name,
         version=training.version or "",
-        uri=training.model["uri"].rstrip("/"),
+        uri=training.model.uri.rstrip("/"),
         endpoint=output.get("endpoint"),
         secret_name=(output.get("credentials") or {}).get("secretName"),
         image=training.spec["server"]["image"],

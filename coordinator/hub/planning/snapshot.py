@@ -37,6 +37,8 @@ TAKING_PART = frozenset(
 )
 """States in which a cluster has one of the training's slots."""
 
+_NO_ENTRY = training_api.ClusterStatus.model_validate({})
+
 
 @dataclasses.dataclass(frozen=True)
 class App:
@@ -100,7 +102,7 @@ class Training:
     uid: str
     generation: int
     spec: training_api.FederatedTrainingSpec
-    status: Mapping[str, Any]
+    status: training_status.Status
     app: App | Problem
     created_at: float = 0.0
     """When the object was created, or its current run, in Unix seconds."""
@@ -114,22 +116,22 @@ class Training:
     queue_labels: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """Kueue's labels, for the aggregator only. Edges choose their queues themselves."""
 
-    def cluster_status(self, cluster: str) -> Mapping[str, Any]:
+    def cluster_status(self, cluster: str) -> training_api.ClusterStatus:
         """Return a cluster's entry in the last status; empty if there is none."""
-        return self._entries.get(cluster, {})
+        return self._entries.get(cluster, _NO_ENTRY)
 
     def named(self) -> Collection[str]:
         """Return the clusters in the last status."""
         return self._entries.keys()
 
     @functools.cached_property
-    def _entries(self) -> Mapping[str, Mapping[str, Any]]:
-        return {entry["name"]: entry for entry in self.status.get("clusters") or ()}
+    def _entries(self) -> Mapping[str, training_api.ClusterStatus]:
+        return {entry.name: entry for entry in self.status.clusters}
 
     @property
     def has_begun(self) -> bool:
         """Whether clients may have saved state of the training."""
-        return "startedAt" in self.status
+        return self.status.started_at is not None
 
     @property
     def has_ended(self) -> bool:
@@ -138,8 +140,7 @@ class Training:
 
     def placed_before(self) -> frozenset[str]:
         """The clusters that have a slot in the last status. They keep it when slots are scarce."""
-        entries = self.status.get("clusters", ())
-        return frozenset(entry["name"] for entry in entries if entry.get("state") in TAKING_PART)
+        return frozenset(entry.name for entry in self.status.clusters if entry.state in TAKING_PART)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -268,12 +269,9 @@ class Snapshot:
     """What is known of the last export to an experiment tracker."""
 
 
-def is_over(status: Mapping[str, Any]) -> bool:
+def is_over(status: training_status.Status) -> bool:
     """Return whether this is the last status of a training."""
-    return any(
-        condition["type"] in training_status.FINAL_PHASES and condition["status"] == "True"
-        for condition in status.get("conditions") or ()
-    )
+    return any(status.condition(phase).status == "True" for phase in training_status.FINAL_PHASES)
 
 
 def _creator(metadata: Mapping[str, Any], spec: training_api.FederatedTrainingSpec) -> str:
@@ -292,8 +290,8 @@ def training_of(resource: Mapping[str, Any], app: App | Problem) -> Training:
         app = Problem(
             reasons.TrainingReason.INVALID_SPEC, f"This release cannot read {paths}. Correct the manifest."
         )
-    status = resource.get("status") or {}
-    created = (status.get("run") or {}).get("createdAt") or metadata.get("creationTimestamp")
+    status, created = training_api.read_status(resource.get("status")), metadata.get("creationTimestamp")
+    run_created_at = status.run.created_at.timestamp() if status.run else 0.0
     return Training(
         namespace=metadata.get("namespace") or "default",
         name=metadata["name"],
@@ -302,7 +300,7 @@ def training_of(resource: Mapping[str, Any], app: App | Problem) -> Training:
         spec=spec,
         status=status,
         app=app,
-        created_at=moment(created) if created else 0.0,
+        created_at=run_created_at or (moment(created) if created else 0.0),
         object_uid=metadata.get("objectUid") or metadata["uid"],
         evaluates=evaluated_model(resource),
         creator=_creator(metadata, spec),
@@ -404,6 +402,11 @@ def earliest(*moments: float | None) -> float | None:
 def timestamp(moment: float) -> str:
     """Format Unix seconds as Kubernetes does: UTC, in whole seconds."""
     return meta.timestamp(dt.datetime.fromtimestamp(moment, dt.UTC))
+
+
+def status_time(moment: float) -> dt.datetime:
+    """Return Unix seconds as a training's status has them: UTC, in whole seconds."""
+    return dt.datetime.fromtimestamp(moment, dt.UTC).replace(microsecond=0)
 
 
 def moment(text: str) -> float:

@@ -5,12 +5,12 @@ Only the coordinator writes this status.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Sequence
 from typing import Any
 
 from coordinator.aggregator import hub_messages
 from coordinator.hub.planning import desired, prerequisites, runs, selection, snapshot
-from federation.api import conditions, failures, reasons, sentences
+from federation.api import conditions, failures, meta, reasons, sentences
 from federation.api import training as training_api
 from federation.models import training_status
 
@@ -18,8 +18,8 @@ Condition = reasons.TrainingCondition
 Phase = reasons.TrainingPhase
 Reason = reasons.TrainingReason
 State = reasons.ClusterState
+Status = training_api.FederatedTrainingStatus
 
-_KEPT = ("round", "startedAt", "metrics", "transfer", "phaseSeconds", "model")
 _CLUSTER_MESSAGE_CHARACTERS = 1024
 _CLUSTER_MESSAGES_BYTES = 500_000
 """The limit for the messages of all clusters together. etcd accepts objects of 1.5 MiB, and spec, conditions
@@ -27,7 +27,6 @@ and metrics need space too.
 """
 
 
-_KEPT_OF_CLUSTER = ("round", "examples", "lastUpdateAt", "bytesUp", "bytesDown")
 _LASTING = frozenset({State.EXCLUDED, State.REFUSED, State.FAILED, State.LEFT, State.LOST})
 _AT_WORK = snapshot.TAKING_PART - {State.SELECTED, State.WAITING, State.LOST}
 
@@ -46,145 +45,133 @@ _FOUND_LATER = frozenset({Reason.APP_NOT_FOUND, Reason.STORAGE_FULL, Reason.FIRS
 """Why a training is not accepted yet although the spec may be valid: what it names may be applied later."""
 
 
-def render(snap: snapshot.Snapshot, plan: desired.Plan) -> dict[str, Any]:
+def render(snap: snapshot.Snapshot, plan: desired.Plan) -> Status:
     """Return the status of the training, using only the snapshot and its plan.
 
     Law: rendering again with the rendered status in the snapshot and a later ``now`` gives the same status.
     """
-    training = snap.training
+    training, before = snap.training, snap.training.status
     if runs.is_due(training):
-        return dict(training.status)  # until the next run begins
+        return before  # until the next run begins
     if training.has_ended:
         return _with_tracked(snap)
-    current = snap.aggregator.progress
-    now_phase = phase(snap, plan)
-    new_conditions = _conditions(snap, plan)
-    status: dict[str, Any] = {
-        "observedGeneration": training.generation,
-        "phase": str(now_phase),
-        "conditions": conditions.merge(
-            training.status.get("conditions") or (),
-            [*_common(now_phase, new_conditions), *new_conditions],
-            training.generation,
-            snap.now,
-        ),
-        "clusters": _each_traceback_once(
-            [_cluster(membership, snap, plan) for membership in _listed(plan.members)]
-        ),
-    }
-    if isinstance(training.app, snapshot.App) and training.app.digest:
-        status["app"] = {"digest": training.app.digest}
-        if (store := snapshot.package_store(snap)) is not None:
-            status["app"]["packageStore"] = store.manifest()
-    elif prerequisites.began(training.status) and "app" in training.status:
-        status["app"] = training.status["app"]  # it continues with that app, if possible
+    current, now = snap.aggregator.progress, snapshot.status_time(snap.now)
     quiet = not current.round and not current.metrics
-    if quiet and (plan.stage not in desired.ACTIVE or training.has_begun):
-        # No aggregator is running, or it has not reported its state yet, or only its end is known. Earlier
-        # values stay visible.
-        status |= {key: training.status[key] for key in _KEPT if key in training.status}
-    else:
-        status |= _figures(snap)
+    # No aggregator is running, or it has not reported its state yet, or only its end is known. Earlier
+    # values stay visible.
+    keeps_figures = quiet and (plan.stage not in desired.ACTIVE or training.has_begun)
+    figures = before if keeps_figures else _figures(snap)
+    counters, started_at = figures.round, figures.started_at
     is_suspended = plan.stage is desired.Stage.SUSPENDED and desired.may_have_client_state(snap)
     if is_suspended or desired.is_paused(snap, plan.stage):
-        status.setdefault("startedAt", snapshot.timestamp(snap.now))  # its condition no longer shows it
-    finished = current.finished
-    if finished is not None and finished.model_uri:
-        status["model"] = {
-            "uri": finished.model_uri, "sha256": finished.model_sha256, "round": finished.model_round,
-        }  # fmt: skip
-        if quiet and "round" in status and status["round"]["current"] < finished.model_round:
-            status["round"] = status["round"] | {"current": finished.model_round}
-    status |= _of_runs(training, status)
-    if plan.stage is desired.Stage.ENDED:
-        status["completedAt"] = snapshot.timestamp(snap.now)
-    status["summary"] = _summary(status, plan, training.spec)
-    return status
+        started_at = started_at or now  # its condition no longer shows it
+    model = before.model if before.run else figures.model  # of an earlier run, until this one has one
+    if (finished := current.finished) is not None and finished.model_uri:
+        model = training_api.ModelStatus(
+            uri=finished.model_uri, sha256=finished.model_sha256, round=finished.model_round
+        )
+        if quiet and counters and counters.current < model.round:
+            counters = counters.model_copy(update={"current": model.round})
+    now_phase, own_conditions = phase(snap, plan), _merged(training, _conditions(snap, plan), snap.now)
+    status = Status(
+        observed_generation=training.generation,
+        phase=now_phase,
+        conditions=(*_merged(training, _common(now_phase, own_conditions), snap.now), *own_conditions),
+        started_at=started_at,
+        completed_at=now if plan.stage is desired.Stage.ENDED else None,
+        round=counters,
+        clusters=_each_traceback_once(
+            [_cluster(membership, snap, plan) for membership in _listed(plan.members)]
+        ),
+        metrics=figures.metrics,
+        model=model,
+        app=_app(snap),
+        transfer=figures.transfer,
+        phase_seconds=figures.phase_seconds,
+        spec_digest=_spec_digest(training),
+        original_uid=before.original_uid,
+        run=before.run,
+    )
+    return status.model_copy(update={"summary": _summary(status, plan, training.spec)})
 
 
-def _still_ended(training: snapshot.Training) -> dict[str, Any]:
+def _still_ended(training: snapshot.Training) -> Status:
     """Return the status of a training that has ended: as it was, for the current generation of its spec.
 
     An older release wrote no condition Ready or Stalled. They are added with the time of the end.
     """
-    before = [entry for entry in training.status["conditions"] if entry["type"] not in conditions.TYPES]
-    final_phase = training.status.get("phase")
-    if final_phase not in list(Phase) or not training_status.explanation(training.status)["status"]:
-        return dict(training.status)  # another release wrote it
-    common_conditions = _common(Phase(final_phase), before)
-    ended_at = training.status.get("completedAt")
-    common = conditions.merge(
-        training.status["conditions"],
-        common_conditions,
-        training.generation,
-        snapshot.moment(ended_at) if ended_at else training.created_at,
+    status = training.status
+    if (
+        status.phase is None
+        or status.phase not in list(Phase)
+        or not training_status.explanation(status).type
+    ):
+        return status  # another release wrote it
+    observed = {"observed_generation": training.generation}
+    own_conditions = tuple(
+        entry.model_copy(update=observed) for entry in status.conditions if entry.type not in conditions.TYPES
     )
-    observed = [entry | {"observedGeneration": training.generation} for entry in before]
-    trained = {"specDigest": runs.digest(training.spec)} if runs.counts(training.spec) else {}
-    return {
-        **trained,
-        **training.status,
-        "observedGeneration": training.generation,
-        "conditions": [*common, *observed],
-    }
+    ended_at = status.completed_at.timestamp() if status.completed_at else training.created_at
+    all_conditions = (*_merged(training, _common(status.phase, own_conditions), ended_at), *own_conditions)
+    digest = status.spec_digest or _spec_digest(training)
+    return status.model_copy(update={**observed, "conditions": all_conditions, "spec_digest": digest})
 
 
-def _of_runs(training: snapshot.Training, status: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the fields of a training that trains again when its spec changes, or was restored."""
-    fields: dict[str, Any] = {}
-    if runs.counts(training.spec):
-        fields["specDigest"] = runs.digest(training.spec)
-    if runs.ORIGINAL_UID in training.status:
-        fields[runs.ORIGINAL_UID] = training.status[runs.ORIGINAL_UID]
-    if "run" in training.status:
-        fields["run"] = training.status["run"]
-        if "model" in training.status and "model" not in status:
-            fields["model"] = training.status["model"]  # of an earlier run, until this one has one
-    return fields
+def _spec_digest(training: snapshot.Training) -> str | None:
+    return runs.digest(training.spec) if runs.counts(training.spec) else None
 
 
-def _figures(snap: snapshot.Snapshot) -> dict[str, Any]:
-    """Return the counts and metrics, as far as they are known."""
-    training, current = snap.training, snap.aggregator.progress
-    figures = {key: training.status[key] for key in ("startedAt",) if key in training.status}
-    previous_round = training.status.get("round") or {}
-    total = current.rounds_total or desired.rounds_total(training) or previous_round.get("total")
+def _app(snap: snapshot.Snapshot) -> training_api.AppStatus | None:
+    app, before = snap.training.app, snap.training.status
+    if isinstance(app, snapshot.App) and app.digest:
+        return training_api.AppStatus(digest=app.digest, package_store=snapshot.package_store(snap))
+    return before.app if prerequisites.began(before) else None  # it continues with that app, if possible
+
+
+def _figures(snap: snapshot.Snapshot) -> Status:
+    """Return a status with only the counts and metrics, as far as they are known."""
+    before, current, counters = snap.training.status, snap.aggregator.progress, _round(snap)
+    transfer = training_api.Transfer(bytes_up=current.bytes_received, bytes_down=current.bytes_sent)
+    return Status(
+        started_at=before.started_at or (counters.started_at if counters else None),
+        round=counters,
+        # One that resumes has no metrics until it has reached its next round.
+        metrics=tuple(map(_metrics, current.metrics)) or before.metrics,
+        transfer=transfer if transfer.bytes_up or transfer.bytes_down else None,
+        phase_seconds={
+            name: quantity(round(seconds, 3)) for name, seconds in sorted(current.phase_seconds.items())
+        },
+    )
+
+
+def _round(snap: snapshot.Snapshot) -> training_api.RoundStatus | None:
+    before, current = snap.training.status.round, snap.aggregator.progress
+    total = current.rounds_total or desired.rounds_total(snap.training) or (before.total if before else None)
     if total and total < current.round:  # an app with its own loop runs more rounds than its config states
         total = None
-    if total or current.round:
-        figures["round"] = {"current": current.round} | ({"total": total} if total else {})
-        if (needs := selection.needs(snap)).asked:
-            figures["round"] |= {
-                "asked": needs.asked, "reported": needs.reported, "awaited": sorted(needs.awaited),
-            }  # fmt: skip
-    if current.round and current.round_started_at:
-        began = snapshot.timestamp(current.round_started_at)
-        figures["round"]["startedAt"] = began
-        figures.setdefault("startedAt", began)
-    median = hub_messages.median_round_seconds(current)
-    if current.round and median is not None:
-        figures["round"]["medianSeconds"] = quantity(round(median, 3))
-    if current.metrics:
-        figures["metrics"] = [_metrics(entry) for entry in current.metrics]
-    elif "metrics" in training.status:  # it resumes, and has not reached its next round yet
-        figures["metrics"] = training.status["metrics"]
-    if current.bytes_sent or current.bytes_received:
-        figures["transfer"] = {"bytesUp": current.bytes_received, "bytesDown": current.bytes_sent}
-    if current.phase_seconds:
-        figures["phaseSeconds"] = {
-            name: quantity(round(seconds, 3)) for name, seconds in sorted(current.phase_seconds.items())
-        }
-    return figures
+    if not total and not current.round:
+        return None
+    needs, median = selection.needs(snap), hub_messages.median_round_seconds(current)
+    began_at = current.round_started_at
+    return training_api.RoundStatus(
+        current=current.round,
+        total=total or None,
+        started_at=snapshot.status_time(began_at) if current.round and began_at else None,
+        median_seconds=quantity(round(median, 3)) if current.round and median is not None else None,
+        asked=needs.asked or None,
+        reported=needs.reported if needs.asked else None,
+        awaited=tuple(sorted(needs.awaited)) if needs.asked else None,
+    )
 
 
 def _summary(
-    status: dict[str, Any], plan: desired.Plan, spec: training_api.FederatedTrainingSpec
-) -> dict[str, Any]:
+    status: Status, plan: desired.Plan, spec: training_api.FederatedTrainingSpec
+) -> training_api.TrainingSummary:
     """Return the values of the print columns. Clusters `2/3` means that one is missing, selected or not."""
     selected = [
         membership for membership in plan.members if membership.reason != selection.Reason.NOT_SELECTED
     ]
-    completed = {entry["name"] for entry in status["clusters"] if entry["state"] == State.COMPLETED}
+    completed = {entry.name for entry in status.clusters if entry.state == State.COMPLETED}
     taking_part = [
         membership
         for membership in selected
@@ -193,16 +180,14 @@ def _summary(
     ]
     if plan.stage is desired.Stage.ENDED:
         taking_part = [membership for membership in selected if membership.cluster in completed]
-    summary = {"clusters": f"{len(taking_part)}/{max(len(selected), spec.clusters.minimum)}"}
-    if "round" in status:
-        counters = status["round"]
-        summary["round"] = (
-            f"{counters['current']}/{counters['total']}" if "total" in counters else f"{counters['current']}"
-        )
-    if metric := training_status.main_metric(status, spec.model.keep.metric if spec.model.keep else ""):
-        summary["metric"] = f"{metric[0]}={sentences.number(metric[1])}"[:256]
-    summary["reason"] = training_status.explanation(status)["reason"]
-    return summary
+    of_total = f"/{status.round.total}" if status.round and status.round.total is not None else ""
+    metric = training_status.main_metric(status, spec.model.keep.metric if spec.model.keep else "")
+    return training_api.TrainingSummary(
+        round=f"{status.round.current}{of_total}" if status.round else None,
+        clusters=f"{len(taking_part)}/{max(len(selected), spec.clusters.minimum)}",
+        metric=f"{metric[0]}={sentences.number(metric[1])}"[:256] if metric else None,
+        reason=training_status.explanation(status).reason,
+    )
 
 
 def phase(snap: snapshot.Snapshot, plan: desired.Plan) -> Phase:
@@ -232,13 +217,23 @@ def quantity(value: float) -> str:
     return str(int(value)) if value == int(value) and abs(value) < 1e15 else repr(float(value))
 
 
-def _common(phase: Phase, entries: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
+def _merged(
+    training: snapshot.Training, new: list[dict[str, Any]], moment: float
+) -> tuple[meta.Condition, ...]:
+    """Return new conditions with their times. `conditions` makes them in one form for all resources."""
+    before = [entry.manifest() for entry in training.status.conditions]
+    return tuple(
+        map(meta.Condition.model_validate, conditions.merge(before, new, training.generation, moment))
+    )
+
+
+def _common(phase: Phase, entries: tuple[meta.Condition, ...]) -> list[dict[str, Any]]:
     """Return the conditions Ready, Reconciling and Stalled of a training with these other conditions."""
-    why = training_status.explanation({"phase": phase, "conditions": entries})
+    why = training_status.explanation(Status(phase=phase, conditions=entries))
     progress = _PROGRESS[phase]
-    if phase is Phase.PENDING and why["reason"] in _FOUND_LATER:
+    if phase is Phase.PENDING and why.reason in _FOUND_LATER:
         progress = conditions.Progress.RECONCILING
-    return conditions.common(progress, why["reason"], why["message"])
+    return conditions.common(progress, why.reason, why.message)
 
 
 def _conditions(snap: snapshot.Snapshot, plan: desired.Plan) -> list[dict[str, Any]]:
@@ -305,22 +300,18 @@ def _tracked(snap: snapshot.Snapshot) -> list[dict[str, Any]]:
     if (export := snap.tracked) is not None:
         logged = export.reason in (Reason.LOGGED, Reason.LOGGING)
         return [conditions.condition(Condition.TRACKED, logged, export.reason, export.message)]
-    before = conditions.find(snap.training.status, Condition.TRACKED)
-    return [] if before is None else [dict(before)]
+    before = snap.training.status.condition(Condition.TRACKED)
+    return [before.stored()] if before.type else []
 
 
-def _with_tracked(snap: snapshot.Snapshot) -> dict[str, Any]:
+def _with_tracked(snap: snapshot.Snapshot) -> Status:
     """Return the last status of a training. Only its tracker may get something after the end."""
-    status = _still_ended(snap.training)
-    before = conditions.find(status, Condition.TRACKED)
-    tracked = _tracked(snap)
-    if not tracked or (before is not None and tracked[0].items() <= before.items()):
+    status, tracked = _still_ended(snap.training), _tracked(snap)
+    if snap.tracked is None or tracked[0].items() <= status.condition(Condition.TRACKED).stored().items():
         return status
-    other_conditions = [
-        entry for entry in status.get("conditions") or () if entry["type"] != Condition.TRACKED
-    ]
-    merged = conditions.merge([before] if before else [], tracked, snap.training.generation, snap.now)
-    return status | {"conditions": [*other_conditions, *merged]}
+    other_conditions = [entry for entry in status.conditions if entry.type != Condition.TRACKED]
+    merged = _merged(snap.training, tracked, snap.now)
+    return status.model_copy(update={"conditions": (*other_conditions, *merged)})
 
 
 def _too_late(snap: snapshot.Snapshot, plan: desired.Plan) -> str:
@@ -357,9 +348,9 @@ def _quorum(snap: snapshot.Snapshot, plan: desired.Plan) -> tuple[bool, str, str
     """Return the result for the quorum. If a new leader found the training's end, use the
     existing condition.
     """
-    previous = conditions.find(snap.training.status, Condition.QUORUM_REACHED)
-    if plan.stage is desired.Stage.ENDED and not snap.aggregator.progress.clusters and previous is not None:
-        return previous["status"] == "True", previous["reason"], previous["message"]
+    previous = snap.training.status.condition(Condition.QUORUM_REACHED)
+    if plan.stage is desired.Stage.ENDED and not snap.aggregator.progress.clusters and previous.type:
+        return previous.status == "True", previous.reason, previous.message
     return plan.quorum
 
 
@@ -460,18 +451,20 @@ def _listed(members: Sequence[selection.Membership]) -> Sequence[selection.Membe
     return sorted(first, key=lambda membership: membership.cluster)
 
 
-def _each_traceback_once(entries: list[dict[str, Any]]) -> list[dict[str, Any]]:
+def _each_traceback_once(entries: list[training_api.ClusterStatus]) -> tuple[training_api.ClusterStatus, ...]:
     """Return the entries of clusters. Of those whose apps fail alike, only the first has the traceback."""
     causes = failures.of_clusters(
         entry
         for entry in entries
-        if entry.get("reason") == reasons.ClusterReason.CLIENT_APP_FAILED and "\n" in entry.get("message", "")
+        if entry.reason == reasons.ClusterReason.CLIENT_APP_FAILED and "\n" in (entry.message or "")
     )
     repeating = {name for cause in causes for name in cause.clusters[1:]}
-    return [
-        entry | {"message": _first_line(entry["message"])} if entry["name"] in repeating else entry
+    return tuple(
+        entry.model_copy(update={"message": _first_line(entry.message or "")})
+        if entry.name in repeating
+        else entry
         for entry in entries
-    ]
+    )
 
 
 def _first_line(message: str) -> str:
@@ -480,7 +473,9 @@ def _first_line(message: str) -> str:
     return sentences.sentence(failures.message(error, traceback).partition("\n")[0])
 
 
-def _cluster(membership: selection.Membership, snap: snapshot.Snapshot, plan: desired.Plan) -> dict[str, Any]:
+def _cluster(
+    membership: selection.Membership, snap: snapshot.Snapshot, plan: desired.Plan
+) -> training_api.ClusterStatus:
     state, reason, message = membership.state, membership.reason, membership.message
     report = snap.reports.get(membership.cluster)
     progress = snap.aggregator.progress.clusters.get(membership.cluster)
@@ -490,7 +485,7 @@ def _cluster(membership: selection.Membership, snap: snapshot.Snapshot, plan: de
         reason = progress.reason if progress else ""
         if plan.failure is not None and reason in _FATAL_REASONS:
             state, otherwise = State.FAILED, ""
-        elif progress is None or _contributed(progress) or "lastUpdateAt" in before:
+        elif progress is None or _contributed(progress) or before.last_update_at:
             state, otherwise = State.COMPLETED, "It took part until the training ended."
             if _keeps_results(membership.cluster, snap):
                 otherwise += " What its ClientApp has written stays there; ask the data set's owner."
@@ -500,50 +495,50 @@ def _cluster(membership: selection.Membership, snap: snapshot.Snapshot, plan: de
         message = progress.message if progress and reason else otherwise
     elif membership.placed and plan.stage in _UNASSIGNED_MESSAGES:
         state, reason, message = State.SELECTED, "", _UNASSIGNED_MESSAGES[plan.stage]
-    entry: dict[str, Any] = {"name": membership.cluster, "state": str(state)}
-    if reason:
-        entry["reason"] = str(reason)
     message = sentences.sentence(message)
     if state is State.FAILED and report is not None and report.log_tail:
         message = "\n".join((message, *report.log_tail))
     if message:
         message = failures.fitted(message, _CLUSTER_MESSAGE_CHARACTERS)
-        entry["message"] = sentences.bounded_bytes(message, _CLUSTER_MESSAGES_BYTES // len(plan.members))
+        message = sentences.bounded_bytes(message, _CLUSTER_MESSAGES_BYTES // len(plan.members))
+    last_round, examples, updated_at = before.round, before.examples, before.last_update_at
+    bytes_up, bytes_down, transfer = before.bytes_up, before.bytes_down, None
     if progress is not None:
-        if progress.round:
-            entry["round"] = progress.round
-        if progress.examples is not None:
-            entry["examples"] = progress.examples
-        if progress.last_update_at:
-            entry["lastUpdateAt"] = snapshot.timestamp(progress.last_update_at)
-        elif "lastUpdateAt" in before:  # a restarted aggregator does not know it
-            entry["lastUpdateAt"] = before["lastUpdateAt"]
-        if progress.bytes_sent or progress.bytes_received:
-            entry["bytesUp"], entry["bytesDown"] = progress.bytes_received, progress.bytes_sent
-        if (transfer := progress.transfer) and state in _AT_WORK:
-            entry["transfer"] = {
-                "direction": str(transfer.direction),
-                "doneBytes": transfer.done_bytes,
-                "totalBytes": transfer.total_bytes,
-            }
-            if transfer.bytes_per_second:
-                entry["transfer"] |= {
-                    "bytesPerSecond": transfer.bytes_per_second,
-                    "secondsLeft": transfer.seconds_left,
-                }
-    else:
-        entry |= {key: before[key] for key in _KEPT_OF_CLUSTER if key in before}
-    return entry
+        last_round, examples = progress.round or None, progress.examples
+        if progress.last_update_at:  # a restarted aggregator does not know it
+            updated_at = snapshot.status_time(progress.last_update_at)
+        has_bytes = progress.bytes_sent or progress.bytes_received
+        bytes_up, bytes_down = (progress.bytes_received, progress.bytes_sent) if has_bytes else (None, None)
+        if (current := progress.transfer) and state in _AT_WORK:
+            transfer = training_api.ClusterTransfer(
+                direction=current.direction,
+                done_bytes=current.done_bytes,
+                total_bytes=current.total_bytes,
+                bytes_per_second=current.bytes_per_second or None,
+                seconds_left=current.seconds_left if current.bytes_per_second else None,
+            )
+    return training_api.ClusterStatus(
+        name=membership.cluster,
+        state=state,
+        reason=reason or None,
+        message=message or None,
+        round=last_round,
+        examples=examples,
+        last_update_at=updated_at,
+        bytes_up=bytes_up,
+        bytes_down=bytes_down,
+        transfer=transfer,
+    )
 
 
-def transferred(status: Mapping[str, Any]) -> dict[str, tuple[int, int]]:
+def transferred(status: Status) -> dict[str, tuple[int, int]]:
     """Return how many bytes were sent to each cluster and received from it, according to a status. The next
     aggregator continues to count from there.
     """
     return {
-        entry["name"]: (int(entry.get("bytesDown", 0)), int(entry.get("bytesUp", 0)))
-        for entry in status.get("clusters") or ()
-        if "bytesDown" in entry or "bytesUp" in entry
+        entry.name: (entry.bytes_down or 0, entry.bytes_up or 0)
+        for entry in status.clusters
+        if entry.bytes_down is not None or entry.bytes_up is not None
     }
 
 
@@ -570,7 +565,9 @@ def _keeps_results(cluster: str, snap: snapshot.Snapshot) -> bool:
 
 
 def _took_part(
-    membership: selection.Membership, progress: hub_messages.ClusterProgress | None, before: Mapping[str, Any]
+    membership: selection.Membership,
+    progress: hub_messages.ClusterProgress | None,
+    before: training_api.ClusterStatus,
 ) -> bool:
     """Return whether a cluster took part until the end. If a new leader has no report from it yet, the last
     status decides.
@@ -579,7 +576,7 @@ def _took_part(
         return True
     lost = progress is not None and progress.state == State.LOST
     lacks_report = membership.state is State.SELECTED or (membership.state is State.LOST and not lost)
-    return lacks_report and before.get("state") in _AT_WORK
+    return lacks_report and before.state in _AT_WORK
 
 
 def _contributed(progress: hub_messages.ClusterProgress) -> bool:
@@ -599,9 +596,11 @@ def _still_preparing(plan: desired.Plan) -> str:
     return f" Not ready yet: {sentences.listed(names)}." if names else ""
 
 
-def _metrics(entry: hub_messages.RoundMetrics) -> dict[str, Any]:
+def _metrics(entry: hub_messages.RoundMetrics) -> training_api.MetricsEntry:
     values = {name: _metric(value) for name, value in sorted(entry.values.items())}
-    return {"round": entry.round, "phase": entry.phase, "values": values}
+    return training_api.MetricsEntry.model_validate(
+        {"round": entry.round, "phase": entry.phase, "values": values}
+    )
 
 
 def _metric(value: float) -> str:

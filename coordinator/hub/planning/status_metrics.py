@@ -13,6 +13,7 @@ from typing import Any
 
 from coordinator.hub.planning import snapshot
 from federation.api import cluster, reasons
+from federation.models import training_status
 from federation.models.training_view import Training
 from federation.telemetry import metrics
 from federation.trust import identity
@@ -50,27 +51,25 @@ def of_trainings(resources: Iterable[Resource]) -> Iterator[metrics.Sample]:
         training = current.full_name
         yield metrics.Sample(metrics.TRAINING_PHASE, 1.0, (training, current.phase))
         standing = collections.Counter(
-            (entry["state"], _reason_label(entry.get("reason", ""))) for entry in current.clusters
+            (str(entry.state), _reason_label(entry.reason or "")) for entry in current.clusters
         )
         for (state, reason), count in sorted(standing.items()):
             yield metrics.Sample(metrics.TRAINING_CLUSTERS, float(count), (training, state, reason))
         yield from _of_rounds(training, current.status)
 
 
-def _of_rounds(training: str, status: Mapping[str, Any]) -> Iterator[metrics.Sample]:
-    counters, transfer = status.get("round") or {}, status.get("transfer") or {}
-    for metric, value in (
-        (metrics.ROUND, counters.get("current")),
-        (metrics.ROUND_MEDIAN_SECONDS, counters.get("medianSeconds")),
-        (metrics.BYTES_SENT, transfer.get("bytesDown")),
-        (metrics.BYTES_RECEIVED, transfer.get("bytesUp")),
-    ):
-        if value is not None:
-            yield metrics.Sample(metric, float(value), (training,))
-    spent = status.get("phaseSeconds") or {}
+def _of_rounds(training: str, status: training_status.Status) -> Iterator[metrics.Sample]:
+    if status.round:
+        yield metrics.Sample(metrics.ROUND, float(status.round.current), (training,))
+        if median := status.round.median_seconds:
+            yield metrics.Sample(metrics.ROUND_MEDIAN_SECONDS, training_status.number(median), (training,))
+    if status.transfer:
+        yield metrics.Sample(metrics.BYTES_SENT, float(status.transfer.bytes_down), (training,))
+        yield metrics.Sample(metrics.BYTES_RECEIVED, float(status.transfer.bytes_up), (training,))
+    spent = training_status.phase_seconds(status)
     for phase in PHASES:
         if phase in spent:
-            yield metrics.Sample(metrics.ROUND_PHASE_SECONDS, float(spent[phase]), (training, phase))
+            yield metrics.Sample(metrics.ROUND_PHASE_SECONDS, spent[phase], (training, phase))
 
 
 def _reason_label(reason: str) -> str:

@@ -121,7 +121,7 @@ class Apps:
 
         Raises: KubernetesError, but only for a training that has not started.
         """
-        metadata, status = resource["metadata"], resource.get("status") or {}
+        metadata, status = resource["metadata"], training_api.read_status(resource.get("status"))
         uid, generation = metadata["uid"], int(metadata.get("generation", 1))
         cached = self._cache.get(uid)
         has_journal_of_another_app = prerequisites.has_journal_of_another_app(status)
@@ -129,7 +129,8 @@ class Apps:
         good = cached is not None and cached.generation == generation and self._clock() < cached.until
         if cached is not None and good and not (has_journal_of_another_app and cached.until == _NO_EXPIRY):
             return cached.app
-        digest = cached.app.digest if cached is not None else (status.get("app") or {}).get("digest", "")
+        app = status.app if cached is None else cached.app
+        digest = app.digest if app else ""
         if digest and snapshot.is_over(status):
             return snapshot.App(digest)  # it is no longer needed
         spec, _ = training_api.read_spec(resource["spec"])

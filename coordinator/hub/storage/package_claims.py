@@ -85,11 +85,11 @@ async def needed(api: stores.Store, namespace: str) -> list[str] | None:
     served = {service["spec"]["model"]["training"] for service in services}
     names = {layout.user_of(service["metadata"]["name"]) for service in services}
     for training in map(Training, (await api.list(KIND, namespace)).items):
-        status = training.status.get("app") or {}
-        if (training.has_ended and training.name not in served) or (status and "packageStore" not in status):
+        status = training.status.app
+        if (training.has_ended and training.name not in served) or (status and not status.package_store):
             continue
         app = await packed_app(api, training)
-        if status and (app is None or bundle.digest(app) != status["digest"]):
+        if status and (app is None or bundle.digest(app) != status.digest):
             return None
         try:
             lock = None if app is None else locks.of_bundle(app)

@@ -23,6 +23,7 @@ from coordinator.hub.storage import cluster_objects
 from federation.api import meta
 from federation.api import training as training_api
 from federation.kube import errors, round_history, stores
+from federation.models.training_view import Training
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -45,9 +46,9 @@ class Records:
 
         Raises: KubernetesError, so that the training does not start before this is known.
         """
-        key, metadata, status = stores.key_of(training), training["metadata"], training.get("status") or {}
-        has_results = "startedAt" in status or snapshot.is_over(status)
-        phase = status.get("phase") if has_results else ""
+        key, metadata, status = stores.key_of(training), training["metadata"], Training(training).status
+        has_results = status.started_at is not None or snapshot.is_over(status)
+        phase = status.phase if has_results else ""
         state = metadata["uid"], metadata[runs.OBJECT_UID], metadata.get("generation"), phase
         if self._recorded.get(key) == state:
             return None
@@ -61,7 +62,7 @@ class Records:
             data = record["data"]
             await adopt_history(self._store, training, data["objectUid"])
             if data["originalUid"] != runs.original_uid(training):
-                saved = status if "phase" in status else json.loads(data["status"])
+                saved = status.stored() if status.phase else json.loads(data["status"])
                 restored = for_generation(saved, metadata["generation"])
                 restored[runs.ORIGINAL_UID] = data["originalUid"]
                 _log.info("training restored", training=f"{key.namespace}/{key.name}")
@@ -101,7 +102,7 @@ class Records:
             "objectUid": training["metadata"][runs.OBJECT_UID],
             "originalUid": runs.original_uid(training),
             "specDigest": spec_digest(training),
-            "status": json.dumps(training.get("status") or {}, sort_keys=True),
+            "status": json.dumps(Training(training).status.stored(), sort_keys=True),
         }
         if data != record.get("data"):
             await self._store.patch(*self._key(key), {"data": data})

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Final
 
 from coordinator.hub.planning import prerequisites, snapshot
-from federation.api import conditions, reasons, sentences, untrusted_text
+from federation.api import reasons, sentences, untrusted_text
 from federation.runtime import port as runtimes
 from federation.system import backoff
 from federation.telemetry import logs
@@ -59,7 +59,7 @@ class Exports:
         due = due_at(training, round_number, last)
         if due is None or due > self._now():
             return due
-        ended = "completedAt" in training.status
+        ended = training.status.completed_at is not None
         begun = Export(
             round_number,
             ended,
@@ -182,8 +182,8 @@ def due_at(training: snapshot.Training, round_number: int, last: Export | None) 
         return None if last.final else 0.0
     if round_number <= last.round:
         return None
-    began = training.status.get("startedAt")
-    age = last.ended_at - (snapshot.moment(began) if began else training.created_at)
+    began = training.status.started_at
+    age = last.ended_at - (began.timestamp() if began else training.created_at)
     return last.ended_at + max(SHORTEST_SECONDS, SHARE_OF_TIME * age)
 
 
@@ -199,5 +199,4 @@ def finished(last: Export, *, reason: str, message: str, now: float) -> Export:
 
 
 def _is_logged(training: snapshot.Training) -> bool:
-    condition = conditions.find(training.status, reasons.TrainingCondition.TRACKED)
-    return condition is not None and condition["reason"] == Reason.LOGGED
+    return training.status.condition(reasons.TrainingCondition.TRACKED).reason == Reason.LOGGED

@@ -289,7 +289,7 @@ class PodLauncher:
         if mlflow is None:
             return None
         store = self._model_store(training)
-        model = str((training.status.get("model") or {}).get("uri", ""))
+        model = training.status.model.uri if training.status.model else ""
         name = exports.workload_name(training.uid)
         app = training.app if isinstance(training.app, snapshot.App) else snapshot.App()
         settings = tracker_config.TrackerConfig(
@@ -300,7 +300,9 @@ class PodLauncher:
             training={
                 "metadata": {"name": training.name, "namespace": training.namespace, "uid": training.uid},
                 "spec": {"dataset": training.spec.dataset, "model": training.spec.model.manifest()},
-                "status": {key: value for key, value in training.status.items() if key not in _NOT_TRACKED},
+                "status": {
+                    key: value for key, value in training.status.stored().items() if key not in _NOT_TRACKED
+                },
             },
             configuration=run_record.describe(
                 training.spec,

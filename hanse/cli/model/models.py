@@ -75,13 +75,14 @@ def fetch(
     name = session.training_name(training, in_namespace)
     where, fetched = session.run(downloads.into_directory, name, to, namespace)
     model = fetched.model
+    assert model is not None
     app_files = downloads.app_files_of(where / model_store.CARD)
     directory = where / written_files.DIRECTORY
     if form.is_document:
         paths = {"path": str(where / model_store.MODEL), "card": str(where / model_store.CARD)}
-        output.show(form, {**paths, "files": [str(directory / name) for name in app_files], **model})
+        output.show(form, {**paths, "files": [str(directory / name) for name in app_files], **model.stored()})
     else:
-        typer.echo(f"{where / model_store.MODEL}  {model['sha256']}\n{where / model_store.CARD}")
+        typer.echo(f"{where / model_store.MODEL}  {model.sha256}\n{where / model_store.CARD}")
         if app_files:
             typer.echo(
                 f"{directory}  {len(app_files)} file{'s' if len(app_files) > 1 else ''} of the ServerApp"

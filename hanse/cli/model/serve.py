@@ -84,7 +84,7 @@ def serve(
         place = stack.enter_context(scratch.directory("serve"))
         if isinstance(source, str):
             where, trained = session.run(downloads.into_directory, source, place / "model", hub_namespace)
-            if app is None and "packageStore" in (trained.status.get("app") or {}):
+            if app is None and trained.status.app and trained.status.app.package_store:
                 session.run(package_downloads.fetch, trained, where, hub_namespace)
         else:
             where = source

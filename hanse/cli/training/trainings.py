@@ -142,11 +142,11 @@ def _row(training: Training, *, everywhere: bool) -> tables.Row:
         **({"NAMESPACE": training.namespace} if everywhere else {}),
         "NAME": training.name,
         "PHASE": training.phase,
-        "ROUND": training.columns.get("round"),
-        "CLUSTERS": training.columns.get("clusters"),
-        "METRIC": training.columns.get("metric"),
+        "ROUND": training.columns.round,
+        "CLUSTERS": training.columns.clusters,
+        "METRIC": training.columns.metric,
         "AGE": times.age(training.created_at, datetime.now(UTC)),
-        "REASON": training.columns.get("reason"),
+        "REASON": training.columns.reason,
         "DATASET": training.dataset,
         "MODEL": training.model_uri,
     }
@@ -158,19 +158,20 @@ def _description(session: Session, training: Training) -> Iterator[str]:
     yield ""
     facts = {
         "data set": training.dataset,
-        "round": training.columns.get("round"),
-        "clusters": training.columns.get("clusters"),
+        "round": training.columns.round,
+        "clusters": training.columns.clusters,
     }
     if entry := training.main_entry:
         values = app_metrics.line(entry["values"], training.deciding_metric)
         facts["metrics"] = f"{values} (round {entry['round']})"
-    facts |= {"model": training.model_uri, "sha256": training.model.get("sha256")}
+    if training.model:
+        facts |= {"model": training.model.uri, "sha256": training.model.sha256}
     for label, value in facts.items():
         if value:
             yield tables.plain(f"{label:<10}{value}")
     rows = [
-        [str(cluster.get(key) or "") for key in ("name", "state", "reason", "examples")]
-        + ["see below" if failure_report.has_failed(cluster) else cluster.get("message", "")]
+        [str(value or "") for value in (cluster.name, cluster.state, cluster.reason, cluster.examples)]
+        + ["see below" if failure_report.has_failed(cluster) else cluster.message or ""]
         for cluster in training.clusters
     ]
     if rows:

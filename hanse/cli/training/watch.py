@@ -61,7 +61,7 @@ def summary(training: Training) -> dict[str, Any]:
         "state": training.phase,
         "message": training_status.message_with_errors(training.status),
         "rounds": training.current_round,
-        "clusters": training.clusters,
-        "metrics": [training_status.numbers(entry) for entry in training.metric_entries],
-        "model": training.model or None,
+        "clusters": [cluster.stored() for cluster in training.clusters],
+        "metrics": training.metric_entries,
+        "model": training.model.stored() if training.model else None,
     }

@@ -17,12 +17,12 @@ import os
 import shutil
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, Mapping
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from federation.kube import client, object_watch
 from federation.kube import errors as kube_errors
 from federation.kube import round_history as stored_rounds
-from federation.models import round_history
+from federation.models import round_history, training_status
 from federation.models.training_view import Training
 from hanse.display import view
 from hanse.hub import package_uploads
@@ -295,14 +295,14 @@ def _sources(apis: Mapping[str, client.Client], namespace: str, name: str) -> li
 
 async def _statuses(
     api: client.Client, namespace: str, name: str, status_writer: live_status.Writer
-) -> AsyncGenerator[dict[str, Any], None]:
+) -> AsyncGenerator[training_status.Status, None]:
     """Yield the training's status from the hub's API server after each change, and write it to the file."""
     async with object_watch.following(api, TRAINING, namespace, fields=f"metadata.name={name}") as changes:
         async for present in changes:
             for training in present.values():
                 status_writer.apply({"type": "MODIFIED", "object": training})
-                if "phase" in Training(training).status:
-                    yield training["status"]
+                if (status := Training(training).status).phase:
+                    yield status
 
 
 async def stop(
@@ -312,7 +312,7 @@ async def stop(
     await api.patch(TRAINING, name, namespace, {"spec": {"stop": True}})
     async with contextlib.aclosing(_statuses(api, namespace, name, status_writer)) as statuses:
         async for status in statuses:
-            if status["phase"] in monitor.FINAL_PHASES:
+            if status.phase in monitor.FINAL_PHASES:
                 yield status
                 return
 

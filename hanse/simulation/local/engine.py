@@ -27,6 +27,7 @@ from typing import Any
 
 from federation import gate_key
 from federation.api import sentences
+from federation.api import training as training_api
 from federation.models import round_history
 from federation.runtime.processes import Child, remove_tree, write_private_file
 from federation.system import lifeline, open_files, operating_system
@@ -455,12 +456,14 @@ class Simulation:
 
     # -- following the training ------------------------------------------------------------------
 
-    async def _statuses(self, coordinator: Child, state: Path) -> AsyncIterator[dict[str, Any]]:
+    async def _statuses(self, coordinator: Child, state: Path) -> monitor.Statuses:
         """Yield the training's status, as published by the coordinator, after each change."""
         async for change, status in _changes(coordinator, self._plan, state):
-            if self._options.resumed and status.get("phase") == "Suspended":
+            if self._options.resumed and status and status.phase == "Suspended":
                 continue  # from before `_resume`
-            missing_files.explain_in(status, self._missing_files)
+            if status and self._missing_files:
+                status = missing_files.explained(status, self._missing_files)
+                change["object"]["status"] = status.stored()
             self._live_status.apply(change)
             if status:
                 yield status
@@ -474,7 +477,7 @@ class Simulation:
         """Suspend the training, and wait until its model is stored. See coordinator/hub/suspension.py."""
         coordinator.send(signal.SIGUSR1)
         async for change, status in _changes(coordinator, self._plan, state):
-            if status.get("phase") in ("Completed", "Failed"):
+            if status and status.phase in ("Completed", "Failed"):
                 self._live_status.apply(change)
                 yield status
 
@@ -489,9 +492,9 @@ class Simulation:
                     if not status:
                         self._live_status.apply(change)
                     absent -= {
-                        cluster["name"]
-                        for cluster in status.get("clusters", [])
-                        if cluster.get("reason") not in ("NotConnected", "NotAccepted", "DatasetNotOffered")
+                        cluster.name
+                        for cluster in (status.clusters if status else ())
+                        if cluster.reason not in ("NotConnected", "NotAccepted", "DatasetNotOffered")
                     }
                     if not absent:
                         coordinator.send(signal.SIGUSR2)
@@ -602,14 +605,15 @@ class Simulation:
 
 async def _changes(
     coordinator: Child, plan: scenario.Scenario, state: Path
-) -> AsyncIterator[tuple[dict[str, Any], dict[str, Any]]]:
+) -> AsyncIterator[tuple[dict[str, Any], training_api.FederatedTrainingStatus | None]]:
     """Yield each change that the coordinator publishes until it ends, and the training's status in it."""
     assert coordinator.stdout is not None
     generated = {edge.name: edge.generated for edge in plan.edges}
     while line := await coordinator.stdout.readline():
         change = json.loads(original_files.in_json(line.decode(), state, generated))
         resource = change.get("object", {})
-        yield change, (resource.get("status") or {}) if resource.get("kind") == "FederatedTraining" else {}
+        stored = resource.get("status") if resource.get("kind") == "FederatedTraining" else None
+        yield change, training_api.read_status(stored) if stored else None
 
 
 def _exit_error(child: Child) -> SimulationFailed:

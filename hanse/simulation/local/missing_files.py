@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import dataclasses
 import os
-from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterator, Sequence
 
 from federation.api import manifests, reasons, sentences, yaml_text
 from federation.api.dataset import MOUNT_PATH_TEXT, EdgeDataset
+from federation.models.training_status import Status
 from hanse.simulation.local.scenario import Edge, Scenario
 
 
@@ -53,20 +53,26 @@ def _location(scenario: Scenario, edge: Edge, dataset: EdgeDataset, key: str) ->
     return source
 
 
-def explain_in(status: Mapping[str, Any], missing: Sequence[MissingFile]) -> None:
-    """Replace each exception about a missing file in a training's status by the lines to correct."""
+def explained(status: Status, missing: Sequence[MissingFile]) -> Status:
+    """Return the status with the lines to correct in place of each exception about a missing file."""
     reason = reasons.ClusterReason.CLIENT_APP_FAILED
-    failed = {entry["name"]: entry for entry in status.get("clusters", ()) if entry.get("reason") == reason}
-    messages = []
+    failed = {entry.name: entry.message or "" for entry in status.clusters if entry.reason == reason}
+    messages: dict[str, str] = {}
     for file in missing:
-        error = failed.get(file.edge, {}).get("message", "").partition("\n")[0]
-        if f"/{file.name}" in error:
+        if f"/{file.name}" in failed.get(file.edge, "").partition("\n")[0]:
             locations = sorted({other.location for other in missing if other.problem == file.problem})
-            messages.append(f"{sentences.listed(locations)}: {file.problem}")
-            failed.pop(file.edge)["message"] = messages[-1]
-    if messages and not failed:
-        for condition in status.get("conditions", ()):
-            if condition.get("reason") == reason:
-                sentence = condition["message"].partition("\n")[0]
-                sentence = sentence.replace("correct the ClientApp", "correct the EdgeDataset")
-                condition["message"] = "\n".join([sentence, *dict.fromkeys(messages)])
+            messages.setdefault(file.edge, f"{sentences.listed(locations)}: {file.problem}")
+    if not messages:
+        return status
+    clusters = tuple(
+        entry.model_copy(update={"message": messages[entry.name]}) if entry.name in messages else entry
+        for entry in status.clusters
+    )
+    conditions = list(status.conditions)
+    for index, condition in enumerate(conditions):
+        if condition.reason == reason and messages.keys() == failed.keys():
+            sentence = condition.message.partition("\n")[0]
+            sentence = sentence.replace("correct the ClientApp", "correct the EdgeDataset")
+            message = "\n".join([sentence, *dict.fromkeys(messages.values())])
+            conditions[index] = condition.model_copy(update={"message": message})
+    return status.model_copy(update={"clusters": clusters, "conditions": tuple(conditions)})

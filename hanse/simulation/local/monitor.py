@@ -11,10 +11,11 @@ import asyncio
 import contextlib
 import dataclasses
 import time
-from collections.abc import AsyncIterator, Callable, Mapping
-from typing import Any
+from collections.abc import AsyncIterator, Callable
 
+from federation.api.training import MetricsEntry
 from federation.models import training_status
+from federation.models.training_status import Status
 from hanse.display import view
 from hanse.results import outcomes
 
@@ -32,7 +33,7 @@ SILENCE_SECONDS = 300.0
 STORING_SECONDS = 60.0
 """How long a training that ends early may take to store its model."""
 
-Statuses = AsyncIterator[dict[str, Any]]
+Statuses = AsyncIterator[Status]
 
 FINAL_PHASES = training_status.FINAL_PHASES | {"Suspended"}
 _STORAGE = frozenset({"StorageFull", "StorageUnavailable"})
@@ -95,8 +96,8 @@ class Monitor:
         self._started = self._clock()
         self._first_round: float | None = None
         self._ended: float | None = None
-        self._status: dict[str, Any] = {}
-        self._metrics: dict[tuple[int, str], Mapping[str, Any]] = {}
+        self._status = Status()
+        self._metrics: dict[tuple[int, str], MetricsEntry] = {}
 
     async def follow(
         self, statuses: Statuses, limits: Limits, end_early: Callable[[], Statuses] | None = None
@@ -149,16 +150,16 @@ class Monitor:
             async with asyncio.timeout(STORING_SECONDS):
                 async for status in end_early():
                     self._status = training_status.of_simulation(status)
-        if self._status.get("phase") in ("Completed", "Failed"):  # it has ended by itself meanwhile
+        if self._status.phase in ("Completed", "Failed"):  # it has ended by itself meanwhile
             return self.outcome()
         outcome.model = self.outcome().model
         return outcome
 
     async def _read_to_the_end(self, statuses: Statuses, silence_seconds: float | None) -> bool:
         """Read statuses until a final one. Return whether it stopped early because a quorum is impossible."""
-        next_status: asyncio.Future[dict[str, Any]] | None = None
+        next_status: asyncio.Future[Status] | None = None
         try:
-            while self._status.get("phase") not in FINAL_PHASES:
+            while self._status.phase not in FINAL_PHASES:
                 next_status = asyncio.ensure_future(anext(statuses))
                 while not next_status.done():
                     no_quorum = self._is_quorum_impossible()
@@ -187,25 +188,22 @@ class Monitor:
 
     def _is_quorum_impossible(self) -> bool:
         """Whether the current edges can never reach the quorum."""
-        connected = {c["name"] for c in self._status.get("clusters", []) if c.get("reason") != "NotConnected"}
+        connected = {cluster.name for cluster in self._status.clusters if cluster.reason != "NotConnected"}
         if len(connected) < self._edges:
             return False
-        conditions = {entry["type"]: entry["reason"] for entry in self._status.get("conditions", [])}
-        return conditions.get("QuorumReached") in _NO_QUORUM and self._status.get("phase") in (
-            "Pending",
-            "Waiting",
-        )
+        reason = self._status.condition("QuorumReached").reason
+        return reason in _NO_QUORUM and self._status.phase in ("Pending", "Waiting")
 
-    def _record(self, status: dict[str, Any]) -> None:
+    def _record(self, status: Status) -> None:
         self._status = status
-        for entry in status.get("metrics", []):
-            self._metrics[entry["round"], entry["phase"]] = entry
-        current = status.get("round", {}).get("current", 0)
+        for entry in status.metrics:
+            self._metrics[entry.round, entry.phase] = entry
+        current = status.current_round
         if current != self._round:
             self._round, self._round_began = current, self._clock()
         if current and self._first_round is None:
             self._first_round = self._clock()
-        if status.get("phase") not in FINAL_PHASES:
+        if status.phase not in FINAL_PHASES:
             self._on_round(current)
         self._view.status(status)
 

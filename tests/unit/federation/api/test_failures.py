@@ -6,12 +6,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from federation.api import failures
+from federation.api.training import ClusterStatus
 
 FRAME = ['  File "ward/task.py", line 9, in load', "    rows[column]"]
 
 
-def failed(name: str, message: str) -> dict[str, str]:
-    return {"name": name, "reason": "ClientAppFailed", "message": message}
+def failed(name: str, message: str) -> ClusterStatus:
+    return ClusterStatus.model_validate({"name": name, "reason": "ClientAppFailed", "message": message})
 
 
 def test_one_type_in_one_line_is_one_cause_whatever_file_it_names() -> None:

@@ -9,6 +9,7 @@ from typing import Any
 from rich.console import Console
 
 from federation.api import failures
+from federation.api.training import read_status
 from federation.models import round_history, training_status
 from hanse.display import failure_report, table, view
 from hanse.results import outcomes
@@ -23,11 +24,11 @@ FAILED = [
 ]
 
 
-def terminal(run: Path, status: dict[str, Any]) -> str:
+def terminal(run: Path, stored: dict[str, Any]) -> str:
     """Return the last progress, as table and as lines, and the summary."""
     text = io.StringIO()
     console = Console(file=text, width=200)
-    status = training_status.of_simulation(status)
+    status = training_status.of_simulation(read_status(stored))
     histories.status(run)
     outcome = outcomes.outcome_of("lab/ward", status, [], {"total": 1.0})
     outcome.results = str(run)
@@ -64,12 +65,14 @@ def test_an_error_that_later_rounds_did_not_have_is_reported_once(tmp_path: Path
 
 
 def test_an_app_of_hanse_fails_without_a_traceback() -> None:
-    assert failure_report.in_one_line("Too few replied.", FAILED) == f"Too few replied. bonn, kiel: {ERROR}"
+    clusters = read_status({"clusters": FAILED}).clusters
+    assert failure_report.in_one_line("Too few replied.", clusters) == f"Too few replied. bonn, kiel: {ERROR}"
 
 
 def test_the_headline_names_the_clients_error_and_not_its_consequence() -> None:
     error = failures.message("KeyError: 'age'", ['  File "app/data.py", line 7, in load', "    row['age']"])
-    clusters = [{"name": "bern", "state": "Ready", "reason": "ClientAppFailed", "message": error}]
+    cluster = {"name": "bern", "state": "Ready", "reason": "ClientAppFailed", "message": error}
+    clusters = read_status({"clusters": [cluster]}).clusters
     ending = "The ServerApp raised ZeroDivisionError"
 
     assert failure_report.headline("ServerAppFailed", ending, clusters) == (

@@ -8,9 +8,11 @@ import pytest
 from rich.console import Console
 
 from federation.api import sentences
+from federation.api.training import read_status
 from federation.models import app_metrics, training_status
 from hanse.display import table, view
 from hanse.results import outcomes
+from tests.fakes import foreign_statuses
 
 
 def status(**changes: Any) -> dict[str, Any]:
@@ -43,7 +45,7 @@ def lines(*statuses: dict[str, Any], starts_edges: bool = True) -> list[str]:
     stream = io.StringIO()
     display = view.Lines(Console(file=stream, width=200), starts_edges=starts_edges)
     for current in statuses:
-        display.status(current)
+        display.status(read_status(current))
     display.close()
     return stream.getvalue().splitlines()
 
@@ -51,7 +53,7 @@ def lines(*statuses: dict[str, Any], starts_edges: bool = True) -> list[str]:
 def screen(current: dict[str, Any], width: int = 80, height: int = 24) -> list[str]:
     """What a terminal of this size has of a status, line by line."""
     console = Console(file=io.StringIO(), width=width, height=height, record=True)
-    console.print(table.render(current))
+    console.print(table.render(read_status(current)))
     return [line.rstrip() for line in console.export_text().splitlines()]
 
 
@@ -94,7 +96,7 @@ def test_a_long_round_shows_its_time_and_the_clients_last_line(tmp_path: Path) -
         for time in ("30 s", "1 min 0 s", "2 min 5 s", "31 s")
     ]
     console = Console(file=io.StringIO(), width=80, height=24, record=True)
-    console.print(table.render(status(), "this round has taken 30 s"))
+    console.print(table.render(read_status(status()), "this round has taken 30 s"))
     assert "this round has taken 30 s" in console.export_text()
 
 
@@ -119,7 +121,7 @@ def test_lines_name_the_reason_of_a_wait_once_and_its_end(reason: str) -> None:
 def test_lines_name_whom_a_long_wait_is_for(phase: str, subject: str) -> None:
     stream = io.StringIO()
     display = view.Lines(Console(file=stream, width=200))
-    display.status(running("RoundInProgress", "Waiting for kiel.", phase=phase))
+    display.status(read_status(running("RoundInProgress", "Waiting for kiel.", phase=phase)))
 
     display.waits(30, "")
 
@@ -137,9 +139,9 @@ def test_a_note_stays_in_sight() -> None:
     for shown_by in (view.Lines, view.LiveTable):
         stream = io.StringIO()
         display = shown_by(Console(file=stream, width=200))
-        display.status(status())
+        display.status(read_status(status()))
         display.note("drill: zurich is killed in round 3")
-        display.status(status())
+        display.status(read_status(status()))
         display.close()
         assert stream.getvalue().count("drill: zurich is killed in round 3\n") == 1
     view.Silent().note("nothing")
@@ -163,7 +165,7 @@ def test_an_app_that_did_something_else_is_told_once() -> None:
 
     assert lines(odd, odd) == ["After a restart, call 3 differs."]
     stream = io.StringIO()
-    Console(file=stream, width=140).print(table.render(odd))
+    Console(file=stream, width=140).print(table.render(read_status(odd)))
     assert "call 3 differs" in stream.getvalue()
 
 
@@ -177,7 +179,7 @@ def test_lines_take_markup_as_text() -> None:
 def test_table() -> None:
     """Headline, one row for each edge, metrics of the last evaluation, time by phase."""
     stream = io.StringIO()
-    Console(file=stream, width=140).print(table.render(status()))
+    Console(file=stream, width=140).print(table.render(read_status(status())))
     text = stream.getvalue()
 
     assert "Running  round 2 of 3  round 2, train: 1 of 2 reported" in text
@@ -199,7 +201,7 @@ def test_an_edge_that_has_not_come_is_starting() -> None:
     selected = begins | {"clusters": [{"name": "zurich", "state": "Selected"}]}
     stream = io.StringIO()
     live = view.LiveTable(Console(file=stream, width=80, height=24))
-    live.status(begins)
+    live.status(read_status(begins))
     live.close()
 
     assert "zurich  Starting " in stream.getvalue()
@@ -256,7 +258,7 @@ def test_what_is_said_of_a_round_moves_nothing() -> None:
 
 def test_table_of_nothing() -> None:
     """A status with nothing in it can be drawn."""
-    Console(file=io.StringIO()).print(table.render({}))
+    Console(file=io.StringIO()).print(table.render(read_status({})))
 
 
 @pytest.mark.parametrize(
@@ -278,7 +280,7 @@ def test_running_message(phase: str, conditions: list[tuple[str, str, str]], wan
     """The one sentence that matters most: the end, else what it does, else what it waits for."""
     built = [{"type": kind, "status": value, "message": message} for kind, value, message in conditions]
 
-    assert training_status.message({"phase": phase, "conditions": built}) == want
+    assert training_status.message(read_status({"phase": phase, "conditions": built})) == want
 
 
 @pytest.mark.parametrize(
@@ -310,7 +312,7 @@ def test_console_decides() -> None:
     try:
         assert isinstance(live, view.LiveTable)
         live.start("joining 4 edges")
-        live.status(status())
+        live.status(read_status(status()))
     finally:
         live.close()
 
@@ -337,8 +339,8 @@ def test_plain_lines_count_rounds_whose_metrics_stay_at_the_edges() -> None:
 
 def lines_and_table(shown: dict[str, Any]) -> list[str]:
     consoles = [Console(file=io.StringIO(), width=200, record=True) for _ in range(2)]
-    view.Lines(consoles[0]).status(shown)
-    consoles[1].print(table.render(shown))
+    view.Lines(consoles[0]).status(read_status(shown))
+    consoles[1].print(table.render(read_status(shown)))
     return [console.export_text() for console in consoles]
 
 
@@ -370,3 +372,9 @@ def test_plain_lines_show_how_far_the_packages_are(monkeypatch: pytest.MonkeyPat
     assert printed[-2:] == [f"The hub is unpacking. a: {done} GB of 4 GB." for done in (1, 2)]
     monkeypatch.setattr(view, "PROGRESS_SECONDS", 3600.0)
     assert len(lines(fetching("1 GB of 4 GB."), fetching("2 GB of 4 GB."))) == 1
+
+
+@pytest.mark.parametrize("stored", foreign_statuses.ALL.values(), ids=foreign_statuses.ALL)
+def test_a_status_of_another_release_is_shown(stored: dict[str, Any]) -> None:
+    for text in lines_and_table(stored):
+        assert "zurich" in text.lower()

@@ -8,6 +8,7 @@ import pytest
 
 from coordinator.hub.planning import snapshot
 from federation.api import training as training_api
+from federation.api.training import read_status
 from federation.models.training_view import Training
 from hanse.hub import offers, selectors
 from hanse.session.errors import Refused
@@ -31,7 +32,7 @@ def planned(**clusters: Any) -> snapshot.Training:
     spec = training_api.FederatedTrainingSpec.model_validate(
         {"app": {"source": {"path": "."}}, "dataset": "heart-disease", "clusters": clusters}
     )
-    return snapshot.Training("cardiology", "hospitals", "", 1, spec, {}, snapshot.App())
+    return snapshot.Training("cardiology", "hospitals", "", 1, spec, read_status({}), snapshot.App())
 
 
 def test_each_cluster_has_the_answer_that_a_training_would_get() -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from federation.api.training import read_status
 from federation.apps import written_files
 from hanse.results import outcomes
 from hanse.session.errors import SimulationError
@@ -27,13 +28,13 @@ STATUS = {
     "transfer": {"bytesUp": 5, "bytesDown": 7},
     "phaseSeconds": {"Train": "0.25"},
 }
-METRICS = [{"round": 1, "phase": "Evaluate", "values": {"loss": "0.5"}}]
+METRICS = read_status({"metrics": [{"round": 1, "phase": "Evaluate", "values": {"loss": "0.5"}}]}).metrics
 SECONDS = {"start": 1.23456, "rounds": 0.5, "total": 1.73456}
 
 
 def test_outcome_of_a_status() -> None:
     """Every key is read off the status; numbers are numbers."""
-    outcome = outcomes.outcome_of("lab/tiny", STATUS, METRICS, SECONDS)
+    outcome = outcomes.outcome_of("lab/tiny", read_status(STATUS), METRICS, SECONDS)
 
     assert outcome.succeeded
     assert (outcome.reason, outcome.message, outcome.rounds) == ("AllRoundsDone", "round 2 was the last", 2)
@@ -56,7 +57,7 @@ def test_outcome_of_a_status() -> None:
 
 def test_outcome_without_a_status() -> None:
     """A run that ended before it began has all keys too."""
-    outcome = outcomes.outcome_of("lab/tiny", {}, [], {})
+    outcome = outcomes.outcome_of("lab/tiny", read_status({}), [], {})
 
     assert (outcome.state, outcome.rounds, outcome.model, outcome.clusters) == ("Pending", 0, None, [])
     assert not outcome.succeeded
@@ -66,7 +67,9 @@ def test_outcome_that_waits() -> None:
     """Where nothing has ended the training, the reason is what it waits for."""
     waiting = {"type": "QuorumReached", "status": "False", "reason": "QuorumNotReached", "message": "1 of 2"}
 
-    outcome = outcomes.outcome_of("lab/tiny", {"phase": "Waiting", "conditions": [waiting]}, [], {})
+    outcome = outcomes.outcome_of(
+        "lab/tiny", read_status({"phase": "Waiting", "conditions": [waiting]}), [], {}
+    )
 
     assert (outcome.state, outcome.reason, outcome.message) == ("Waiting", "QuorumNotReached", "1 of 2")
 
@@ -79,7 +82,7 @@ def test_failure_comes_before_completion() -> None:
     ]
 
     assert (
-        outcomes.outcome_of("lab/tiny", {"phase": "Failed", "conditions": both}, [], {}).reason
+        outcomes.outcome_of("lab/tiny", read_status({"phase": "Failed", "conditions": both}), [], {}).reason
         == "StorageFull"
     )
 
@@ -87,12 +90,13 @@ def test_failure_comes_before_completion() -> None:
 @pytest.mark.parametrize("value", ["nan", "inf", "-inf"])
 def test_json_is_strict(value: str) -> None:
     """JSON has no NaN and no infinity: they become null."""
-    metrics = [{"round": 1, "phase": "Train", "values": {"loss": value, "accuracy": "0.5"}}]
+    entry = {"round": 1, "phase": "Train", "values": {"loss": value, "accuracy": "0.5"}}
+    metrics = read_status({"metrics": [entry]}).metrics
 
     def refuse(constant: str) -> None:
         raise AssertionError(constant)
 
-    text = outcomes.outcome_of("lab/tiny", STATUS, metrics, SECONDS).to_json()
+    text = outcomes.outcome_of("lab/tiny", read_status(STATUS), metrics, SECONDS).to_json()
 
     assert json.loads(text, parse_constant=refuse)["metrics"][0]["values"] == {"loss": None, "accuracy": 0.5}
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
+from federation.api.training import read_status
 from hanse.results import outcomes
 from hanse.simulation import summary
 from tests.fakes import stored_models
@@ -24,7 +25,7 @@ def test_whole_lines_can_be_pasted_whatever_the_folder_is_called(
         (study / name).chmod(0o700)
     monkeypatch.setattr(sys, "executable", str(study / "python"))
     status = {"phase": state, "clusters": [{"name": "kiel", "state": state}]}
-    outcome = outcomes.outcome_of("lab/heart", status, [], {"total": 1.0})
+    outcome = outcomes.outcome_of("lab/heart", read_status(status), [], {"total": 1.0})
     outcome.results = str(run)
 
     summary.show(Console(width=60), outcome, study)

@@ -4,6 +4,7 @@ import dataclasses
 from typing import Any
 
 from coordinator.hub.planning import desired, snapshot, status
+from federation.api.training import read_status
 from tests.fakes import specs
 
 NOW = 1_780_000_000.0
@@ -27,7 +28,8 @@ def training(minimum: int = 2, maximum: int | None = None, **changes: Any) -> sn
     } | changes.pop("spec", {})
     if maximum is not None:
         spec["clusters"]["maximum"] = maximum
-    base = snapshot.Training("cardiology", "hospitals", "uid-1", 3, specs.spec(**spec), {}, APP)
+    before = read_status(changes.pop("status", {}))
+    base = snapshot.Training("cardiology", "hospitals", "uid-1", 3, specs.spec(**spec), before, APP)
     return dataclasses.replace(base, **changes)
 
 
@@ -48,4 +50,4 @@ def held(*names: str, state: str = "Training") -> dict[str, Any]:
 
 
 def rendered(before: snapshot.Snapshot) -> dict[str, Any]:
-    return status.render(before, desired.plan(before))
+    return status.render(before, desired.plan(before)).manifest(defaults=False)

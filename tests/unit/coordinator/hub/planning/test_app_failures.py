@@ -10,6 +10,7 @@ from coordinator.aggregator import final_report, progress_collector
 from coordinator.aggregator.rounds import instructions
 from coordinator.hub.planning import snapshot, status_events
 from federation.api import reasons
+from federation.api.training import read_status
 from federation.models.training_view import Training
 from hanse.cli.training import watch
 from hanse.hub import trainings
@@ -53,15 +54,22 @@ def test_a_running_training_has_one_traceback_and_one_warning() -> None:
 
     assert [entry["message"].split("\n")[0] for entry in status["clusters"][:2]] == [f"{ERROR}."] * 2
     assert json.dumps(status).count("rows[column]") == 1
-    warnings = [event.message for event in status_events.between({}, status) if event.warning]
+    warnings = [
+        event.message
+        for event in status_events.between(read_status({}), read_status(status))
+        if event.warning
+    ]
     assert warnings == [f"The ClientApp failed at bonn, kiel: {ERROR}"]
-    assert status_events.between(status, status) == ()
+    assert status_events.between(read_status(status), read_status(status)) == ()
 
 
 def test_a_failed_training_has_its_cause_once() -> None:
     status = status_with(final_report.of("ClientAppFailed", "Too few replied.", (f"bonn, kiel: {ERROR}",)))
 
-    assert sum(ERROR in event.message for event in status_events.between({}, status)) == 1
+    assert (
+        sum(ERROR in event.message for event in status_events.between(read_status({}), read_status(status)))
+        == 1
+    )
     assert trainings.ending(Session(), Training({"metadata": {"name": "ward"}, "status": status}))[3:-2] == [
         "The ClientApp failed at bonn, kiel:",
         *TRACEBACK[:2],

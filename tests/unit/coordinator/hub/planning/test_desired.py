@@ -11,6 +11,7 @@ from coordinator.aggregator import final_report
 from coordinator.aggregator.hub_messages import ClusterProgress, Progress
 from coordinator.aggregator.rounds import round_rules
 from coordinator.hub.planning import desired, snapshot
+from federation.api.training import read_status
 
 THREE = (scene.cluster("a"), scene.cluster("b"), scene.cluster("c"))
 FETCHING = snapshot.Report("WAITING", "DatasetUnavailable", "The data set is being fetched.")
@@ -221,7 +222,7 @@ def test_rounds_of_the_apps_pyproject_are_stated_also_when_its_source_is_gone() 
     assert desired.assignment_of(training).rounds == 7
     assert desired.assignment_of(scene.training(app=app)).rounds == 20
     gone = dataclasses.replace(scene.APP, trouble=snapshot.Problem("AppNotFound", "It is gone."))
-    running = dataclasses.replace(training, app=gone, status={"round": {"total": 7}})
+    running = dataclasses.replace(training, app=gone, status=read_status({"round": {"total": 7}}))
     assert desired.assignment_of(running).rounds == 7
 
 

@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from coordinator.hub.planning import prerequisites, snapshot
+from federation.api.training import read_status
 from tests.fakes import specs
 
 APP = snapshot.App("sha256:" + "0" * 64)
@@ -12,7 +13,9 @@ MODEL = {"uri": "pvc://hanse-models/lab/base/4", "sha256": "5b" * 32, "round": 4
 
 
 def starting_from(first: dict[str, Any], status: dict[str, Any] | None = None) -> snapshot.Training:
-    return snapshot.Training("lab", "next", "u", 1, specs.spec(model={"from": first}), status or {}, APP)
+    return snapshot.Training(
+        "lab", "next", "u", 1, specs.spec(model={"from": first}), read_status(status or {}), APP
+    )
 
 
 def earlier(phase: str, **status: Any) -> dict[str, Any]:

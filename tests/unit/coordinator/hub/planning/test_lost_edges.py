@@ -8,6 +8,7 @@ import scene
 
 from coordinator.aggregator.hub_messages import ClusterProgress, Progress
 from coordinator.hub.planning import desired, snapshot
+from federation.api.training import read_status
 
 LIMITS = snapshot.GracePeriods(300, pauses_for_lost_edges=True)
 
@@ -49,7 +50,9 @@ def test_it_waits_for_days_with_the_cause_and_then_resumes(
     status = scene.rendered(away_for(250, was_evicted=was_evicted))
     later = away_for(3 * 86_400, was_evicted=was_evicted)
     later = dataclasses.replace(
-        later, training=dataclasses.replace(later.training, status=status), aggregator=snapshot.Aggregator()
+        later,
+        training=dataclasses.replace(later.training, status=read_status(status)),
+        aggregator=snapshot.Aggregator(),
     )
     status = scene.rendered(later)
     assert (status["phase"], status["summary"]["reason"]) == ("Waiting", "WaitingForClusters")

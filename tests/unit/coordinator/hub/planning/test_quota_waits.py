@@ -4,6 +4,7 @@ import pytest
 
 from coordinator.aggregator.hub_messages import Progress
 from coordinator.hub.planning import desired, snapshot
+from federation.api.training import read_status
 from federation.models import training_status
 from tests.unit.coordinator.hub.planning import scene
 
@@ -29,6 +30,6 @@ def test_it_says_who_waits_and_clients_end_only_with_their_aggregator(
     )
     status, plan = scene.rendered(snap), desired.plan(snap)
     assert status["summary"]["reason"] == "WaitingForQuota"
-    assert words in training_status.message(status)
+    assert words in training_status.message(read_status(status))
     assert plan.aggregator_wanted
     assert plan.assignments["zurich"].on_hold == (waiting is not None)

@@ -13,6 +13,7 @@ from coordinator.aggregator import final_report, hub_messages, progress_collecto
 from coordinator.aggregator.rounds import events, instructions, machine
 from coordinator.hub.planning import desired, snapshot
 from federation.api import conditions
+from federation.api.training import read_status
 
 CLOSED = snapshot.Report("WAITING", "OutsideSchedule", "Rule nights opens at 20:00.")
 READY = snapshot.Report("PREPARING")
@@ -107,8 +108,8 @@ class PlannedTraining:
 
     def write(self) -> dict[str, Any]:
         """The status, as the hub has it then."""
-        self.training = dataclasses.replace(self.training, status=scene.rendered(self.snap()))
-        return dict(self.training.status)
+        self.training = dataclasses.replace(self.training, status=read_status(scene.rendered(self.snap())))
+        return self.training.status.stored()
 
     def reconcile(self) -> desired.Stage:
         """The hub plans, tells the aggregator, and writes the status; one that is to end is gone."""
@@ -152,7 +153,7 @@ def test_a_cluster_that_closes_fails_nothing(kind: str, recipients: str, fractio
     assert training.report(b=CLOSED) is (desired.Stage.WAITING if pauses else desired.Stage.RUNNING)
     assert not training.failed
     if pauses:
-        status = training.training.status
+        status = training.training.status.stored()
         assert (status["phase"], status["summary"]["reason"]) == ("Waiting", "WaitingForClusters")
         assert "waiting for b." in conditions.find(status, "QuorumReached")["message"]
         assert training.report(a=READY, c=READY) is desired.Stage.WAITING

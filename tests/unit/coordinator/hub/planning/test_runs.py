@@ -9,6 +9,7 @@ import pytest
 import scene
 
 from coordinator.hub.planning import runs, snapshot
+from federation.api.training import read_status
 from tests.fakes import specs
 
 AGAIN = {"retrainPolicy": "OnChange"}
@@ -33,7 +34,7 @@ def test_what_changes_decides(before: dict[str, Any], after: dict[str, Any], due
     trained = dataclasses.replace(ended, spec=specs.spec(**before))
     if runs.counts(trained.spec):
         status["specDigest"] = runs.digest(trained.spec)
-    changed = dataclasses.replace(ended, generation=4, status=status, spec=specs.spec(**after))
+    changed = dataclasses.replace(ended, generation=4, status=read_status(status), spec=specs.spec(**after))
     assert runs.is_due(changed) is due
 
 
@@ -42,11 +43,11 @@ def test_each_run_has_a_uid_of_its_own() -> None:
     training: dict[str, Any] = {"metadata": {"name": "hospitals", "uid": "5f0e"}}
     first = runs.of_run(training)
     assert first["metadata"]["uid"] == "5f0e"
-    status = runs.next_status({}, scene.NOW)
-    second = runs.of_run(training | {"status": status})
-    third = runs.of_run(training | {"status": runs.next_status(status, scene.NOW)})
+    status = runs.next_status(read_status({}), scene.NOW)
+    second = runs.of_run(training | {"status": status.stored()})
+    third = runs.of_run(training | {"status": runs.next_status(status, scene.NOW).stored()})
     uids = [resource["metadata"]["uid"] for resource in (first, second, third)]
     assert len(set(uids)) == 3
     assert runs.of_run(second) == second
     assert second["metadata"][runs.OBJECT_UID] == "5f0e"
-    assert snapshot.moment(status["run"]["createdAt"]) == scene.NOW
+    assert snapshot.moment(status.stored()["run"]["createdAt"]) == scene.NOW

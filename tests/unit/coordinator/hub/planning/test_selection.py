@@ -257,7 +257,9 @@ def test_an_edge_that_was_asked_stays_so(report: str | None, connected: bool) ->
         (member,) = selection.select(
             scene.snap(
                 scene.cluster("zurich", offered={}, connected=connected, disconnected_at=scene.NOW - 1),
-                training=scene.training(status={"startedAt": "", **scene.held("zurich", state=state)}),
+                training=scene.training(
+                    status={"startedAt": "2026-01-01T00:00:00Z", **scene.held("zurich", state=state)}
+                ),
                 reports=reports,
             )
         )
@@ -271,7 +273,7 @@ def test_an_edge_that_waits_for_a_place_again_stays_asked() -> None:
         status = scene.held("zurich", state="Excluded")
         status["clusters"][0]["reason"] = "TooManyTrainings"
         if begun:
-            status["startedAt"] = ""
+            status["startedAt"] = "2026-01-01T00:00:00Z"
         (member,) = selection.select(scene.snap(full, training=scene.training(status=status)))
         assert (member.reason, member.assigned) == ("TooManyTrainings", begun)
 
@@ -310,7 +312,10 @@ def test_who_is_away_for_long_leaves_its_place_to_the_next(
 ) -> None:
     """A link that is cut for a moment changes nothing; nor does any once clients may remember something."""
     away = scene.cluster("budapest", connected=False, disconnected_at=scene.NOW - lost_seconds)
-    status = {**scene.held("budapest", "delft", state="Preparing"), **({"startedAt": ""} if begun else {})}
+    status = {
+        **scene.held("budapest", "delft", state="Preparing"),
+        **({"startedAt": "2026-01-01T00:00:00Z"} if begun else {}),
+    }
     training = scene.training(maximum=2, status=status)
     members = selection.select(
         scene.snap(away, scene.cluster("delft"), scene.cluster("zurich"), training=training)

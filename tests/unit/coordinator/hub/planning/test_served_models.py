@@ -77,7 +77,9 @@ def test_where_the_model_is_read() -> None:
     assert trained.model is not None
     bucket = served_models.choose(
         requested,
-        served_models.Trained(trained.phase, {**trained.model, "uri": "s3://b/x/20"}, trained.spec),
+        served_models.Trained(
+            trained.phase, trained.model.model_copy(update={"uri": "s3://b/x/20"}), trained.spec
+        ),
         None,
     )
     assert isinstance(bucket, service.ModelInService)

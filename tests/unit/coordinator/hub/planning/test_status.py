@@ -14,6 +14,7 @@ from coordinator.aggregator.hub_messages import ClusterProgress, Needs, Progress
 from coordinator.aggregator.rounds import events
 from coordinator.hub.planning import desired, snapshot, status
 from federation.api import training as api
+from federation.api.training import read_status
 from federation.models import training_status
 from hanse.display import table
 
@@ -66,7 +67,7 @@ def test_status_and_table_show_a_transfer() -> None:
     )
     assert api.ClusterTransfer.model_validate(rendered["clusters"][0]["transfer"]).seconds_left == 8
     console = Console(width=80, height=24, record=True)
-    console.print(table.render(rendered))
+    console.print(table.render(read_status(rendered)))
     assert "budapest uploads 4.0 MB of 20.0 MB at 2.0 MB/s, 8 s left" in console.export_text()
 
 
@@ -133,7 +134,9 @@ def test_what_an_app_did_otherwise_stays_to_be_read() -> None:
     )
     assert reasons(rendered)["Diverged"] == "True ResumeDiverged"
     later = scene.rendered(
-        dataclasses.replace(RUNNING, training=dataclasses.replace(RUNNING.training, status=rendered))
+        dataclasses.replace(
+            RUNNING, training=dataclasses.replace(RUNNING.training, status=read_status(rendered))
+        )
     )
     assert later["conditions"][-1] == rendered["conditions"][-1]
     assert later["conditions"][-1]["message"] == difference
@@ -290,7 +293,9 @@ def test_an_app_that_waits_for_clusters_is_why_nothing_goes_on(number: int, stat
     )
     assert reasons(rendered)["Running"] == f"{status_} AppWaitsForClusters"
     assert rendered["summary"]["reason"] == "AppWaitsForClusters"
-    assert training_status.explanation(rendered)["message"].startswith("the app waits for more clusters.")
+    assert training_status.explanation(read_status(rendered)).message.startswith(
+        "the app waits for more clusters."
+    )
 
 
 def test_a_training_that_goes_on_shows_what_was_reached_until_it_has_more() -> None:
@@ -322,8 +327,8 @@ def test_bytes_are_counted_from_where_the_status_is() -> None:
     counted = {"zurich": ClusterProgress("Reported", bytes_sent=10, bytes_received=20)}
     busy = dataclasses.replace(BUSY, clusters={**BUSY.clusters, **counted})
     snap = dataclasses.replace(RUNNING, aggregator=dataclasses.replace(UP, progress=busy))
-    assert status.transferred(scene.rendered(snap)) == {"zurich": (10, 20)}
-    assert status.transferred({}) == {}
+    assert status.transferred(read_status(scene.rendered(snap))) == {"zurich": (10, 20)}
+    assert status.transferred(read_status({})) == {}
 
 
 def test_a_missing_app_is_not_accepted() -> None:
@@ -331,7 +336,7 @@ def test_a_missing_app_is_not_accepted() -> None:
     problem = snapshot.Problem("DigestMismatch", "The app has another digest.")
     rendered = scene.rendered(scene.snap(training=scene.training(app=problem)))
     assert rendered["phase"] == "Pending"
-    assert training_status.explanation(rendered)["reason"] == "DigestMismatch"
+    assert training_status.explanation(read_status(rendered)).reason == "DigestMismatch"
 
 
 @given(
@@ -341,7 +346,7 @@ def test_a_missing_app_is_not_accepted() -> None:
 def test_rendering_settles(snap: snapshot.Snapshot, later: float) -> None:
     """Status in, the same status out, whenever that is; so a quiet training writes nothing."""
     once = scene.rendered(snap)
-    training = dataclasses.replace(snap.training, status=once)
+    training = dataclasses.replace(snap.training, status=read_status(once))
     twice = scene.rendered(dataclasses.replace(snap, training=training, now=snap.now + later))
     assert twice == once
     assert desired.plan(dataclasses.replace(snap, training=training)).stage is desired.plan(snap).stage
@@ -500,7 +505,7 @@ def test_enough_clusters_are_preparing() -> None:
     )
     rendered = scene.rendered(snap)
     assert (rendered["phase"], rendered["summary"]["reason"]) == ("Preparing", "Starting")
-    assert training_status.explanation(rendered)["message"] == (
+    assert training_status.explanation(read_status(rendered)).message == (
         "The aggregator is being started. Not ready yet: budapest, zurich."
     )
 
@@ -562,7 +567,7 @@ def test_a_status_that_another_version_wrote_is_read(
         stored["clusters"] = [*stored.get("clusters", ()), {"name": "lausanne", "state": "Glowing"}]
 
     def after(status: dict[str, object]) -> dict[str, object]:
-        training = dataclasses.replace(snap.training, status=status)
+        training = dataclasses.replace(snap.training, status=read_status(status))
         return scene.rendered(dataclasses.replace(snap, training=training))
 
     rendered = after(stored)
@@ -599,4 +604,4 @@ def test_a_total_that_the_app_has_exceeded_is_dropped() -> None:
     )
     assert "total" not in rendered["round"]
     assert rendered["summary"]["round"] == "21"
-    assert training_status.message(rendered) == "Round 21 is in progress."
+    assert training_status.message(read_status(rendered)) == "Round 21 is in progress."

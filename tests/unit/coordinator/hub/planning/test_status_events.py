@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from coordinator.hub.planning import runs, status_events
+from federation.api.training import read_status
 
 
 def status(
@@ -71,10 +72,10 @@ def test_what_happened(before: dict[str, Any], now: dict[str, Any], want: list[s
     """Each case: two statuses, and the Events between them."""
     events = [
         f"{'Warning' if event.warning else 'Normal'} {event.reason}: {event.message}"
-        for event in status_events.between(before, now)
+        for event in status_events.between(read_status(before), read_status(now))
     ]
     assert events == want
-    assert status_events.between(now, now) == ()
+    assert status_events.between(read_status(now), read_status(now)) == ()
 
 
 def finished(name: str, ended_at: str, namespace: str = "a", type_: str = "Completed") -> dict[str, Any]:

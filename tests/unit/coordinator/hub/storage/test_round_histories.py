@@ -11,6 +11,7 @@ import pytest
 
 from coordinator.hub.planning import runs
 from coordinator.hub.storage import round_histories
+from federation.api.training import read_status
 from federation.kube import client
 from federation.kube import round_history as stored
 from federation.models import round_history
@@ -113,7 +114,7 @@ async def test_the_history_of_a_later_run_replaces_that_of_the_first(api: client
     histories = round_histories.ConfigMaps(api)
     await histories.add(place, rounds(1, 9))
     await histories.complete(place)
-    status = runs.next_status({}, 0.0)
+    status = runs.next_status(read_status({}), 0.0).manifest(defaults=False)
     training = await api.replace_status("FederatedTraining", place.name, place.namespace, status)
     later = dataclasses.replace(place, uid=runs.uid(training))
     assert later != place

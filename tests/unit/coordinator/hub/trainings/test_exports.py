@@ -9,6 +9,7 @@ import pytest
 
 from coordinator.hub.planning import snapshot
 from coordinator.hub.trainings import exports
+from federation.api.training import read_status
 from tests.fakes import specs
 
 STARTED = "2026-12-22T10:00:00Z"
@@ -49,11 +50,13 @@ def test_when_the_next_export_begins(
 ) -> None:
     """Seldom enough that an operator does not notice, and at once after the end."""
     spec = specs.spec(tracking={"mlflow": {"url": "https://mlflow.example"}})
-    training = snapshot.Training("cardiology", "hospitals", "uid", 1, spec, status, snapshot.App())
+    training = snapshot.Training(
+        "cardiology", "hospitals", "uid", 1, spec, read_status(status), snapshot.App()
+    )
     assert exports.due_at(training, round_number, last) == want
 
 
 def test_without_a_tracker_there_is_none() -> None:
     """A manifest without spec.tracking costs nothing."""
-    training = snapshot.Training("a", "b", "uid", 1, specs.spec(), COMPLETED, snapshot.App())
+    training = snapshot.Training("a", "b", "uid", 1, specs.spec(), read_status(COMPLETED), snapshot.App())
     assert exports.due_at(training, 3, None) is None

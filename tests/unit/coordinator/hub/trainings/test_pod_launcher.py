@@ -10,6 +10,7 @@ import pytest
 from coordinator.hub import config
 from coordinator.hub.planning import prerequisites, snapshot
 from coordinator.hub.trainings import pod_launcher, workloads
+from federation.api.training import read_status
 from federation.runtime import port
 from tests.fakes import specs
 
@@ -35,7 +36,9 @@ def launcher() -> pod_launcher.PodLauncher:
 async def test_no_app_runs_beside_the_federations_keys(namespace: str) -> None:
     """A pod may have every Secret of its namespace mounted: spec.model.credentials could name the CA's."""
     spec = specs.spec(model={"store": "s3://bucket/models", "credentials": {"secretName": "hanse-ca"}})
-    training = snapshot.Training(namespace, "thief", "uid", 1, spec, {}, snapshot.App("sha256:" + "0" * 64))
+    training = snapshot.Training(
+        namespace, "thief", "uid", 1, spec, read_status({}), snapshot.App("sha256:" + "0" * 64)
+    )
     with pytest.raises(port.WorkloadNotStarted, match=f"namespace {namespace} is not for trainings"):
         await launcher().launch(training, 1)
 
@@ -44,7 +47,7 @@ def test_the_next_aggregator_counts_on() -> None:
     """It gets the number of bytes that earlier aggregators transferred from the status."""
     status = {"clusters": [{"name": "zurich", "bytesUp": 20, "bytesDown": 10}, {"name": "geneva"}]}
     training = snapshot.Training(
-        "cardiology", "hospitals", "u1", 1, specs.spec(), status, snapshot.App("sha256:0")
+        "cardiology", "hospitals", "u1", 1, specs.spec(), read_status(status), snapshot.App("sha256:0")
     )
     settings = workloads.configuration(
         training,
@@ -62,5 +65,7 @@ def test_the_next_aggregator_counts_on() -> None:
 def test_what_removes_a_journal_is_the_hubs_own_image() -> None:
     """Whichever image the training's aggregator had: it may be gone by then."""
     spec = specs.spec(server={"image": "registry.example/apps/cardiology:1"})
-    training = snapshot.Training("cardiology", "hospitals", "u1", 1, spec, {}, snapshot.App("sha256:0"))
+    training = snapshot.Training(
+        "cardiology", "hospitals", "u1", 1, spec, read_status({}), snapshot.App("sha256:0")
+    )
     assert launcher().cleanup(training).image == "hanse/coordinator"

@@ -12,6 +12,7 @@ from coordinator.aggregator import final_report
 from coordinator.hub.planning import desired, snapshot
 from coordinator.hub.sessions import links
 from coordinator.hub.trainings import workloads
+from federation.api.training import read_status
 from federation.runtime import port as runtimes
 from federation.wire import denials
 from tests.fakes import specs
@@ -20,7 +21,7 @@ from tests.fakes.runtime import FakeRuntime
 pytestmark = [pytest.mark.asyncio, pytest.mark.looptime]
 
 TRAINING = snapshot.Training(
-    "cardiology", "hospitals", "u1", 1, specs.spec(), {}, snapshot.App("sha256:1"), 1000.0
+    "cardiology", "hospitals", "u1", 1, specs.spec(), read_status({}), snapshot.App("sha256:1"), 1000.0
 )
 NAME = workloads.workload_name("u1")
 

@@ -10,6 +10,7 @@ from rich.console import Console
 from typer import testing
 
 from coordinator.tracker import mlflow_records
+from federation.api.training import read_status
 from federation.models import round_history
 from hanse.cli import root
 from hanse.display import rounds_csv
@@ -51,7 +52,8 @@ def test_models_are_compared_on_the_same_clusters(tmp_path: Path, is_older: bool
 def test_the_summary_draws_the_clusters_that_stayed(tmp_path: Path) -> None:
     histories.append(tmp_path, HISTORY)
     status = {"phase": "Completed", "model": {"sha256": histories.SHA256, "round": 3, "uri": "model"}}
-    outcome = outcomes.outcome_of("lab/heart", status, METRICS, {"total": 1.0})
+    outcome = outcomes.outcome_of("lab/heart", read_status(status), [], {"total": 1.0})
+    outcome.metrics = METRICS
     outcome.results = str(tmp_path)
     screen = io.StringIO()
     summary.show(Console(file=screen, width=100), outcome, tmp_path)

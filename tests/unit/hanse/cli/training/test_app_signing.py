@@ -23,6 +23,7 @@ from typer.testing import CliRunner
 from coordinator.hub.planning import desired, runs, snapshot
 from edge_agent.policy import decision
 from federation.api import policy, training
+from federation.api.training import read_status
 from federation.apps import bundle, signatures
 from federation.wire import assignments
 from hanse.cli import root
@@ -75,7 +76,9 @@ def applied_spec(options=""):
 def decided(*, rules=(RULE,), options="", client_app="", **changes):
     """Return an edge's decision about what `hanse apply` and the hub send."""
     spec = applied_spec(options)
-    planned = snapshot.Training("lab", "study", "uid", 1, spec, {}, snapshot.App(spec.app.digest, client_app))
+    planned = snapshot.Training(
+        "lab", "study", "uid", 1, spec, read_status({}), snapshot.App(spec.app.digest, client_app)
+    )
     keys = {path.name: path.read_text() for path in pathlib.Path().glob("*.pub")}
     request = decision.request_of(
         assignments.from_wire(assignments.to_wire(desired.assignment_of(planned))),

@@ -30,7 +30,7 @@ from hanse.cli.training import watch
 from hanse.hub import trainings
 from hanse.results import earlier_runs
 from hanse.session.session import Session
-from tests.fakes import api_server, resources, terminal
+from tests.fakes import api_server, foreign_statuses, resources, terminal
 
 HOSPITALS = Path(__file__).parents[5] / "simulations/hospitals"
 
@@ -96,7 +96,7 @@ def test_the_end_of_a_training_that_begins_again_is_not_final(hub: ContextTermin
             Session(hub.kubeconfig).connected() as session,
             contextlib.aclosing(trainings.changes(session, "cardiology/hospitals")) as changes,
         ):
-            return (await anext(changes)).status.get("phase")
+            return (await anext(changes)).status.phase
 
     for observed, want in ((1, None), (2, "Completed")):
         ended["status"]["observedGeneration"] = observed
@@ -107,6 +107,22 @@ def test_the_end_of_a_training_that_begins_again_is_not_final(hub: ContextTermin
 def test_the_json_of_a_training_is_documented() -> None:
     """docs/reference/commands.md lists the fields, on which programs rely."""
     assert watch.summary(Training({})).keys() == watch.FIELDS.keys()
+
+
+def test_statuses_of_other_releases_are_listed_and_described(hub: ContextTerminal) -> None:
+    for name, status in foreign_statuses.ALL.items():
+        hub.put(resources.training(name, "cardiology", status=status))
+        described = hub.hanse("trainings", "describe", name)
+        assert (described.exit_code, "zurich" in described.stdout.lower()) == (0, True), described.output
+    rows = hub.hanse("trainings", "list").stdout.splitlines()[1:]
+    phases = dict(row.split()[:2] for row in rows)
+    assert phases == {"newer": "Archived", "sparse": "Pending", "damaged": "Pending"}
+    assert "tape://1" in hub.hanse("models", "list", "-o", "json").stdout
+    newer = watch.summary(Training({"status": foreign_statuses.NEWER}))
+    assert (newer["clusters"], newer["model"]) == (
+        foreign_statuses.NEWER["clusters"],
+        foreign_statuses.NEWER["model"],
+    )
 
 
 def test_trainings_are_listed_as_kubectl_lists_them(hub: ContextTerminal) -> None:

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from federation.api.training import read_status
 from hanse.display import view
 from hanse.simulation.local import monitor
 
@@ -43,12 +44,12 @@ class StuckTraining:
 
     async def _statuses(self) -> monitor.Statuses:
         condition = {"type": "Running", "status": "True", "reason": self.reason, "message": "Round 8."}
-        yield {"phase": "Running", "round": {"current": 8}, "conditions": [condition]}
+        yield read_status({"phase": "Running", "round": {"current": 8}, "conditions": [condition]})
         await self._is_done.wait()
-        yield {"phase": "Completed"}
+        yield read_status({"phase": "Completed"})
 
     async def _stop(self) -> monitor.Statuses:
-        yield {"phase": self.final_phase, "model": MODEL}
+        yield read_status({"phase": self.final_phase, "model": MODEL})
 
 
 @pytest.fixture

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from federation.api import training
+from federation.api.training import read_status
 from hanse.display import failure_report
 from hanse.session import bundled
 from hanse.session.errors import SimulationError
@@ -76,10 +77,10 @@ def test_a_data_file_with_another_name_is_noted(tmp_path: Path) -> None:
     ):
         cluster = {"name": "north", "state": "Failed", "reason": "ClientAppFailed", "message": error}
         ending = {"type": "Failed", "reason": "ClientAppFailed", "message": "correct the ClientApp"}
-        status = {"clusters": [cluster], "conditions": [ending]}
-        missing_files.explain_in(status, list(missing_files.find(plan)))
+        status = read_status({"clusters": [cluster], "conditions": [ending]})
+        status = missing_files.explained(status, list(missing_files.find(plan)))
         assert [cause.error_lines() for cause in failure_report.causes_in(status)] == [[reported]]
-        assert ending["message"].startswith(f"correct the {culprit}")
+        assert status.condition("Failed").message.startswith(f"correct the {culprit}")
 
 
 def test_where_the_variables_of_a_server_app_come_from(plan: scenario.Scenario) -> None:
