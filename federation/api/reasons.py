@@ -226,6 +226,7 @@ class TrainingReason(Documented):
         "The journal belongs to another app than the aggregator was given; the training waits for that app.",
     )
     FETCHING_PACKAGES = "FetchingPackages", "The hub fetches the app's wheels from its operator's index."
+    UNPACKING_PACKAGES = "UnpackingPackages", "The hub unpacks the app's packages for the aggregator."
     PACKAGES_MISSING = (
         "PackagesMissing",
         "The hub lacks a wheel or a file of the app's lock; the training waits. Run `hanse apply`.",

@@ -31,7 +31,7 @@ _EXPLAINS: Mapping[str, str] = {
     Phase.PREPARING: Condition.RUNNING,
 }
 """The condition that explains a phase. For other phases, the condition has the name of the phase."""
-_AT_WORK = frozenset({"", "RoundInProgress", "Starting", "NotStarted"})
+_AT_WORK = frozenset({"", "RoundInProgress", "Starting", "UnpackingPackages", "NotStarted"})
 
 
 def phase(status: Status) -> str:

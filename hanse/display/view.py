@@ -16,6 +16,7 @@ from rich.console import Console, RenderableType
 from rich.live import Live
 from rich.text import Text
 
+from federation.api import reasons
 from federation.api.training import ClusterStatus
 from federation.models import app_metrics, training_status
 from federation.models.training_status import Status
@@ -229,8 +230,8 @@ def for_console(console: Console, *, starts_edges: bool = True) -> View:
 
 def _package_steps(status: Status) -> list[str]:
     """Return how far the hub and the first edges are with an app's packages."""
-    message = training_status.message(status)
-    of_hub = [message] if message.startswith("The hub is ") else []
+    is_unpacking = training_status.explanation(status).reason == reasons.TrainingReason.UNPACKING_PACKAGES
+    of_hub = [training_status.message(status)] if is_unpacking else []
     fetching = [entry for entry in status.clusters if entry.reason == "FetchingPackages"]
     return [*of_hub, *(f"{entry.name}: {entry.message or ''}" for entry in fetching[:_EXAMPLES])]
 

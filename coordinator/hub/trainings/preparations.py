@@ -31,7 +31,7 @@ class Preparations:
             return aggregator
         message = sentences.sentence(f"The hub is {self._progress[uid]}")
         return dataclasses.replace(
-            aggregator, recovering=snapshot.Problem(reasons.TrainingReason.STARTING, message)
+            aggregator, recovering=snapshot.Problem(reasons.TrainingReason.UNPACKING_PACKAGES, message)
         )
 
     async def read(self) -> list[str]:

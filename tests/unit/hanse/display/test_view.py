@@ -363,13 +363,13 @@ def test_a_total_that_the_app_has_exceeded_is_not_shown() -> None:
 
 def test_plain_lines_show_how_far_the_packages_are(monkeypatch: pytest.MonkeyPatch) -> None:
     def fetching(amount: str) -> dict[str, Any]:
-        hub = {"type": "Running", "status": "False", "reason": "Starting", "message": "The hub is unpacking."}
+        hub = {"type": "Running", "status": "False", "reason": "UnpackingPackages", "message": "Unpacking."}
         edge = {"name": "a", "state": "Preparing", "reason": "FetchingPackages", "message": amount}
         return {"phase": "Preparing", "conditions": [hub], "clusters": [edge]}
 
     monkeypatch.setattr(view, "PROGRESS_SECONDS", 0.0)
     printed = lines(fetching("1 GB of 4 GB."), fetching("2 GB of 4 GB."), fetching("2 GB of 4 GB."))
-    assert printed[-2:] == [f"The hub is unpacking. a: {done} GB of 4 GB." for done in (1, 2)]
+    assert printed[-2:] == [f"Unpacking. a: {done} GB of 4 GB." for done in (1, 2)]
     monkeypatch.setattr(view, "PROGRESS_SECONDS", 3600.0)
     assert len(lines(fetching("1 GB of 4 GB."), fetching("2 GB of 4 GB."))) == 1
 
