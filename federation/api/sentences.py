@@ -4,10 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from federation.api.training import ClusterTransfer
 
 
 def sentence(message: str) -> str:
@@ -66,15 +62,6 @@ def number(value: float | None) -> str:
         return f"{value:.2e}"
     decimals = 5 if 0 < size < 0.01 else 3 if size < 10 else 2 if size < 100 else 1 if size < 1000 else 0
     return f"{value or 0:.{decimals}f}"
-
-
-def transfer(status: ClusterTransfer) -> str:
-    """Return `uploads 4.0 MB of 20.0 MB at 2.0 MB/s, 8 s left` for a cluster's `transfer` in a status."""
-    text = f"{status.direction.lower()}s {size(status.done_bytes)} of {size(status.total_bytes)}"
-    if (seconds := status.seconds_left) is None:
-        return text
-    time_left = f"{seconds} s" if seconds < 120 else f"{seconds / 60:.0f} min"
-    return f"{text} at {size(status.bytes_per_second or 0)}/s, {time_left} left"
 
 
 def size(count: float, *, binary: bool = False) -> str:

@@ -15,7 +15,7 @@ from rich.table import Table
 from rich.text import Text
 
 from federation.api import failures, sentences
-from federation.api.training import ClusterStatus
+from federation.api.training import ClusterStatus, ClusterTransfer
 from federation.models import app_metrics, training_status
 
 _STATE_STYLES = {
@@ -90,7 +90,7 @@ class _Picture:
                     yield from lines
                     room -= len(lines)
         for name, transfer in transfers[:room]:  # the last column is too narrow for them
-            line = f"{name} {sentences.transfer(transfer)}"
+            line = f"{name} {_progress(transfer)}"
             yield Text(line, style="dim", no_wrap=True, overflow="ellipsis")
 
 
@@ -176,6 +176,16 @@ def _why(cluster: ClusterStatus) -> str:
     if (transfer := cluster.transfer) and not cluster.reason:
         return f"{transfer.direction.lower()} {transfer.done_bytes / max(transfer.total_bytes, 1):.0%}"
     return (cluster.message or cluster.reason or "").partition("\n")[0]
+
+
+def _progress(transfer: ClusterTransfer) -> str:
+    """Return `uploads 4.0 MB of 20.0 MB at 2.0 MB/s, 8 s left`."""
+    done, total = sentences.size(transfer.done_bytes), sentences.size(transfer.total_bytes)
+    text = f"{transfer.direction.lower()}s {done} of {total}"
+    if (seconds := transfer.seconds_left) is None:
+        return text
+    time_left = f"{seconds} s" if seconds < 120 else f"{seconds / 60:.0f} min"
+    return f"{text} at {sentences.size(transfer.bytes_per_second or 0)}/s, {time_left} left"
 
 
 def _urgency(cluster: ClusterStatus) -> int:

@@ -29,7 +29,7 @@ async def test_a_stopped_training_reports_its_model(tmp_path: Path) -> None:
         await api.create(federations.training_manifest())
         tasks.create_task(coordinate(api))
 
-        statuses = [status async for status in engine.stop(api, NAMESPACE, NAME, status_file)]
+        statuses = [status.stored() async for status in engine.stop(api, NAMESPACE, NAME, status_file)]
 
     status_file.close()
     assert statuses == [STOPPED]
