@@ -213,6 +213,7 @@ def _word(words: type[StrEnum], text: str) -> StrEnum:
         return words(text)
     unknown = str.__new__(words, text)
     unknown._name_ = unknown._value_ = text
+    vars(unknown)["__reduce_ex__"] = lambda _: (_word, (words, text))  # pickle would look the word up
     return unknown
 
 

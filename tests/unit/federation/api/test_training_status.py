@@ -1,6 +1,7 @@
 """Reading the status of a training, whichever release has written it."""
 
 import json
+import pickle
 from typing import Any
 
 import pytest
@@ -46,3 +47,9 @@ def test_json_is_checked_against_the_declared_rules(stored: dict[str, Any]) -> N
     """Other tests check with this that an API server would accept what the hub writes."""
     with pytest.raises(ValidationError):
         training.FederatedTrainingStatus.model_validate_json(json.dumps(stored))
+
+
+def test_a_status_with_unknown_words_can_be_pickled() -> None:
+    """A `hanse.Run` has one, and notebooks pass runs to other processes."""
+    status = training.read_status(foreign_statuses.NEWER)
+    assert pickle.loads(pickle.dumps(status)).stored() == foreign_statuses.NEWER
