@@ -36,6 +36,8 @@ _MOST_NAMED, _EXAMPLES = 16, 3
 
 _JOINED_PER_LINE = 250
 
+_WITHOUT_A_METRIC = ("Training", reasons.ClusterReason.METRIC_MISSING)
+
 _BEFORE_ROUNDS = frozenset({"Pending", "Waiting", "Preparing"})
 
 
@@ -104,7 +106,9 @@ class Lines(View):
             state = "Training" if cluster.state in ("Reported", "Ready") else cluster.state
             now = (state, cluster.reason or "")
             name = cluster.name
-            if self._clusters.get(name) != now:
+            # A metric that only evaluations lack would come and go in each round.
+            is_same = now == ("Training", "") and self._clusters.get(name) == _WITHOUT_A_METRIC
+            if self._clusters.get(name) != now and not is_same:
                 self._clusters[name] = now
                 self._entries[now] += 1
                 if len(clusters) <= _MOST_NAMED or (now[1] and self._entries[now] <= _EXAMPLES):

@@ -21,7 +21,7 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from federation.api import metric_directions, model_urls, sentences
+from federation.api import metric_directions, model_urls, policy, sentences
 from federation.apps import bundle, contents
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
@@ -101,6 +101,7 @@ def notes(scenario: Scenario, *, on_clusters: bool = False) -> list[str]:
         *_about_environment(scenario, on_clusters),
         *_about_tracking(scenario, on_clusters),
         *_about_keep(scenario),
+        *_about_reply_times(scenario),
         *reviewed_apps.notes(scenario),
     ]
 
@@ -109,6 +110,25 @@ def _about_keep(scenario: Scenario) -> list[str]:
     keep = scenario.training.spec.model.keep
     direction = metric_directions.of(keep.metric, keep.mode) if keep else None
     return [f"{direction.sentence()}; check its mode"] if direction and direction.is_unusual else []
+
+
+def _about_reply_times(scenario: Scenario) -> list[str]:
+    """Return why the rounds of a small training take seconds. A private data set has its own times."""
+    intervals = {
+        edge.name: rule.release.reply_interval_seconds
+        for edge in scenario.selected_edges
+        if not any(dataset.spec.privacy for dataset in edge.datasets)
+        for resource in edge.resources
+        if isinstance(resource, policy.EdgePolicy)
+        for rule in resource.spec.rules
+        if rule.release is not None and rule.release.reply_interval_seconds
+    }
+    if not intervals:
+        return []
+    return [
+        f"a release of {sentences.listed(list(intervals))} holds each reply back for up to "
+        f"{max(intervals.values())} s, to hide how long the app took; replyIntervalSeconds: 0 sends at once"
+    ]
 
 
 def _about_environment(scenario: Scenario, on_clusters: bool) -> list[str]:

@@ -158,6 +158,16 @@ def test_lines_say_a_new_reason() -> None:
     )
 
 
+def test_a_metric_that_is_missing_in_each_round_gets_one_line() -> None:
+    training = status(metrics=[], clusters=[{"name": "a", "state": "Training"}])
+    lacking = {"name": "a", "state": "Reported", "reason": "MetricMissing", "message": "no auc"}
+
+    assert lines(*[training, training | {"clusters": [lacking]}] * 3) == [
+        "a: Training",
+        "a: Training MetricMissing: no auc",
+    ]
+
+
 def test_an_app_that_did_something_else_is_told_once() -> None:
     """In a line, and below the table."""
     condition = {"type": "Diverged", "status": "True", "message": "After a restart, call 3 differs."}

@@ -39,6 +39,19 @@ def test_nothing_wrong(plan: scenario.Scenario) -> None:
     )
 
 
+@pytest.mark.parametrize(("release", "count"), [("{}", 1), ("{replyIntervalSeconds: 0}", 0)])
+def test_a_release_that_slows_each_round_is_noted(tmp_path: Path, release: str, count: int) -> None:
+    mine = shutil.copytree(Path(__file__).parents[5] / "simulations/hospitals", tmp_path / "mine")
+    (mine / "edges/zurich/policy.yaml").write_text(
+        "{apiVersion: hanse.dev/v1alpha1, kind: EdgePolicy, metadata: {name: filter, namespace: hanse}, "
+        f"spec: {{rules: [{{name: filtered, release: {release}}}]}}}}"
+    )
+
+    notes = " ".join(preflight.notes(scenario.read(mine)))
+
+    assert notes.count("a release of zurich holds each reply back for up to 5 s") == count
+
+
 def test_what_would_differ_on_a_cluster_is_noted(plan: scenario.Scenario) -> None:
     """Files that stay behind, and what an edge agent would not look for."""
     assert plan.app_directory is not None
