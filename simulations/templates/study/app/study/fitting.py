@@ -4,7 +4,7 @@ import dataclasses
 import math
 
 import numpy as np
-from scipy import stats
+from scipy import special
 
 from federation.apps.errors import NoResult
 from federation.tables import newton
@@ -30,12 +30,12 @@ class Fit:
 
     @property
     def limits(self):
-        margin = stats.t.ppf(0.975, self.degrees) * self.errors
+        margin = special.stdtrit(self.degrees, 0.975) * self.errors
         return self.estimates - margin, self.estimates + margin
 
     @property
     def p(self):
-        return 2 * stats.t.sf(np.abs(self.estimates / self.errors), self.degrees)
+        return 2 * special.stdtr(self.degrees, -np.abs(self.estimates / self.errors))
 
 
 def mean_and_spread(moments, rows):

@@ -6,7 +6,7 @@ from pathlib import Path
 import formulaic
 import numpy as np
 import scipy
-from scipy import stats
+from scipy import special
 
 from federation.tables import usage
 
@@ -65,7 +65,7 @@ def write(study, fit, description, own_estimates, uncompared):
     if formula.time:
         each, joint = fitting.proportional_hazards(fit.last_sums)
         tests = [*zip(fit.names, each, [1] * len(each), strict=True), ("all terms", joint, len(each))]
-        lines = [[name, _number(value), _p(stats.chi2.sf(value, degrees))] for name, value, degrees in tests]
+        lines = [[name, _number(value), _p(_chi_squared_p(value, degrees))] for name, value, degrees in tests]
         note = "A small p says that the hazard ratio changes with time (score test of a linear trend)."
         show(
             "proportional-hazards.csv",
@@ -211,7 +211,7 @@ def _survival(show, groups, times, counts, time_label):
             np.diag(shares @ weights) - (shares * weights) @ shares.T,
         )
         statistic = excess @ np.linalg.pinv(variance, rcond=1e-10) @ excess
-        p = stats.chi2.sf(statistic, max(np.linalg.matrix_rank(variance, 1e-10 * variance.max()), 1))
+        p = _chi_squared_p(statistic, max(np.linalg.matrix_rank(variance, 1e-10 * variance.max()), 1))
         note += f" Log-rank test on these times: chi-squared {statistic:.2f}, p {_p(p)}."
     picture = figures.survival(groups, times, (curves, lower, upper), at_risk, time_label)
     show("survival.svg", "Kaplan-Meier curves", picture, f"{note} survival.csv has the numbers.")
@@ -233,7 +233,7 @@ def _heterogeneity(names, own_estimates, is_ratio):
             name,
             *cells,
             f"{100 * max(1 - (len(usable) - 1) / max(q, 1e-300), 0):.0f} %",
-            _p(stats.chi2.sf(q, len(usable) - 1)),
+            _p(_chi_squared_p(q, len(usable) - 1)),
         ]
 
 
@@ -253,6 +253,11 @@ def _number(value, digits=4):
 
 def _count(count):
     return f"< {SMALL}" if 0 < count < SMALL else f"{count:,.0f}"
+
+
+def _chi_squared_p(statistic, degrees):
+    """As `scipy.stats.chi2.sf`. The import of that package would take a second in each process."""
+    return special.chdtrc(degrees, np.maximum(statistic, 0)) if degrees > 0 else np.nan
 
 
 def _p(p):
