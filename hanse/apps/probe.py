@@ -1,8 +1,8 @@
 """Checks that an app's components can be imported, before anything is started.
 
 Importing an app runs its code, which may raise, hang, print, fork or exit. So a child process imports it,
-with a time limit and its own process group, and without writing bytecode. The parent receives the module at
-fault, its line, and the exception.
+with a time limit and its own process group. The parent receives the module at fault, its line, and the
+exception. The child stores the bytecode of the app's libraries, or each client would compile them again.
 
 The child runs `python -m hanse.apps.probe DIRECTORY FILE SECONDS REFERENCE...` and writes one JSON
 object to FILE.
@@ -121,7 +121,6 @@ def _environment(home: str, inherited: Mapping[str, str]) -> dict[str, str]:
     return {
         **inherited,
         **interpreter.import_path(inherited),
-        "PYTHONDONTWRITEBYTECODE": "1",
         "FLWR_TELEMETRY_ENABLED": "0",
         "FLWR_HOME": home,
     }
@@ -152,7 +151,6 @@ def main(arguments: Sequence[str]) -> int:
     """Import the references one by one and write the result. This is the child's main function."""
     directory, answer, references = arguments[0], pathlib.Path(arguments[1]), arguments[3:]
     signal.alarm(int(arguments[2]))  # ends this process if the parent was killed
-    sys.dont_write_bytecode = True  # a fork does not read PYTHONDONTWRITEBYTECODE again
     app_environment.activate_or_exit()
     app_environment.link_files(pathlib.Path(directory))
     sys.path.insert(0, directory)

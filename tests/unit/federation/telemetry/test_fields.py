@@ -5,10 +5,17 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
+
 from federation.telemetry import fields
 
 ROOT = Path(__file__).resolve().parents[4]
 LEVELS = {"debug", "info", "warning", "error", "critical", "exception"}
+
+
+@pytest.fixture(scope="module")
+def calls() -> list[tuple[str, str, ast.Call]]:
+    return list(logged())
 
 
 def logged() -> Iterator[tuple[str, str, ast.Call]]:
@@ -26,22 +33,20 @@ def logged() -> Iterator[tuple[str, str, ast.Call]]:
                     yield f"{path.relative_to(ROOT)}:{node.lineno}", name, node
 
 
-def test_every_logged_field_is_in_the_catalogue() -> None:
+def test_every_logged_field_is_in_the_catalogue(calls) -> None:
     """A field that a log call sets is one that fields.py describes."""
     unknown = [
         f"{where} {keyword.arg}"
-        for where, _, call in logged()
+        for where, _, call in calls
         for keyword in call.keywords
         if keyword.arg is not None and keyword.arg not in fields.CATALOGUE
     ]
     assert unknown == []
 
 
-def test_an_event_is_constant_text() -> None:
+def test_an_event_is_constant_text(calls) -> None:
     """What varies is a field: events are no f-strings and no formatted text."""
-    varying = [
-        where for where, _, call in logged() if call.args and not isinstance(call.args[0], ast.Constant)
-    ]
+    varying = [where for where, _, call in calls if call.args and not isinstance(call.args[0], ast.Constant)]
     assert varying == []
 
 

@@ -1,6 +1,7 @@
 """A component that cannot be imported is named before anything starts."""
 
 import dataclasses
+import os
 import pathlib
 import subprocess
 import sys
@@ -32,10 +33,11 @@ def app(tmp_path: pathlib.Path) -> pathlib.Path:
 
 
 def test_all_load(app: pathlib.Path) -> None:
-    """Loading works, and nothing is written into the app's directory."""
-    before = sorted(app.rglob("*"))
-    assert probe.check(app, ["good:wrapper.app", "threads:app"], limit_seconds=LIMIT_SECONDS) is None
-    assert sorted(app.rglob("*")) == before
+    """Loading works, and later processes need not compile what the app imports."""
+    environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": ""}
+    references = ["good:wrapper.app", "threads:app"]
+    assert probe.check(app, references, limit_seconds=LIMIT_SECONDS, environment=environment) is None
+    assert list(app.glob("__pycache__/good.*.pyc"))
 
 
 def test_nothing_asked() -> None:

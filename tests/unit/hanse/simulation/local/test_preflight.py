@@ -31,12 +31,10 @@ def check(plan: scenario.Scenario, port: int = 0) -> None:
 
 def test_nothing_wrong(plan: scenario.Scenario) -> None:
     """A good scenario passes and leaves nothing."""
-    before = sorted(path for path in plan.directory.parent.rglob("*") if "__pycache__" not in path.parts)
+    before = sorted(plan.directory.parent.rglob("*"))
     check(plan)
 
-    assert (
-        sorted(path for path in plan.directory.parent.rglob("*") if "__pycache__" not in path.parts) == before
-    )
+    assert sorted(plan.directory.parent.rglob("*")) == before
 
 
 @pytest.mark.parametrize(("release", "count"), [("{}", 1), ("{replyIntervalSeconds: 0}", 0)])
