@@ -23,6 +23,13 @@ os.environ["FLWR_TELEMETRY_ENABLED"] = "0"
 # No test asks an index by accident, or writes a lock into an example.
 os.environ["HANSE_AUTO_LOCK"] = "0"
 
+# Each core has a worker, so numpy's idle threads would slow the others. Child processes choose themselves.
+if "OPENBLAS_NUM_THREADS" not in os.environ:
+    os.environ["OPENBLAS_NUM_THREADS"] = "1"
+    import numpy as np  # noqa: F401
+
+    del os.environ["OPENBLAS_NUM_THREADS"]
+
 import hypothesis
 import pytest
 import structlog

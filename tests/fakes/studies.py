@@ -17,6 +17,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 PYTHON = ROOT / ".venv-real-tables/bin/python"
 APP = ROOT / "simulations/templates/study/app"
+ONE_THREAD = {"OPENBLAS_NUM_THREADS": "1", "OMP_NUM_THREADS": "1"}
+"""Idle threads would spin on the cores of other tests."""
 
 
 def python() -> Path:
@@ -31,6 +33,7 @@ def python() -> Path:
 def run(place: Path, module: str, *words: str) -> subprocess.CompletedProcess:
     """Run a module in that environment, and so without the tests' fork server."""
     variables = {name: value for name, value in os.environ.items() if name != "HANSE_FORK_SERVER"}
+    variables |= ONE_THREAD
     return subprocess.run(
         [python(), "-m", module, *words], cwd=place, env=variables, capture_output=True, text=True
     )
@@ -43,7 +46,7 @@ def runner() -> Iterator[Callable[..., dict]]:
     It returns the ServerApp's files by name, or its sentence as `error`. `sent` has the first site's sums.
     """
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-    with subprocess.Popen([python(), "-P", "-B", __file__], **pipes) as process:
+    with subprocess.Popen([python(), "-P", "-B", __file__], env=os.environ | ONE_THREAD, **pipes) as process:
 
         def study(tables: dict[str, str], node_config: dict | None = None, **config: str) -> dict:
             print(json.dumps([tables, node_config or {}, config]), file=process.stdin, flush=True)

@@ -180,7 +180,7 @@ def test_a_recall_from_two_rows_has_a_warning(tmp_path: Path) -> None:
     assert "bern has too few evaluation rows to judge the class well (only 2)." in page
     assert "chur has no evaluation row of the class well" in page
     assert "0.000 only 2 rows" in page
-    assert "sion has" not in page
+    assert not re.search(r"\bsion has", page)
 
 
 def test_the_figures_of_release_020_are_shown_if_the_data_are_gone(tmp_path: Path) -> None:
