@@ -210,10 +210,8 @@ def test_a_cluster_whose_release_has_other_arrays_is_left_out(start: Starter, tm
 def test_gates_of_failed_apps_help_to_unmask_and_a_latecomer_is_no_member(
     start: Starter, tmp_path: Path
 ) -> None:
-    directory, results = (
-        scenario(tmp_path, 6, 2, ["1-End", "2-End"], policies={"edge-6": None}),
-        tmp_path / "results",
-    )
+    policies = {edge: [masked.RULE] for edge in EXAMPLES} | {"edge-6": None}
+    directory, results = scenario(tmp_path, 6, 2, ["1-End", "2-End"], policies=policies), tmp_path / "results"
     failing = masked.CLIENT_APP.replace(
         "    seed =", '    assert context.node_config["name"] < "edge-4"\n    seed ='
     )
