@@ -6,24 +6,33 @@ line instead of a traceback. So it imports almost nothing.
 
 from __future__ import annotations
 
+import functools
 import gc
 import os
 import signal
 import sys
+from collections.abc import Callable
 from types import FrameType
 
 from hanse.session import name_clashes, old_processors
 
 INTERRUPTED = 130
-"""The exit status of a command after Ctrl-C. common/output.py has the same value for the
-commands.
-"""
+"""The exit status after Ctrl-C or SIGTERM. common/output.py has the same value for the commands."""
 
 
 def main() -> None:
-    before = signal.getsignal(signal.SIGINT)
-    if before is signal.default_int_handler:  # otherwise a shell has disabled Ctrl-C, and it stays so
-        signal.signal(signal.SIGINT, _exit_interrupted)
+    # If a shell has disabled a signal, it stays so.
+    defaults = {
+        number: default
+        for number, default in ((signal.SIGINT, signal.default_int_handler), (signal.SIGTERM, signal.SIG_DFL))
+        if signal.getsignal(number) is default
+    }
+
+    def handle_with(handler: Callable[[int, FrameType | None], None] | None) -> None:
+        for number, default in defaults.items():
+            signal.signal(number, handler or default)
+
+    handle_with(_exit_interrupted)
     if obstacle := name_clashes.describe() or old_processors.describe():
         sys.exit(f"hanse: {obstacle}")
 
@@ -33,14 +42,20 @@ def main() -> None:
         gc.freeze()
         gc.enable()
         diagnostics.to_stderr()
-        signal.signal(signal.SIGINT, before)
+        handle_with(None)
 
     gc.disable()  # imports make many objects and little garbage
     try:
         if _simulates_here(sys.argv[1:]):
             from hanse.simulation.local import fork_servers
 
+            # A server that is only half started could not be ended, so a signal waits.
+            received: list[int] = []
+            handle_with(lambda number, _: received.append(number))
             fork_servers.begin()  # the server imports while the command does
+            handle_with(functools.partial(_exit_interrupted, end_servers=fork_servers.close))
+            for number in received:
+                signal.raise_signal(number)
         from hanse.cli import root
 
         root.app(obj=begin)
@@ -60,10 +75,13 @@ def _simulates_here(arguments: list[str]) -> bool:
     return arguments[:1] == ["simulate"] and not names & {"-h", "--help", "--on"}
 
 
-def _exit_interrupted(number: int = signal.SIGINT, frame: FrameType | None = None) -> None:
-    """End at once, because nothing was started yet. An exception could be caught by a module that is being
-    imported.
-    """
+def _exit_interrupted(
+    number: int = signal.SIGINT,
+    frame: FrameType | None = None,
+    end_servers: Callable[[], None] = lambda: None,
+) -> None:
+    """End at once, because no work has begun. A module that is being imported could catch an exception."""
+    end_servers()
     os.write(2, b"hanse: interrupted; nothing was started\n")
     os._exit(INTERRUPTED)
 

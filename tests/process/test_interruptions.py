@@ -129,7 +129,8 @@ except BaseException:  # as some modules do around what they can be without
 """
 
 
-def test_interrupted_while_it_imports(start, tmp_path: Path) -> None:
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=lambda number: number.name)
+def test_interrupted_while_it_imports(number: signal.Signals, start, tmp_path: Path) -> None:
     """The command also prints one line for Ctrl-C in the first second, during any import."""
     (tmp_path / "slow").mkdir()
     (tmp_path / "slow" / "typer.py").write_text(SLOW_MODULE)
@@ -137,10 +138,11 @@ def test_interrupted_while_it_imports(start, tmp_path: Path) -> None:
     run = start("simulate", tmp_path, environment={"PYTHONPATH": path}, as_installed=True)
     run.until((run.place / "importing").exists, "it imports")
 
-    run.signal(signal.SIGINT)
+    run.signal(number)
 
     assert run.wait() == 130, run.diagnostics()
     assert run.stderr == "hanse: interrupted; nothing was started\n"
+    run.assert_nothing_left()
 
 
 @pytest.mark.full
