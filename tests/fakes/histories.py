@@ -150,7 +150,9 @@ def swept(run: Path, losses: Sequence[float], **run_config: Any) -> None:
         ],
     )
     state = json.loads((run / live_status.FILE).read_text())
-    state["training"]["status"]["metrics"] = entries
+    state["training"]["status"]["metrics"] = [
+        entry | {"values": {"loss": str(loss)}} for entry, loss in zip(entries, losses, strict=True)
+    ]
     state["training"]["spec"]["app"]["runConfig"] = run_config
     (run / live_status.FILE).write_text(json.dumps(state))
     report = json.loads((run / outcomes.REPORT_FILE).read_text())

@@ -80,7 +80,7 @@ def test_simulate_locks_by_itself_and_serve_needs_no_index(
     [
         ("simulate", "study", "--pool", *ONE_ROUND),
         ("simulate", "study", "--private", *ONE_ROUND),
-        ("simulate", "study", "--sweep", "learning-rate=0.1,0.2", *ONE_ROUND),
+        ("simulate", "study", "--sweep", "local-steps=1,2", *ONE_ROUND),
     ],
     ids=["pool", "private", "sweep"],
 )
