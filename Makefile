@@ -56,7 +56,7 @@ test-all:  ## run every test, on both releases of Kubernetes and with torch (abo
 	@$(BIN)/python tools/run_tests.py --all --clusters "$(CLUSTERS)" $(ARGS)
 	@$(MAKE) test-torch
 
-test-fast:  ## run the unit, contract, golden and loopback tests (about two minutes)
+test-fast:  ## run the unit, contract, golden and loopback tests, without the slow ones
 	@$(ENVIRONMENT) .venv base dev
 	$(PYTEST) -n auto --dist loadfile -m "not torch and not process and not slow and not controlplane and not machine and not full" $(ARGS) $(FAST)
 	@echo "Skipped: the tests that start processes or take long. To include them: make test"

@@ -25,7 +25,7 @@ def test_a_regression_names_its_inputs_except_those_behind_a_release(tmp_path: P
     (study / "edges/edge-2/data/secret.sav").write_text("x")
     site = study / "edges/edge-2/site.yaml"
     declared = site.read_text().replace("  volume:", "  declare: {examples: 40}\n  volume:")
-    site.write_text(declared + '      release: {arrays: ["*"]}\n')
+    site.write_text(declared + '      release: {arrays: ["*"], replyIntervalSeconds: 0}\n')
 
     run = running.complete(
         tmp_path, "simulate", study, "--keep", "run", "--set", "spec.app.runConfig.num-server-rounds=1"
