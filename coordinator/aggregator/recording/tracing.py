@@ -67,7 +67,8 @@ class Tracer:
             factory = _SpanFactory()
         except ImportError as error:
             log.warning(
-                "no traces, although an OTLP endpoint is set; run: pip install 'hanse[tracing]'",
+                "no traces, although an OTLP endpoint is set; "
+                "run: pip install opentelemetry-sdk opentelemetry-exporter-otlp",
                 error=str(error),
             )
             return
