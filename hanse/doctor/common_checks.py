@@ -41,13 +41,20 @@ async def versions(installation: Installation) -> Findings:
     if running == version.version():
         yield findings.ok(f"Hanse {running} on Kubernetes {kubernetes}")
     elif requirements.of_earlier_release(running, installation.side.name):
-        upgrade = f"{version.VERSION} supports an upgrade from this version"
-        yield findings.ok(f"Hanse {running} on Kubernetes {kubernetes}; {upgrade}")
+        yield findings.ok(f"Hanse {running} on Kubernetes {kubernetes}; {upgrade_advice(running)}")
     else:
         yield findings.warning(
             f"the {installation.side.program} is {running}, and this command is {version.version()}",
             f"to check its resource definitions, permissions and policies, use the command of {running}",
         )
+
+
+def upgrade_advice(running: str) -> str:
+    """Only the upgrade from one minor version to the next is tested with a running training."""
+    major, minor = findings.minor_version(running)
+    if (major, minor + 1) == findings.minor_version(version.VERSION):
+        return f"{version.VERSION} supports an upgrade from this version"
+    return f"upgrade it to {major}.{minor + 1} before you upgrade it to {version.VERSION}"
 
 
 async def needs(installation: Installation) -> requirements.Requirements:

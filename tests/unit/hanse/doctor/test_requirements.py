@@ -1,7 +1,7 @@
 """Doctor knows what the release before this one needs."""
 
 from federation.system import version
-from hanse.doctor import findings, requirements
+from hanse.doctor import common_checks, findings, requirements
 from tools import earlier_requirements
 
 
@@ -15,3 +15,9 @@ def test_the_release_before_this_one_is_recorded():
     assert needs, "add it to tools/earlier_requirements.py, and run that"
     assert "ClusterRole create jobs.batch " in needs.permissions
     assert ".spec.dataset" in needs.fields["federatedtrainings.hanse.dev"]
+
+
+def test_an_upgrade_skips_no_version():
+    major, minor = findings.minor_version(version.VERSION)
+    assert "supports an upgrade" in common_checks.upgrade_advice(f"{major}.{minor - 1}.7")
+    assert "upgrade it to 0.3 before" in common_checks.upgrade_advice("0.2.0")
