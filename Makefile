@@ -47,7 +47,7 @@ lanes:
 	@$(ENVIRONMENT) .venv-real-tables base real-tables
 	@$(BIN)/python tools/run_tests.py --lanes "$(LANES)" --clusters "$(CLUSTERS)" $(ARGS)
 
-test-all:  ## run every test, on both releases of Kubernetes and with torch (about 6 GB)
+test-all:  ## run every test, on two versions of Kubernetes and with torch (about 6 GB)
 	@$(ENVIRONMENT) .venv base dev
 	@$(ENVIRONMENT) .venv-s3-server s3-server
 	@$(ENVIRONMENT) .venv-real-tables base real-tables

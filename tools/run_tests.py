@@ -36,7 +36,8 @@ HANGS = ("-o", "faulthandler_timeout=900", "-o", "faulthandler_exit_on_timeout=t
 limit itself (`timeout` in pyproject.toml) raises an exception in the test, which asyncio may pass to another
 task.
 """
-AT_ONCE = ("-n", str(os.cpu_count() or 2), "--dist", "loadfile", "--max-worker-restart=0", *HANGS)
+CORES = os.cpu_count() or 2
+AT_ONCE = ("--dist", "loadfile", "--max-worker-restart=0", *HANGS)
 """A part whose worker crashes ends: it would wait for ever for the rest of that worker's file."""
 IN_ORDER = "--no-loadscope-reorder"
 """xdist would run the files with few, long tests last. The short files of tests/unit leave no core idle."""
@@ -121,11 +122,13 @@ def plan(
         local.append("machine")
     # One call for both lanes, because each call takes half a minute to load the tests.
     markers = chosen(f"({' or '.join(local)}) and not controlplane and not torch")
-    local_parts = (Part(WITHOUT_CLUSTERS, (*markers, *places, *AT_ONCE, IN_ORDER)),) if local else ()
+    # A worker waits for a sixth of its time. One more uses that time, unless the other parts do.
+    workers = ("-n", str(CORES if KUBERNETES in lanes else CORES + 1), *AT_ONCE)
+    local_parts = (Part(WITHOUT_CLUSTERS, (*markers, *places, *workers, IN_ORDER)),) if local else ()
     if KUBERNETES not in lanes:
         return Plan(local_parts, left_out=tuple(left_out))
 
-    on_api_servers = [Part(API_SERVERS, (*chosen("controlplane and not torch"), *places, *AT_ONCE))]
+    on_api_servers = [Part(API_SERVERS, (*chosen("controlplane and not torch"), *places, *workers))]
     on_clusters = [Part(FEDERATIONS, (*chosen("cluster"), FEDERATION, *CLUSTER_TIMEOUT))]
     if everything:  # a separate call, so that its clusters are removed before the others start
         on_clusters.insert(0, Part(LABS, ("tests/cluster", f"--ignore={FEDERATION}", *CLUSTER_TIMEOUT)))
