@@ -5,6 +5,9 @@ of the average and the model of this round and the last. That covers a server's 
 momentum. Running the app twice on other stand-ins would cover more, but would repeat what it writes and logs,
 and Adam would magnify the rounding that differs between the runs.
 
+One result cannot show where the factors come from. FedExP computes its rate from the norms of single updates,
+and other methods do so for each array. So the rate has a bound, and all arrays must share their factors.
+
 From a sum an app may compute anything, so only results that are shown to depend on single stand-ins are
 refused.
 """
@@ -48,6 +51,9 @@ _STEPS = (
 
 _LARGEST_GAIN = 16.0
 """A step's factor multiplies rounding errors. Without a bound, a large one would excuse every result."""
+
+_LONGEST_STEP = 100.0
+"""In units of average - model. A rate from the norms of stand-ins is larger, because they are far apart."""
 
 
 class Verdict(enum.Enum):
@@ -197,6 +203,8 @@ def _is_step(stepped: Sequence[tuple[stand_ins.Joint, Array]]) -> bool:
             directions = np.array(free)
             residual = directions @ (target - matrix @ fixed)
             factors = fixed + np.linalg.lstsq(directions @ matrix @ directions.T, residual)[0] @ directions
+            length = factors @ (_RATE - _GROWTH)
+            factors += (np.clip(length, -_LONGEST_STEP, _LONGEST_STEP) - length) * _RATE
             if all(block.follows_from(factors) for block in blocks()):
                 return True
     return False

@@ -198,7 +198,7 @@ class Supervisor:
         place = self._judged_place if self._unjudged_place is None else self._unjudged_place
         if place is not None:
             check = (
-                "Its models follow from that average."
+                "Its models follow from that average, unless it computes a learning rate from single updates."
                 if self._unjudged_place is None
                 else "Hanse did not see each result, so check that the app computes nothing else from them."
             )

@@ -141,6 +141,32 @@ def test_an_own_average_is_accepted_and_every_other_rule_refused(size: int, dtyp
                 batch.aggregate(Own(rule, batch.model))
 
 
+def extrapolated(singles: list[np.ndarray], examples: list[int], model: np.ndarray) -> np.ndarray:
+    """FedExP (Jhunjhunwala et al., 2023): the more the updates disagree, the longer is the step."""
+    change = np.average(singles, 0, examples) - model
+    squares = np.mean([np.sum((single - model) ** 2) for single in singles])
+    return model + max(1, squares / (2 * (np.sum(change**2) + 1e-3))) * change
+
+
+@pytest.mark.parametrize("dtype", ["float32", "float64"])
+@pytest.mark.parametrize("size", [14, 5000])
+def test_a_rate_from_the_norms_of_single_updates_is_refused(size: int, dtype: str) -> None:
+    batch = Batch(drawn(size, dtype))
+    with pytest.raises(driver.TrainingOver, match="reads single updates"):
+        batch.aggregate(Own(extrapolated, batch.model))
+
+
+@pytest.mark.parametrize(("of_average", "of_model"), [(30, -29), (280, 0), (-280, 1)])
+def test_a_large_fixed_rate_is_accepted_with_the_limit_of_the_check(of_average: int, of_model: int) -> None:
+    def step(singles: list[np.ndarray], examples: list[int], model: np.ndarray) -> np.ndarray:
+        return of_average * np.average(singles, 0, examples) + of_model * model
+
+    batch = Batch(drawn())
+    result = batch.aggregate(Own(step, batch.model))[0]["w"].numpy()
+    assert result == pytest.approx(of_average * batch.real + of_model * batch.model, abs=1e-3)
+    assert "unless it computes a learning rate from single updates" in batch.supervisor.notes()[0]
+
+
 def with_momentum(combine: Rule, kind: str) -> Rule:
     velocity = [np.float32(0)]
 
