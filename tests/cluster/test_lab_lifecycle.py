@@ -115,8 +115,18 @@ def test_up_status_down_leave_nothing_behind(state: Path, kubectl: Path) -> None
     assert hanse(state, "status").returncode == 2
 
 
-@pytest.mark.parametrize("sign", ["making the network", "waiting for the API server", "waiting for the node"])
-def test_what_a_killed_up_left_is_removed_by_the_next_down(state: Path, sign: str) -> None:
+@pytest.mark.parametrize(
+    ("sign", "number", "exit_code"),
+    [
+        ("making the network", signal.SIGKILL, -signal.SIGKILL),
+        ("waiting for the API server", signal.SIGKILL, -signal.SIGKILL),
+        ("waiting for the API server", signal.SIGTERM, output.INTERRUPTED),
+        ("waiting for the node", signal.SIGKILL, -signal.SIGKILL),
+    ],
+)
+def test_what_a_killed_up_left_is_removed_by_the_next_down(
+    state: Path, sign: str, number: int, exit_code: int
+) -> None:
     """`up` is killed at a point of its work; `down` finds what it had made, and all of it goes."""
     before = trace(NAME, state)
     environment = {**os.environ, "XDG_STATE_HOME": str(state.parent.parent)}
@@ -128,8 +138,8 @@ def test_what_a_killed_up_left_is_removed_by_the_next_down(state: Path, sign: st
                 break
         else:
             pytest.fail(f"`hanse lab up` never said that it is {sign}")
-        process.send_signal(signal.SIGKILL)
-        process.wait()
+        process.send_signal(number)
+        assert process.wait() == exit_code
     assert trace(NAME, state) != before
     assert hanse(state, "down").returncode == 0
     assert trace(NAME, state) == before

@@ -5,6 +5,7 @@ With Docker, a lab needs neither root nor a dedicated machine.
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 import platform
@@ -19,7 +20,7 @@ from typing import IO
 from hanse.lab import base, port
 from hanse.lab.kind import commands
 from hanse.lab.kind.commands import Command
-from hanse.lab.together import together
+from hanse.lab.together import is_interrupted, together
 
 _DOCKER_TIMEOUT_SECONDS = 20.0
 _POLL_SECONDS = 0.5
@@ -62,10 +63,7 @@ def run(command: Command, *, stdin: IO[bytes] | None = None, log: Path | None = 
     Raises: port.LabFailed with the errors in the output.
     """
     try:
-        done = subprocess.run(
-            command.argv, capture_output=True, text=True, errors="replace", stdin=stdin or subprocess.DEVNULL,
-            env={**os.environ, **dict(command.environment)},
-        )  # fmt: skip
+        done = _run_until_interrupted(command, stdin)
     except FileNotFoundError as error:
         raise port.LabError(missing()) from error
     if log is not None:
@@ -76,6 +74,23 @@ def run(command: Command, *, stdin: IO[bytes] | None = None, log: Path | None = 
         command_start = " ".join(command.argv[:4])
         raise port.LabFailed(f"`{command_start} …` failed: {reason}", log and log.parent)
     return done.stdout
+
+
+def _run_until_interrupted(command: Command, stdin: IO[bytes] | None) -> subprocess.CompletedProcess[str]:
+    """Unlike Ctrl-C, SIGTERM does not reach the command, and `kind create` takes minutes."""
+    with subprocess.Popen(
+        command.argv, stdin=stdin or subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+        text=True, errors="replace", env={**os.environ, **dict(command.environment)},
+    ) as process:  # fmt: skip
+        try:
+            while not is_interrupted():
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    stdout, stderr = process.communicate(timeout=_POLL_SECONDS)
+                    return subprocess.CompletedProcess(command.argv, process.returncode, stdout, stderr)
+            raise KeyboardInterrupt
+        finally:
+            process.kill()
+            process.wait()
 
 
 class Kind(base.Lab):

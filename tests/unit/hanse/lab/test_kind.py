@@ -9,6 +9,8 @@ import json
 import os
 import shutil
 import stat
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -16,9 +18,11 @@ import yaml
 from typer.testing import CliRunner
 
 from hanse.cli import root
+from hanse.cli.common import output
 from hanse.cli.simulation import lab as command
 from hanse.lab import images, machine, port, releases
 from hanse.lab.kind import Kind, commands, missing
+from tests.fakes import waiting
 
 HOSPITALS = Path(__file__).parents[4] / "simulations" / "hospitals"
 PLAN = port.Plan("try", ("edge-1", "edge-2"), "1.36")
@@ -131,7 +135,7 @@ def test_a_node_says_whether_it_is_ready(condition: dict[str, str], want: str) -
 
 def test_the_reason_of_a_failure_is_not_the_end_of_a_stack_trace() -> None:
     """kind prints its own error first, then kubeadm's output, which ends with a stack trace."""
-    output = """Creating cluster "hanse-try-hub" ...
+    printed = """Creating cluster "hanse-try-hub" ...
 ERROR: failed to create cluster: failed to init node with kubeadm: exit status 1
 
 Command Output: I1222 12:00:00.000000     123 initconfiguration.go:261] loading configuration
@@ -139,7 +143,7 @@ error: error execution phase wait-control-plane: the API server is not healthy a
 k8s.io/kubernetes/cmd/kubeadm/app/cmd/phases/workflow.(*Runner).Run.func1
 \t/src/cmd/kubeadm/app/cmd/phases/workflow/runner.go:262
 """
-    assert commands.reason(output) == (
+    assert commands.reason(printed) == (
         "failed to create cluster: failed to init node with kubeadm: exit status 1; "
         "error execution phase wait-control-plane: the API server is not healthy after 4m0s"
     )
@@ -185,6 +189,7 @@ case "$1 $2" in
   "create cluster")
     [ -e "$WORLD/broken" ] && { printf "ERROR: failed to create: no space\\ntrace\\n" >&2; exit 1; }
     touch "$WORLD/clusters/$4"
+    [ -e "$WORLD/slow" ] && { echo "waits $$" >> "$CALLS"; exec sleep 3600; }
     while [ $# -gt 1 ]; do [ "$1" = --kubeconfig ] && echo config > "$2"; shift; done ;;
   "delete cluster") rm "$WORLD/clusters/$4" ;;
 esac
@@ -222,7 +227,7 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
         program = directory / "bin" / name
         program.write_text(text)
         program.chmod(program.stat().st_mode | stat.S_IXUSR)
-    for name in ("bash", "cat", "ls", "mkdir", "rm", "sh", "tar", "touch"):
+    for name in ("bash", "cat", "ls", "mkdir", "rm", "sh", "sleep", "tar", "touch"):
         (directory / "bin" / name).symlink_to(str(shutil.which(name)))
     monkeypatch.setenv("PATH", str(directory / "bin"))  # nothing else, as on Fedora and macOS
     monkeypatch.setenv("CALLS", str(directory / "calls"))
@@ -255,6 +260,29 @@ def test_up_makes_every_cluster_in_its_network_and_status_shows_them(world: Worl
         ("hub", "v1.36.1", ""), ("edge-1", "v1.36.1", "open"), ("edge-2", "v1.36.1", "open"),
     ]  # fmt: skip
     assert lab.kubeconfig("edge-2").stat().st_mode & 0o077 == 0
+
+
+@pytest.mark.process
+@pytest.mark.parametrize(("condition", "call"), [("slow", "waits"), ("unready", "docker exec")])
+def test_up_ends_at_sigterm_with_its_commands(
+    world: World, tmp_path: Path, condition: str, call: str
+) -> None:
+    (world.directory / condition).touch()
+    (world.directory / "calls").touch()
+    argv = [sys.executable, "-m", "hanse.cli.main", "lab", "up", "--provider", "kind"]
+    variables = os.environ | {"XDG_STATE_HOME": str(tmp_path)}
+    with subprocess.Popen(argv, env=variables, stderr=subprocess.PIPE, text=True) as process:
+        try:
+            waiting.until(lambda: world.calls(call) or process.poll() is not None, lambda: call)
+            process.terminate()
+            _, stderr = process.communicate()
+        finally:
+            process.kill()
+    assert stderr.endswith("lab down` removes what was created\n")
+    assert process.returncode == output.INTERRUPTED
+    for line in world.calls("waits"):
+        with pytest.raises(ProcessLookupError):
+            os.kill(int(line.split()[1]), 0)
 
 
 def test_the_node_of_the_hub_has_the_address_for_invitations(world: World, lab: Kind) -> None:
