@@ -69,6 +69,9 @@ async def _certificates(hub: Installation) -> Findings:
 async def _address(hub: Installation) -> Findings:
     try:
         address = hub.hub_address or await invitations.external_address(hub.api, hub.namespace)
+    except invitations.UntrustedAddress as error:
+        yield findings.warning(*str(error).split("; ", 1))
+        return
     except Refused:
         yield findings.warning(
             f"Service {invitations.DOOR} has no address outside the cluster",

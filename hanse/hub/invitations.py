@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import secrets
 import shlex
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -23,6 +24,10 @@ CA_SECRET = "hanse-ca"  # noqa: S105  # a name
 DOOR = "hanse-door"
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
+
+
+class UntrustedAddress(Refused):
+    """A node that may not choose the hub's address has the annotation for it."""
 
 
 def command_line(hub: str, token: str, ca_hash: str, cluster: str, registry: str = "") -> str:
@@ -65,7 +70,9 @@ def document(record: tokens.TokenRecord, now: datetime) -> dict[str, Any]:
     }
 
 
-async def external_address(api: client.Client, namespace: str) -> str:
+async def external_address(
+    api: client.Client, namespace: str, note: Callable[[str], None] | None = None
+) -> str:
     """Return the hub's external address from its Service. Raises: Refused."""
     service = await kube_api.absent_is_none(api.get("Service", DOOR, namespace))
     if service is None:
@@ -79,16 +86,20 @@ async def external_address(api: client.Client, namespace: str) -> str:
             nodes = (await api.list("Node")).items
         except errors.Forbidden:
             nodes = ()
-    address = door_address(service, nodes)
+    address = door_address(service, nodes, note)
     if address is None:
         raise Refused(f"Service {DOOR} has no address that edges can reach; name one with --hub HOST:PORT")
     return address
 
 
-def door_address(service: client.Object, nodes: tuple[client.Object, ...]) -> str | None:
+def door_address(
+    service: client.Object, nodes: tuple[client.Object, ...], note: Callable[[str], None] | None = None
+) -> str | None:
     """Return HOST:PORT of a Service of type LoadBalancer or NodePort; None if it has no address.
 
-    Raises: Refused.
+    note: gets a sentence if only workers have addresses, as on a managed cluster. That is no refusal, because
+    an edge checks the hub's CA before it sends its token.
+    Raises: UntrustedAddress.
     """
     port = service["spec"]["ports"][0]
     balanced = ((service.get("status") or {}).get("loadBalancer") or {}).get("ingress") or ()
@@ -105,7 +116,7 @@ def door_address(service: client.Object, nodes: tuple[client.Object, ...]) -> st
         if host := (holder.get("metadata", {}).get("annotations") or {}).get(addresses.EXTERNAL_ANNOTATION):
             return addresses.join(host, port["nodePort"])
     if any(addresses.EXTERNAL_ANNOTATION in n.get("metadata", {}).get("annotations", ()) for n in nodes):
-        raise Refused(
+        raise UntrustedAddress(
             f"a node has the annotation {addresses.EXTERNAL_ANNOTATION}, which it can set itself; put the "
             f"annotation on Service {DOOR}, or name the address with --hub HOST:PORT"
         )
@@ -113,6 +124,11 @@ def door_address(service: client.Object, nodes: tuple[client.Object, ...]) -> st
         for node in control_plane or nodes:
             for address in node["status"].get("addresses", ()):
                 if address["type"] == kind:
+                    if note and not trusted:
+                        note(
+                            f"the hub's address is the one that node {node['metadata']['name']} states; to "
+                            f"choose another, annotate Service {DOOR} with {addresses.EXTERNAL_ANNOTATION}"
+                        )
                     return addresses.join(address["address"], port["nodePort"])
     return None
 
@@ -153,7 +169,7 @@ async def create(
     api, expires_at = session.api, datetime.now(UTC).replace(microsecond=0) + lifetime
     random_bytes = secrets.token_bytes(tokens.ID_BYTES + tokens.SECRET_BYTES)
     token, record = tokens.create(random_bytes, expires_at=expires_at, cluster=cluster, approves=approves)
-    address = hub or await external_address(api, namespace)
+    address = hub or await external_address(api, namespace, session.note)
     ca_hash = (await ca_state.keyring(api, namespace)).pin
     try:  # report errors here that the edge would report later
         edge_manifests.Invitation(address, token.text, ca_hash, cluster or "any")

@@ -56,6 +56,20 @@ def test_a_worker_node_does_not_choose_the_hubs_address() -> None:
     assert invitations.door_address(service, (worker, node)) == "hub.example:30443"
 
 
+def test_a_note_names_the_worker_whose_address_is_taken() -> None:
+    service = {"spec": {"type": "NodePort", "ports": [{"port": 443, "nodePort": 30443}]}}
+    first, second = (
+        {"metadata": {"name": name}, "status": {"addresses": [{"type": kind, "address": host}]}}
+        for name, kind, host in (("a", "InternalIP", "192.0.2.1"), ("b", "ExternalIP", "198.51.100.6"))
+    )
+    notes = []
+    assert invitations.door_address(service, (first,), notes.append) == "192.0.2.1:30443"
+    assert notes == []
+    assert invitations.door_address(service, (first, second), notes.append) == "198.51.100.6:30443"
+    (note,) = notes
+    assert "node b states" in note
+
+
 @pytest.mark.parametrize(
     "image, want",
     [

@@ -8,4 +8,5 @@ from hanse.session import lab_addresses
 def test_the_hub_of_a_lab_is_recognised_with_any_port() -> None:
     for networks in (layout.IPV4, layout.IPV6):
         assert lab_addresses.is_hub(addresses.join(networks.hub, 30444))
+    assert lab_addresses.is_hub("192.168.65.254:30443"), "kind on Docker Desktop"
     assert not lab_addresses.is_hub("hub.example:30443")
