@@ -44,8 +44,14 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     ours = [item for item in items if item.path.is_relative_to(Path(__file__).parent)]
     for item in ours:
         item.add_marker("cluster")
-    first = iter(sorted(ours, key=lambda item: "lab" in getattr(item, "fixturenames", ())))
+    first = iter(sorted(ours, key=_uses_a_shared_lab))
     items[:] = [next(first) if item in ours else item for item in items]
+
+
+def _uses_a_shared_lab(item: pytest.Function) -> bool:
+    """A file that defines the fixture `clusters` has its own lab."""
+    has_federation = "clusters" in item.fixturenames and not hasattr(item.module, "clusters")
+    return has_federation or "lab" in item.fixturenames
 
 
 @pytest.fixture(scope="session")
