@@ -17,6 +17,7 @@ from federation.api import reasons, sentences
 from federation.apps import lock as locks
 from federation.models import stored_models
 from federation.models.runs import Record
+from federation.serving import table_imports
 from federation.telemetry import logs
 
 log = logs.get_logger(__name__)
@@ -199,7 +200,8 @@ async def _log_model(
     except mlflow_records.SignatureInvalid as error:
         declared = None
         notes.append(f"the model has no signature: {error}")
-    loader = model_loader.loader() if mlflow_records.has_predictor(project) else None
+    with_tables = table_imports.are_in(run_files.app_files(directory))
+    loader = model_loader.loader(with_tables=with_tables) if mlflow_records.has_predictor(project) else None
     if loader and (left_out := mlflow_records.dependencies(project)[1]):
         notes.append(
             f"the model's requirements.txt lacks {sentences.listed(left_out)}, because it names only "

@@ -161,7 +161,7 @@ def pyfunc_files(
 ) -> dict[str, bytes]:
     """Return the files with which MLflow builds an environment and loads the model in it, by path."""
     versions = configuration.get("versions") or {}
-    requirements = [_MLFLOW, *model_loader.REQUIREMENTS, *dependencies(project)[0], *locked_versions(lock)]
+    requirements = [_MLFLOW, *loader.requirements, *dependencies(project)[0], *locked_versions(lock)]
     python = {
         "python": versions.get("python", "3.11"),
         "build_dependencies": ["pip"],

@@ -2,6 +2,7 @@
 
 The copy is `federation.serving.pyfunc` with the modules of `federation` that it imports. Its package has the
 digest of these files in its name. So one process can load models of several releases, beside any Hanse.
+For an app that imports `federation.tables`, the copy has that library too.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import ast
 import dataclasses
 import functools
 import hashlib
+import importlib.util
 import pathlib
 import re
 from collections.abc import Iterator, Mapping
@@ -19,6 +21,14 @@ import federation
 
 REQUIREMENTS: Final = ("numpy", "pathspec", "safetensors")
 """The packages that the copied modules import."""
+
+_TABLE_REQUIREMENTS: Final = (
+    "arro3-compute>=0.9,<1",
+    "arro3-io>=0.9,<1",
+    "flwr",
+    "pydantic>=2.12,<3",
+    "python-calamine>=0.11,<1",
+)
 
 _PACKAGE: Final = federation.__name__
 _ENTRY: Final = "serving.pyfunc"
@@ -32,25 +42,28 @@ class Loader:
 
     module: str
     files: Mapping[str, bytes]
+    requirements: tuple[str, ...]
 
 
 @functools.cache
-def loader() -> Loader:
+def loader(*, with_tables: bool = False) -> Loader:
     """Raises: OSError."""
     sources: dict[str, str] = {}
     waiting = [_ENTRY]
+    if with_tables:
+        waiting += (f"tables.{file.stem}" for file in (_ROOT / "tables").glob("*.py"))
     while waiting:
         for file in _files_of(waiting.pop()):
             if (path := file.relative_to(_ROOT).as_posix()) not in sources:
                 sources[path] = file.read_text("utf-8")
-                waiting += _imports(sources[path])
+                waiting += _imports(sources[path], ".".join(file.parent.relative_to(_ROOT.parent).parts))
     digest = hashlib.sha256(repr(sorted(sources.items())).encode()).hexdigest()
     package = f"hanse_loader_{digest[:12]}"
     files = {
         f"{package}/{path}": _IMPORT.sub(rf"\g<1>{package}", source).encode()
         for path, source in sorted(sources.items())
     }
-    return Loader(f"{package}.{_ENTRY}", files)
+    return Loader(f"{package}.{_ENTRY}", files, REQUIREMENTS + (_TABLE_REQUIREMENTS if with_tables else ()))
 
 
 def _files_of(name: str) -> Iterator[pathlib.Path]:
@@ -62,8 +75,10 @@ def _files_of(name: str) -> Iterator[pathlib.Path]:
         yield from (file for file in candidates if file.is_file())
 
 
-def _imports(source: str) -> Iterator[str]:
-    """Yield the names below the package that a module imports."""
+def _imports(source: str, parent: str) -> Iterator[str]:
+    """Yield the names below the package that a module imports. parent: the module's own package."""
     for node in ast.walk(ast.parse(source)):
-        if isinstance(node, ast.ImportFrom) and (node.module or "").partition(".")[0] == _PACKAGE:
-            yield from (f"{node.module}.{alias.name}".partition(".")[2] for alias in node.names)
+        if isinstance(node, ast.ImportFrom):
+            module = importlib.util.resolve_name("." * node.level + (node.module or ""), parent)
+            if module.partition(".")[0] == _PACKAGE:
+                yield from (f"{module}.{alias.name}".partition(".")[2] for alias in node.names)

@@ -135,13 +135,19 @@ def project(directory: pathlib.Path) -> dict[str, Any]:
 
     Raises: OSError.
     """
-    file = directory / stored_models.APP
-    if not file.is_file():
-        return {}
+    content = app_files(directory).get("pyproject.toml", b"")
     try:
-        content = bundle.read(file.read_bytes()).get("pyproject.toml", b"")
         return tomllib.loads(content.decode("utf-8-sig", "replace"))
-    except (app_errors.AppError, tomllib.TOMLDecodeError):
+    except tomllib.TOMLDecodeError:
+        return {}
+
+
+def app_files(directory: pathlib.Path) -> dict[str, bytes]:
+    """Return the files of the app that is stored with the model; empty without one. Raises: OSError."""
+    file = directory / stored_models.APP
+    try:
+        return bundle.read(file.read_bytes()) if file.is_file() else {}
+    except app_errors.AppError:
         return {}
 
 

@@ -24,7 +24,7 @@ import numpy as np
 from federation.apps import bundle
 from federation.apps.errors import AppError
 from federation.models import stored_models
-from federation.serving import predictors, protocol
+from federation.serving import predictors, protocol, table_imports
 
 _PREFIX = "hanse-predictor-"
 
@@ -45,6 +45,7 @@ class Model:
             if stored.app is None:
                 raise NotLoadable(f"{directory}: there is no {stored_models.APP}; fetch the model again")
             bundle.unpack(stored.app, app)
+            table_imports.redirect(app, __name__.partition(".")[0])
             _link_declared_files(directory / stored_models.DECLARED_FILES, app)
             _forget_modules(app)
             self._predictor = predictors.load(app, stored.arrays)

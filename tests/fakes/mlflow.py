@@ -15,7 +15,10 @@ import threading
 import urllib.parse
 from collections.abc import Callable, Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from typing import Any
+
+import yaml
 
 from federation.models.runs import Record
 from federation.models.training_view import Training
@@ -224,3 +227,12 @@ def record(uid: str, name: str, phase: str, started: float, ended: float | None 
     status |= {"phase": phase, "conditions": [{"type": phase, "status": "True", "message": message}]}
     metadata = {"uid": uid, "namespace": namespace, "name": own_name}
     return Record(Training({"metadata": metadata, "spec": {"dataset": "heart-disease"}, "status": status}))
+
+
+def download_model(files: dict[str, bytes], folder: Path) -> dict[str, str]:
+    """Write the model's files. Return its flavor `python_function`."""
+    for name, content in files.items():
+        file = folder / name.partition("/model/")[2]
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_bytes(content)
+    return yaml.safe_load((folder / "MLmodel").read_text())["flavors"]["python_function"]

@@ -17,7 +17,7 @@ from safetensors.numpy import load_file
 import hanse
 from hanse import reports
 from hanse.session.session import Session
-from tests.fakes import earlier_releases, linear_model, studies
+from tests.fakes import earlier_releases, linear_model, mlflow, studies
 from tests.process import running
 
 pytestmark = pytest.mark.process
@@ -83,6 +83,27 @@ def test_it_ends_when_it_has_converged_and_reports_in_the_columns_own_units(plai
     for text in ("ROC curve", "Calibration", "The class that is looked for is ill", "ward is west"):
         assert text in page
     assert "hanse.rows" not in page
+
+
+PREDICT_WITHOUT_HANSE = """
+import importlib, json, sys
+sys.modules.update(hanse=None, federation=None, coordinator=None)
+model = importlib.import_module(sys.argv[1])._load_pyfunc("..")
+print({name: values.tolist() for name, values in model.predict(json.loads(sys.argv[2])).items()})
+"""
+
+
+@pytest.mark.promise("A template's model in MLflow answers where Hanse is not installed")
+def test_its_logged_model_answers_without_hanse(plain: tuple, tmp_path: Path) -> None:
+    with mlflow.serve() as server:
+        assert running.complete(tmp_path, "track", plain[1], "--to", server.url).process.returncode == 0
+    flavor = mlflow.download_model(server.files, tmp_path)
+    patients = json.dumps([{"age": 85, "ward": "west"}, {"age": 25, "ward": "east"}])
+
+    command = [sys.executable, "-c", PREDICT_WITHOUT_HANSE, flavor["loader_module"], patients]
+    ended = subprocess.run(command, cwd=tmp_path / flavor["code"], capture_output=True, text=True)
+
+    assert re.search(r"\[b?'ill', b?'well'\]", ended.stdout), ended.stdout + ended.stderr
 
 
 @pytest.mark.promise("Newton's steps on masked sums give the same linear model")

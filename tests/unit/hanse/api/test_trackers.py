@@ -11,7 +11,6 @@ from pathlib import Path
 
 import numpy as np
 import pytest
-import yaml
 from typer import testing
 
 import hanse
@@ -52,29 +51,22 @@ def test_mlflow_gets_notes_and_model_settings_and_follows_edits() -> None:
         assert (run["tags"]["mlflow.runName"], run["tags"]["hanse.tags"]) == ("final", "paper")
 
 
-def download(files: dict[str, bytes], folder: Path) -> dict[str, str]:
-    """Write the model's files. Return its flavor `python_function`."""
-    for name, content in files.items():
-        file = folder / name.partition("/model/")[2]
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_bytes(content)
-    return yaml.safe_load((folder / "MLmodel").read_text())["flavors"]["python_function"]
-
-
 def test_the_loader_of_a_model_needs_only_its_requirements(tmp_path: Path) -> None:
     """No index has a package `hanse`, so anybody could publish one."""
     with mlflow.serve() as server:
         track(server.url)
-    flavor = download(server.files, tmp_path)
+    flavor = mlflow.download_model(server.files, tmp_path)
     imported = set()
     for file in (tmp_path / flavor["code"]).rglob("*.py"):
         for node in ast.walk(ast.parse(file.read_text())):
-            if isinstance(node, ast.Import | ast.ImportFrom):
+            if isinstance(node, ast.Import | ast.ImportFrom) and not getattr(node, "level", 0):
                 modules = [node.module] if isinstance(node, ast.ImportFrom) else [a.name for a in node.names]
                 imported |= {str(module).partition(".")[0] for module in modules}
     packages = imported - sys.stdlib_module_names - {flavor["loader_module"].partition(".")[0]}
     requirements = (tmp_path / "requirements.txt").read_text()
-    assert packages <= set(requirements.split())
+    required = {line.partition(">=")[0].replace("-", "_") for line in requirements.split()}
+    # arro3 is several packages, and pydantic brings its core.
+    assert packages - {"arro3", "pydantic_core"} | {"arro3_io", "arro3_compute"} <= required
     assert "hanse" not in requirements
 
 
@@ -101,7 +93,7 @@ def test_models_of_earlier_releases_are_loaded_by_hanse(tmp_path: Path) -> None:
 def test_the_logged_folder_is_a_pyfunc_model(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     with mlflow.serve() as server:
         track(server.url)
-    flavor = download(server.files, tmp_path)
+    flavor = mlflow.download_model(server.files, tmp_path)
     sys.path.insert(0, str(tmp_path / flavor["code"]))
     model = importlib.import_module(flavor["loader_module"])._load_pyfunc(str(tmp_path))
 
