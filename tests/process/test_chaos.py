@@ -1,4 +1,4 @@
-"""Runs the first seeds of `make chaos` for a minute, and seeds that found a fault once."""
+"""Runs the first seeds of `make chaos`, and seeds that found a fault once."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.chaos import faults, judging
 from tests.chaos import running as chaos
 from tests.process import running
 
-pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
+pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 RUNS = 14
 
@@ -40,9 +40,10 @@ REGRESSIONS = [
 
 
 @pytest.mark.promise("Random faults change no model and repeat no finished work")
-def test_injured_federations_end_as_undisturbed_ones(tmp_path: Path) -> None:
+@pytest.mark.parametrize("runs", [1, pytest.param(RUNS, marks=pytest.mark.full)])
+def test_injured_federations_end_as_undisturbed_ones(runs: int, tmp_path: Path) -> None:
     """Each with the same model or a documented reason, and no finished work is done again."""
-    command = ["--runs", str(RUNS), "--minutes", "1", "--keep", str(tmp_path / "kept"), "-o", "json"]
+    command = ["--runs", str(runs), "--keep", str(tmp_path / "kept"), "-o", "json"]
     done = subprocess.run(
         [sys.executable, "-m", "tests.chaos", *command],
         cwd=running.ROOT,
@@ -58,12 +59,14 @@ def test_injured_federations_end_as_undisturbed_ones(tmp_path: Path) -> None:
     assert report["reference"] + sum(report["reasons"].values()) == report["runs"]
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("fault", REGRESSIONS)
 def test_a_fault_that_once_broke_a_training(fault: faults.Fault, tmp_path: Path) -> None:
     """The training ends as if nothing had happened."""
     ends_as_undisturbed(fault, tmp_path)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("role", ["aggregator", "client"])
 def test_messages_that_come_twice_change_nothing(role: str, tmp_path: Path) -> None:
     """Whole ones, each of them: no app is asked twice, and no reply counts twice."""

@@ -25,7 +25,6 @@ def follow(page: str, directory: Path) -> list[str]:
     return printed
 
 
-@pytest.mark.full
 @pytest.mark.promise("The tutorial from a CSV file to a report works as written")
 def test_the_tutorial_for_a_table_prints_what_its_page_shows(tmp_path: Path) -> None:
     page = "guide/csv-to-report.md"

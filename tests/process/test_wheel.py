@@ -15,7 +15,7 @@ from hanse.lab.images import source
 from hanse.session import bundled
 from tests.process import wheels
 
-pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
+pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 PACKAGES = {"coordinator", "edge_agent", "federation", "hanse"}
 
