@@ -22,7 +22,7 @@ from typing import Any
 from federation.api import sentences
 from federation.apps import hidden_code
 from federation.apps import lock as locks
-from hanse.apps import cache, indexes, needs, resolver
+from hanse.apps import cache, indexes, needs, offline, resolver
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
 
@@ -141,7 +141,7 @@ def _received_bytes(kind: str, name: str) -> int:
 
 
 def _ask(session: Session, kind: str, name: str, revision: str, files: list[str] | None = None) -> Any:
-    python, environment = [sys.executable], dict(os.environ)
+    python, environment = [sys.executable], offline.users_variables()
     if importlib.util.find_spec("huggingface_hub") is None:
         options = ("--quiet", "--no-project", "--isolated", "--no-build", "--python", sys.executable)
         python = [resolver.uv_program(), "run", *options, "--with", _LIBRARY, "python"]

@@ -23,7 +23,7 @@ from coordinator.hub import config as coordinator_config
 from coordinator.hub.enrollment import tokens
 from federation.apps.errors import AppError
 from federation.models.runs import Notes
-from federation.system import library_settings
+from hanse.apps import offline
 from hanse.display import view
 from hanse.results import earlier_runs, outcomes, run_notes
 from hanse.session import suggestions
@@ -213,18 +213,9 @@ def interruption(next_step: str = "") -> Interrupted:
     return Interrupted(f"interrupted; every process was ended{next_step}")
 
 
-@contextlib.contextmanager
-def environment_of(request: checkpoints.Request) -> Iterator[None]:
-    """Set the variables that every process of a run inherits. A notebook gets its own back afterwards."""
-    variables = library_settings.OFFLINE if request.offline else {}
-    previous = {name: os.environ[name] for name in variables if name in os.environ}
-    os.environ.update(variables)
-    try:
-        yield
-    finally:
-        for name in variables:
-            os.environ.pop(name, None)
-        os.environ.update(previous)
+def environment_of(request: checkpoints.Request) -> contextlib.AbstractContextManager[None]:
+    """Set the variables that every process of a run inherits."""
+    return offline.for_apps() if request.offline else contextlib.nullcontext()
 
 
 def new_token(cluster: str, expires_at: dt.datetime) -> tuple[str, Mapping[str, Any]]:

@@ -12,7 +12,9 @@ import pytest
 
 from federation.apps import environment, errors
 from federation.apps import lock as locks
-from hanse.apps import cache, environments, hugging_face, locking, public_data, readiness
+from federation.system import library_settings
+from hanse.apps import cache, environments, hugging_face, locking, offline, public_data, readiness
+from hanse.session.errors import Failed
 from hanse.session.session import Session
 from hanse.simulation import app_environments
 from hanse.simulation.local import scenario
@@ -28,6 +30,8 @@ import os, pathlib
 from types import SimpleNamespace as Answer
 
 def hf_hub_download(name, file, revision, repo_type):
+    if os.environ.get("HF_HUB_OFFLINE") == "1" or os.environ.get("TRANSFORMERS_OFFLINE") == "1":
+        raise ConnectionError("offline mode is enabled")
     return str(pathlib.Path(os.environ["REPOSITORIES"], repo_type, name, file))
 
 def repo_info(name, revision, repo_type, files_metadata):
@@ -47,6 +51,8 @@ def test_a_declared_data_set_lies_in_the_working_directory_without_its_code(
     if importlib.util.find_spec("huggingface_hub"):
         pytest.skip("the real library of Hugging Face would be used")
     index.add("huggingface-hub", files={"huggingface_hub.py": LIBRARY})
+    for name in library_settings.OFFLINE:
+        monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("REPOSITORIES", str(tmp_path))
     (tmp_path / "dataset/org/rows").mkdir(parents=True)
     for name in ("train.csv", "rows.py", "rows.pyc"):
@@ -61,7 +67,11 @@ def test_a_declared_data_set_lies_in_the_working_directory_without_its_code(
     assert [file.name for file in lock.files] == ["org/rows/train.csv"]
 
     shutil.rmtree(cache.root())
-    with environments.of_app(session, app) as directory:
+    monkeypatch.setenv(environment.OFFLINE_VARIABLE, "1")  # the user's own choice also holds for Hanse
+    with offline.for_apps(), pytest.raises(Failed, match="offline mode"), environments.of_app(session, app):
+        pass
+    monkeypatch.delenv(environment.OFFLINE_VARIABLE)
+    with offline.for_apps(), environments.of_app(session, app) as directory:
         monkeypatch.setenv(environment.VARIABLE, str(directory))
         (tmp_path / "unpacked").mkdir()
         environment.link_files(tmp_path / "unpacked")
