@@ -36,7 +36,7 @@ def print_step(subject: str, step: str) -> None:
     print(f"  {subject}: {step}", file=sys.stderr, flush=True)
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     """Mark all tests in this directory as cluster tests.
 
     Tests that create their own clusters run first, before the shared lab exists.
