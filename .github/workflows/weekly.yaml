@@ -23,10 +23,16 @@ jobs:
       - uses: actions/checkout@v5
         # The tests of upgrades install earlier commits.
         with: {persist-credentials: false, fetch-depth: 0}
+      # Newer installers of cosign need envsubst.
+      - run: apt-get update && apt-get install -y gettext-base lsof && git config --global --add safe.directory "$PWD"
       - uses: azure/setup-helm@v4
         with: {version: v4.2.0}
       - uses: azure/setup-kubectl@v4
         with: {version: v1.34.3}
+      # Without cosign, the test of the manual's signatures would be skipped.
+      - uses: sigstore/cosign-installer@v4.0.0
+        if: matrix.target == 'test-all'
+        with: {cosign-release: v3.0.4}
       - uses: actions/checkout@v5
         if: matrix.target == 'flower-examples'
         with: {repository: flwrlabs/flower, path: build/flower, persist-credentials: false}
@@ -35,9 +41,9 @@ jobs:
         with:
           path: ~/.cache/hanse/lab
           key: all-labs-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
-      - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
       # With CI=true, each week would have the same seed.
       - run: CI=false make ${{ matrix.target }} FLOWER=build/flower
+        env: {HANSE_TEST_HUGGING_FACE: "1"}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
