@@ -13,6 +13,8 @@ from typing import TypeVar
 _Item = TypeVar("_Item")
 _Result = TypeVar("_Result")
 
+_SIGNAL_SECONDS = 0.5
+
 _interrupt: contextvars.ContextVar[threading.Event] = contextvars.ContextVar("interrupt")
 
 
@@ -29,10 +31,26 @@ def together(
         at_once or max(1, len(items)), initializer=_interrupt.set, initargs=(interrupt,)
     ) as pool:
         try:
-            return list(pool.map(work, items))
+            calls = [pool.submit(work, item) for item in items]
+            wait_for(calls)
+            return [call.result() for call in calls]
         except KeyboardInterrupt:
             interrupt.set()
             raise
+        finally:
+            pool.shutdown(cancel_futures=True)
+
+
+def wait_for(calls: Sequence[concurrent.futures.Future[_Result]]) -> None:
+    """Wait until all calls have ended, or raise the error of one that fails."""
+    while True:
+        # A signal that the kernel gives to another thread would not end a wait without a timeout.
+        ended, running = concurrent.futures.wait(calls, _SIGNAL_SECONDS, concurrent.futures.FIRST_EXCEPTION)
+        for call in calls:
+            if call in ended:
+                call.result()
+        if not running:
+            return
 
 
 def is_interrupted() -> bool:

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from hanse.lab import base, port, programs, releases
 from hanse.lab.bare import busybox, components, layout, network, node, system
-from hanse.lab.together import together
+from hanse.lab.together import together, wait_for
 
 INOTIFY_INSTANCES = 13
 """How many inotify instances one node uses: kubelet seven, the API server three, containerd two, kube-proxy
@@ -122,10 +122,7 @@ class Bare(base.Lab):
 
         with concurrent.futures.ThreadPoolExecutor(max_workers=len(nodes)) as pool:
             try:
-                for done in concurrent.futures.as_completed(
-                    [pool.submit(begin, cluster_node) for cluster_node in nodes]
-                ):
-                    done.result()
+                wait_for([pool.submit(begin, cluster_node) for cluster_node in nodes])
             except BaseException:  # also for Ctrl-C: do not wait for the other nodes
                 stop.set()
                 raise
