@@ -255,10 +255,11 @@ async def lie(federation: fakes.Federation, own: credentials.CredentialDirectory
         await calls.admitted(call)
         await call.write(HELLO)
         incoming = fakes.Frames(call)
+        early_chunks: list[frames.Chunk] = []  # of a message that arrives before the last confirmation
         for make in tells:
             decoder = codec.MessageDecoder(cached=lambda _: True)
             while not decoder.done:
-                frame = await incoming.read()
+                frame = early_chunks.pop(0) if early_chunks else await incoming.read()
                 assert frame is not grpc.aio.EOF
                 if isinstance(frame, frames.Chunk):
                     for event in decoder.feed(frame.data):
@@ -270,7 +271,9 @@ async def lie(federation: fakes.Federation, own: credentials.CredentialDirectory
             while True:
                 frame = await incoming.read()
                 assert frame is not grpc.aio.EOF
-                if not isinstance(frame, frames.Chunk) and frame.WhichOneof("body") == "received":
+                if isinstance(frame, frames.Chunk):
+                    early_chunks.append(frame)
+                elif frame.WhichOneof("body") == "received":
                     assert frame.received.transfer_id == outbox.reply_id(request.message_id)
                     break
 
