@@ -21,6 +21,7 @@ from typing import Any
 from hanse.lab import port
 from hanse.lab.bare import api, components, files, layout, network, objects, pki, system
 from hanse.lab.images import archive
+from hanse.lab.together import is_interrupted
 
 _POLL_SECONDS = 0.25
 _INSIDE = Path(__file__).parent / "inside"
@@ -137,13 +138,13 @@ class Node:
             while system.alive(pid):
                 time.sleep(0.02)
 
-    def finish(self, busybox: bytes, progress: port.Progress, stop: threading.Event) -> None:
-        """Wait until pods can run, and create the cluster's initial objects. Stops when `stop` is set.
+    def finish(self, busybox: bytes, progress: port.Progress) -> None:
+        """Wait until pods can run, and create the cluster's initial objects.
 
         Raises: port.LabFailed with the last problem and the directory of the logs.
         """
         deadline = time.monotonic() + port.READY_TIMEOUT_SECONDS
-        self._wait_for_socket(deadline, stop)
+        self._wait_for_socket(deadline)
         self._import("pause", lambda target: target.write_bytes(pause_image(busybox)))
         if self.cluster.first is not None:
             progress(self.cluster.name, "copying the images")
@@ -156,13 +157,13 @@ class Node:
                     client.create(collection, document)
                     break
                 except (OSError, port.LabFailed) as error:
-                    self._wait(deadline, stop, str(error))
+                    self._wait(deadline, str(error))
         progress(self.cluster.name, "waiting for the node")
         while problem := client.problem(self.cluster.name) or self._not_running():
-            self._wait(deadline, stop, problem)
+            self._wait(deadline, problem)
         progress(self.cluster.name, "ready")
 
-    def _wait_for_socket(self, deadline: float, stop: threading.Event) -> None:
+    def _wait_for_socket(self, deadline: float) -> None:
         runs_from = time.monotonic() + _FIRST_PROCESS_SECONDS
         while True:
             try:
@@ -171,14 +172,15 @@ class Node:
             except port.LabFailed as error:
                 if time.monotonic() > runs_from and not self.running():
                     raise self._failed(f"its node has ended: {self._last_log_line('init')}") from error
-                self._wait(deadline, stop, str(error))
+                self._wait(deadline, str(error))
 
-    def _wait(self, deadline: float, stop: threading.Event, problem: str) -> None:
+    def _wait(self, deadline: float, problem: str) -> None:
         """Wait a moment for the problem to disappear. Raise it if waiting longer is useless."""
         hopeless = [name for name, program in self.programs().items() if program["starts"] >= _STARTS]
         if hopeless:
             raise self._failed(f"{hopeless[0]} does not stay up: {self._last_log_line(hopeless[0])}")
-        if stop.wait(_POLL_SECONDS) or time.monotonic() > deadline:
+        time.sleep(_POLL_SECONDS)
+        if is_interrupted() or time.monotonic() > deadline:
             raise self._failed(problem)
 
     def _last_log_line(self, program: str) -> str:

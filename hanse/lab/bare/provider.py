@@ -6,20 +6,18 @@ the record, but searches the machine for the lab's names and its mark.
 
 from __future__ import annotations
 
-import concurrent.futures
 import datetime as dt
 import json
 import os
 import platform
 import shutil
 import sys
-import threading
 from collections.abc import Sequence
 from pathlib import Path
 
 from hanse.lab import base, port, programs, releases
 from hanse.lab.bare import busybox, components, layout, network, node, system
-from hanse.lab.together import together, wait_for
+from hanse.lab.together import together
 
 INOTIFY_INSTANCES = 13
 """How many inotify instances one node uses: kubelet seven, the API server three, containerd two, kube-proxy
@@ -112,20 +110,13 @@ class Bare(base.Lab):
         where = components.Tools(tools.bin, tools.cni)
         visible_paths = _visible(tools, lab)
 
-        stop = threading.Event()
-
         def begin(cluster_node: node.Node) -> None:
             progress(cluster_node.cluster.name, "starting")
             cluster_node.write(where, visible_paths, now)
             cluster_node.start()
-            cluster_node.finish(shell, progress, stop)
+            cluster_node.finish(shell, progress)
 
-        with concurrent.futures.ThreadPoolExecutor(max_workers=len(nodes)) as pool:
-            try:
-                wait_for([pool.submit(begin, cluster_node) for cluster_node in nodes])
-            except BaseException:  # also for Ctrl-C: do not wait for the other nodes
-                stop.set()
-                raise
+        together(begin, nodes, fail_fast=True)
         self._state.write(plan, port.Provider.BARE, port.Phase.UP)
 
     def _network(
@@ -207,7 +198,7 @@ class Bare(base.Lab):
             _run(tuple(network.plug_in(lab, first.cluster)))
         second.write(components.Tools(tools.bin, tools.cni), _visible(tools, lab), dt.datetime.now(dt.UTC))
         second.start()
-        second.finish(shell, progress, threading.Event())
+        second.finish(shell, progress)
         return second.cluster.name
 
     def stop_second_node(self, edge: str) -> str:
