@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import shutil
+import tomllib
 from pathlib import Path
 
 import numpy as np
@@ -59,3 +60,10 @@ def test_the_predictor_gets_its_declared_file_only_as_it_was_locked(model: Path)
         damage()
         with pytest.raises(pyfunc.NotLoadable, match=r"lacks the app's file .*factor\.bin.*copy it"):
             pyfunc.Model(model)
+
+
+def test_the_loader_of_tables_has_the_version_ranges_of_hanse() -> None:
+    project = tomllib.loads((Path(__file__).parents[4] / "pyproject.toml").read_text())["project"]
+    ranges = {line for line in model_loader.loader(with_tables=True).requirements if ">=" in line}
+    assert ranges
+    assert ranges <= set(project["dependencies"])
