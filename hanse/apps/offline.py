@@ -29,5 +29,5 @@ def users_variables() -> dict[str, str]:
     """Return this process's environment as it is without `for_apps`."""
     if not _replaced:
         return dict(os.environ)
-    others = {name: value for name, value in os.environ.items() if name not in library_settings.OFFLINE}
-    return others | _replaced[0]
+    untouched = {name: value for name, value in os.environ.items() if name not in library_settings.OFFLINE}
+    return untouched | _replaced[0]

@@ -70,7 +70,7 @@ async def _address(hub: Installation) -> Findings:
     try:
         address = hub.hub_address or await invitations.external_address(hub.api, hub.namespace)
     except invitations.UntrustedAddress as error:
-        yield findings.warning(*str(error).split("; ", 1))
+        yield findings.warning(error.CAUSE, error.NEXT_STEP)
         return
     except Refused:
         yield findings.warning(

@@ -29,6 +29,12 @@ _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 class UntrustedAddress(Refused):
     """A node that may not choose the hub's address has the annotation for it."""
 
+    CAUSE = f"a node has the annotation {addresses.EXTERNAL_ANNOTATION}, which it can set itself"
+    NEXT_STEP = f"put the annotation on Service {DOOR}, or name the address with --hub HOST:PORT"
+
+    def __init__(self) -> None:
+        super().__init__(f"{self.CAUSE}; {self.NEXT_STEP}")
+
 
 def command_line(hub: str, token: str, ca_hash: str, cluster: str, registry: str = "") -> str:
     """Return the command with which an edge joins. It contains `registry` only if that differs from the
@@ -116,10 +122,7 @@ def door_address(
         if host := (holder.get("metadata", {}).get("annotations") or {}).get(addresses.EXTERNAL_ANNOTATION):
             return addresses.join(host, port["nodePort"])
     if any(addresses.EXTERNAL_ANNOTATION in n.get("metadata", {}).get("annotations", ()) for n in nodes):
-        raise UntrustedAddress(
-            f"a node has the annotation {addresses.EXTERNAL_ANNOTATION}, which it can set itself; put the "
-            f"annotation on Service {DOOR}, or name the address with --hub HOST:PORT"
-        )
+        raise UntrustedAddress
     for kind in ("ExternalIP", "InternalIP"):
         for node in control_plane or nodes:
             for address in node["status"].get("addresses", ()):
