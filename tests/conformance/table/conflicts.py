@@ -37,7 +37,7 @@ class Conflict:
         return applies and re.search(self.sentence, printed) is not None
 
 
-_METRICS_STAY = r"dropped \d+ metric|withholds all metrics"
+_METRICS_STAY = r"dropped \d+ metric|withholds all metrics|no metric leaves, because"
 
 CONFLICTS = (
     Conflict(
