@@ -476,7 +476,9 @@ class Controller:
         return tuple(
             snapshot.cluster_of(
                 self._clusters[key],
-                connected=self._agents.connected(key.name),
+                # The watch shows a new edge's data sets later than its session has stored them.
+                connected=self._agents.connected(key.name)
+                and "datasets" in (self._clusters[key].get("status") or ()),
                 other_trainings=self._slots.of_others(uid, key.name),
                 disconnected_at=self._agents.disconnected_at(key.name),
                 lacks=self._agents.lacks(key.name),

@@ -74,6 +74,15 @@ async def test_enough_clusters_start_one_aggregator(scene: Scene) -> None:
     assert member["status"]["trainings"] == [{"namespace": "cardiology", "name": "hospitals"}]
 
 
+async def test_an_edge_lacks_no_data_set_before_its_list_is_seen(scene: Scene) -> None:
+    """The controller learns of a session at once, and of the edge's data sets through a watch."""
+    for status, reason in (({}, "NotConnected"), ({"datasets": []}, "DatasetNotOffered")):
+        await scene.store.replace_status(*stores.Key("EdgeCluster", "zurich"), status)
+        await scene.apply()
+        reasons = {cluster["name"]: cluster.get("reason") for cluster in (await scene.status())["clusters"]}
+        assert reasons["zurich"] == reason
+
+
 async def test_nothing_to_do_is_nothing_done(scene: Scene) -> None:
     """A settled federation plans nothing for an hour and writes nothing when it is asked to look again."""
     await scene.apply()
