@@ -61,7 +61,7 @@ def core(kind: str, name: str, place: str = TEAM, component: str = "", **fields:
 
 
 @contextlib.contextmanager
-def installed_hub() -> Iterator[Terminal]:
+def installed_hub(ca_age: dt.timedelta = dt.timedelta()) -> Iterator[Terminal]:
     if lacking := controlplane.missing():
         pytest.skip(lacking)
     plane = controlplane.start(controllers=False, users=dict.fromkeys(USERS, ()))
@@ -70,7 +70,7 @@ def installed_hub() -> Iterator[Terminal]:
         for part in ("setup", "base"):
             manifests = kubectl.rendered(ROOT / "manifests/hub" / part)
             hub.put(*(manifest for manifest in manifests if manifest["kind"] != "CustomResourceDefinition"))
-        files = authority.new_ca("hanse.local", dt.datetime.now(dt.UTC)).files
+        files = authority.new_ca("hanse.local", dt.datetime.now(dt.UTC) - ca_age).files
         texts = {name: pem.decode() for name, pem in files.items()}
         hub.put(core("Secret", "hanse-ca", HUB, type="kubernetes.io/tls", stringData=texts))
         yield hub
@@ -165,6 +165,21 @@ def test_doctor_reports_a_hub_without_pods_and_skips_what_a_user_may_not_see(hub
     assert "administrator" not in str(findings)
     assert "skipped certificates" in run(hub, "scientist", "doctor", "--strict", code=1)
     assert "neither a hub" in run(hub, "admin", "doctor", "-n", TEAM, code=2)
+
+
+def test_doctor_warns_of_an_old_ca_and_of_a_worker_that_names_the_address() -> None:
+    annotations = {"hanse.dev/external-address": "hub.invalid"}
+    with installed_hub(ca_age=authority.CA_LIFETIME - dt.timedelta(days=9)) as hub:
+        hub.do(lambda api: api.patch("Service", "hanse-door", HUB, {"spec": {"type": "NodePort"}}))
+        for metadata in ({"name": "first"}, {"name": "second", "annotations": annotations}):
+            hub.put({"apiVersion": "v1", "kind": "Node", "metadata": metadata})
+
+        findings = json.loads(run(hub, "admin", "doctor", "-o", "json", code=1))
+
+    warnings = {finding["name"]: finding for finding in findings if finding["result"] == "warning"}
+    assert "the CA expires" in warnings["certificates"]["found"]
+    assert warnings["address"]["found"].endswith("which it can set itself")
+    assert warnings["address"]["toDo"].startswith("put the annotation on Service hanse-door")
 
 
 def test_doctor_finds_faults_in_the_objects_of_an_edge(hub: Terminal) -> None:

@@ -8,7 +8,7 @@ import json
 import subprocess
 import sys
 from collections.abc import Iterator
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -100,8 +100,8 @@ def test_ten_planted_faults_are_found(own_clusters: Clusters) -> None:
 
     patch(HUB, "service/hanse-door", [{"op": "replace", "path": "/spec/ports/0/targetPort", "value": 8440}])
     patch(HUB, "networkpolicy/hanse-default-deny", {"spec": {"ingress": [{}], "egress": [{}]}})
-    old_ca = authority.new_ca("hanse.local", datetime.now(UTC) - authority.CA_LIFETIME + timedelta(days=9))
-    patch(HUB, "secret/hanse-ca", {"data": {"tls.crt": base64.b64encode(old_ca.chain_pem).decode()}})
+    other_ca = authority.new_ca("hanse.local", datetime.now(UTC))
+    patch(HUB, "secret/hanse-ca", {"data": {"tls.crt": base64.b64encode(other_ca.chain_pem).decode()}})
     clusters.kubectl(HUB, "delete", "validatingadmissionpolicybinding", "hanse-coordinator")
     clusters.kubectl(HUB, "delete", "storageclass", "--all")
     configure(HUB, "hanse-system", "hanse-coordinator", model_size="20Gi")
@@ -119,7 +119,7 @@ def test_ten_planted_faults_are_found(own_clusters: Clusters) -> None:
         ("hub", "address"): "no hub answers",
         ("edge", "address"): "no hub answers",
         ("hub", "network policies"): "not enforced",
-        ("hub", "certificates"): "the CA expires",
+        ("hub", "certificates"): "the private key does not belong to the CA certificate",
         ("hub", "admission"): "hanse-coordinator is missing",
         ("hub", "storage"): "no default StorageClass",
         ("hub", "settings"): "kubernetes.model_size",
