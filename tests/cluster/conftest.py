@@ -103,6 +103,12 @@ def lab(machine: choose.Machine, kubectl: Path, small_image: Path) -> Iterator[l
 
 
 @pytest.fixture
+def restarts_in_place() -> None:
+    if MINOR == "1.34":
+        pytest.skip("restarts in place need Kubernetes 1.35 or newer, which make test-all has")
+
+
+@pytest.fixture
 async def place(lab: labs.TestLab) -> AsyncIterator[places.Place]:
     """A namespace of the hub that admits only restricted pods, and a runtime of Jobs in it."""
     name = lab.hub.namespace(f"jobs-{next(_places)}")

@@ -40,6 +40,7 @@ async def test_a_program_sees_its_files_and_nothing_is_left(place: Place) -> Non
     assert await place.left() == []
 
 
+@pytest.mark.usefixtures("restarts_in_place")
 async def test_a_killed_program_starts_again_in_its_pod(place: Place) -> None:
     """Its volumes keep their content. It restarts as often as allowed, and then its end is reported with the
     signal.

@@ -71,6 +71,7 @@ async def test_a_program_that_fails_ends_there_and_then(place: Place) -> None:
         assert await place.left() == []
 
 
+@pytest.mark.usefixtures("restarts_in_place")
 async def test_a_program_that_is_killed_again_and_again_ends(place: Place) -> None:
     """Kubelet's pause between two starts (CrashLoopBackOff) is no end; one kill too many is."""
     script = "echo x >> /tmp/starts; echo start $(wc -l < /tmp/starts); exit 137"  # how a SIGKILL shows
@@ -83,6 +84,7 @@ async def test_a_program_that_is_killed_again_and_again_ends(place: Place) -> No
     assert await place.left() == []
 
 
+@pytest.mark.usefixtures("restarts_in_place")
 async def test_memory_that_ran_out_is_told_though_the_container_runs_again(place: Place) -> None:
     """Also by who comes later, and with the lines of the start that took too much, not of the next one."""
     script = (
