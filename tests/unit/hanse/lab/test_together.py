@@ -13,13 +13,19 @@ from tests.fakes import waiting
 
 
 def beside_a_failure(work, **options) -> None:
-    """Run `work` in one thread after the other thread has failed."""
-    failure = threading.Barrier(2)
+    """Run `work` in one thread after `together` has seen the failure of the other thread."""
+    both_run, is_seen = threading.Barrier(2), threading.Event()
+
+    class NoSpace(port.LabError):
+        def __bool__(self) -> bool:
+            is_seen.set()
+            return True
 
     def start(cluster: str) -> None:
-        failure.wait()
+        both_run.wait()
         if cluster == "edge":
-            raise port.LabError("no space left")
+            raise NoSpace("no space left")
+        waiting.until(is_seen.is_set, lambda: "the main thread to look at the error")
         work()
 
     together(start, ["hub", "edge"], **options)
