@@ -5,7 +5,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 .PHONY: help simulate test test-all test-fast test-torch lint generate docs pictures flower-examples promises bench chaos fuzz lock clean
-.PHONY: test-machine test-kubernetes lanes real-tables
+.PHONY: test-conformance test-machine test-kubernetes lanes real-tables
 .PHONY: dist dist-notes dist-wheel dist-manifests dist-charts dist-images push-images push-charts sign
 
 # Python keeps what it has compiled, whatever the shell says: a process that finds nothing compiled takes three times as
@@ -18,7 +18,7 @@ BIN := .venv/bin
 PYTEST := $(BIN)/python -m pytest
 ENVIRONMENT := $(PYTHON) tools/environment.py
 # The lanes that one call of make names run at the same time, because the tests on clusters mostly wait.
-LANES := $(filter test test-machine test-kubernetes,$(MAKECMDGOALS))
+LANES := $(filter test test-conformance test-machine test-kubernetes,$(MAKECMDGOALS))
 # 0 leaves the clusters out of test-kubernetes and test-all. Their tests on API servers still run.
 CLUSTERS ?=
 FAST := $(wildcard tests/unit tests/contract tests/golden tests/loopback)
@@ -35,7 +35,9 @@ simulate:  ## run the example, four hospitals, on this machine (ARGS='--edges 6'
 	@$(ENVIRONMENT) .venv base
 	@$(BIN)/hanse simulate simulations/hospitals $(ARGS)
 
-test: lanes  ## run the tests that need no cluster, no root and no compiler
+test: lanes  ## run most tests; it needs no cluster, no root and no compiler
+
+test-conformance: lanes  ## compare Hanse with Flower, scikit-learn and statsmodels, and test the template study
 
 test-machine: lanes  ## run the tests that need Linux as root: small disks, Chromium, bubblewrap, systemd
 
@@ -44,7 +46,7 @@ test-kubernetes: lanes  ## run the tests on real API servers and, as root, on re
 lanes:
 	@$(ENVIRONMENT) .venv base dev
 	@$(ENVIRONMENT) .venv-s3-server s3-server
-	@$(ENVIRONMENT) .venv-real-tables base real-tables
+	@$(if $(filter test-conformance,$(LANES)),$(ENVIRONMENT) .venv-real-tables base real-tables)
 	@$(BIN)/python tools/run_tests.py --lanes "$(LANES)" --clusters "$(CLUSTERS)" $(ARGS)
 
 test-all:  ## run every test, on two versions of Kubernetes and with torch (about 6 GB)

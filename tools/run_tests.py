@@ -1,9 +1,11 @@
 """Run the tests in parts that share the processors, and say in one line each what was left out and why.
 
-A lane is a target of make: `test` is the same for every user, `test-machine` needs root, and
-`test-kubernetes` has real API servers and clusters. Up to three parts run at once, because two of them mostly
-wait: the tests without Kubernetes, those on API servers, and those on clusters. The last two begin when the
-programs of a cluster are in the cache. The output of a part is kept until the parts before it have ended.
+A lane is a target of make: `test` is the same for every user, `test-conformance` compares Hanse with other
+libraries, `test-machine` needs root, and `test-kubernetes` has real API servers and clusters.
+
+Up to three parts run at once, because two of them mostly wait: the tests without Kubernetes, those on API
+servers, and those on clusters. The last two begin when the programs of a cluster are in the cache. The output
+of a part is kept until the parts before it have ended.
 
     .venv/bin/python tools/run_tests.py [--lanes "LANE..." | --all] [--clusters 0] [ARGUMENTS FOR PYTEST...]
 """
@@ -25,7 +27,8 @@ from pathlib import Path
 from typing import IO
 
 ROOT = Path(__file__).resolve().parents[1]
-TEST, MACHINE, KUBERNETES = LANES = ("test", "test-machine", "test-kubernetes")
+LANES = ("test", "test-conformance", "test-machine", "test-kubernetes")
+TEST, CONFORMANCE, MACHINE, KUBERNETES = LANES
 SHOW_SECONDS = 1.0
 ALWAYS = ("--durations=10", "--durations-min=10", "--maxfail=10")
 """Each part names the tests that took longest. A fault that makes many tests wait for ever ends it soon."""
@@ -92,7 +95,9 @@ def lane_of(marks: Collection[str]) -> str:
         return "test-all"
     if "controlplane" in marks or "cluster" in marks:
         return KUBERNETES
-    return MACHINE if "machine" in marks else TEST
+    if "machine" in marks:
+        return MACHINE
+    return CONFORMANCE if "conformance" in marks else TEST
 
 
 def plan(
@@ -115,12 +120,14 @@ def plan(
         )
     )
     left_out = []
-    local = ["not machine"] if TEST in lanes else []
+    local = ["not (conformance or machine)"] if TEST in lanes else []
+    if CONFORMANCE in lanes:
+        local.append("(conformance and not machine)")
     if MACHINE in lanes and findings.no_root:
         left_out.append(f"Left out: tests that need root: {findings.no_root}")
     elif MACHINE in lanes:
         local.append("machine")
-    # One call for both lanes, because each call takes half a minute to load the tests.
+    # One call for these lanes, because each call takes half a minute to load the tests.
     markers = chosen(f"({' or '.join(local)}) and not controlplane and not torch")
     # A worker waits for a sixth of its time. One more uses that time, unless the other parts do.
     workers = ("-n", str(CORES if KUBERNETES in lanes else CORES + 1), *AT_ONCE)
@@ -175,7 +182,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     in_ci = os.environ.get("CI") in {"true", "1"}
     minors = tuple(releases.KUBERNETES) if options.everything else (programs.quickest_minor(),)
     os.environ[MINOR_VARIABLE] = minors[0]
-    findings = Findings() if options.lanes == [TEST] else inspect_machine(minors)
+    findings = Findings() if set(options.lanes) <= {TEST, CONFORMANCE} else inspect_machine(minors)
     todo = plan(findings, options.lanes, everything=options.everything, clusters=options.clusters)
     results = run_plan(todo, further, minors)
     print("\n".join(result.line for result in results))

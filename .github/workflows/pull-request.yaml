@@ -50,7 +50,7 @@ jobs:
           key: lab-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
       - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
       # This container can run API servers but no lab. With CI=true, leaving out the labs would be an error.
-      - run: CI=false make test test-kubernetes
+      - run: CI=false make test test-conformance test-kubernetes
 
   machine:
     runs-on: ubuntu-24.04

@@ -13,7 +13,7 @@ from coordinator.aggregator.serverapp import snapshots
 from federation.apps import config as app_config
 from tests.conformance import hanse_host, reference
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.conformance, pytest.mark.process]
 
 
 ReferenceResult = Callable[[reference.Case], dict[str, Any]]

@@ -11,10 +11,10 @@ import pytest
 
 from tests.conformance.table import cells, conflicts, flower, simulation
 
-pytestmark = [pytest.mark.process, pytest.mark.slow]
+pytestmark = [pytest.mark.conformance, pytest.mark.process, pytest.mark.slow]
 
 SAMPLE_CELLS = 14
-"""How many cells `make test` runs. Each takes about 3 s of processor time, with Flower's run."""
+"""How many cells CI runs. Each takes about 3 s of processor time, with Flower's run."""
 
 _SAMPLE = random.Random(os.environ["HANSE_TEST_SEED"]).sample(
     [cell.name for cell in cells.CELLS], SAMPLE_CELLS

@@ -206,6 +206,7 @@ def test_the_pooled_model_is_the_federated_one_and_each_edge_can_be_left_out(
     assert "trained without it" in page
 
 
+@pytest.mark.conformance
 @pytest.mark.promise("The templates agree with scikit-learn on public tables")
 def test_public_tables_get_the_answer_of_scikit_learn() -> None:
     tables = [

@@ -15,7 +15,7 @@ import pytest
 import hanse
 from tests.fakes import studies
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.conformance, pytest.mark.process]
 
 SITES = ("bern", "chur", "sion")
 
