@@ -30,7 +30,7 @@ jobs:
         with: {version: v1.34.3}
       - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
       # This container can run API servers but no lab. With CI=true, leaving out the labs would be an error.
-      - run: CI=false make lint test test-kubernetes
+      - run: CI=false make lint test test-conformance test-kubernetes
 
   files:
     runs-on: ubuntu-24.04
