@@ -52,9 +52,15 @@ NOT_FULL = "Left out: the tests marked full and those that need torch. To includ
 
 WITHOUT_CLUSTERS = "tests without Kubernetes"
 API_SERVERS = "tests on real API servers"
-LABS = "tests on clusters of their own"
+LABS = "tests that start their own clusters"
 FEDERATIONS = "tests of a federation on real clusters"
 FEDERATION = "tests/cluster/federation"
+LARGE_TESTS = {
+    "tests of the images with torch": f"{FEDERATION}/test_torch.py",
+    "test of an app with torchvision": f"{FEDERATION}/test_real_apps.py::test_pinned_torch_with_torchvision",
+    "test of clinic-lora": f"{FEDERATION}/test_real_apps.py::test_clinic_lora_with_its_base_model",
+}
+"""Each gets a new lab, because a lab keeps its copies of torch until it is removed."""
 
 
 @dataclass(frozen=True)
@@ -136,9 +142,13 @@ def plan(
         return Plan(local_parts, left_out=tuple(left_out))
 
     on_api_servers = [Part(API_SERVERS, (*chosen("controlplane and not torch"), *places, *workers))]
-    on_clusters = [Part(FEDERATIONS, (*chosen("cluster"), FEDERATION, *CLUSTER_TIMEOUT))]
-    if everything:  # a separate call, so that its clusters are removed before the others start
+    not_large = [f"--deselect={tests}" for tests in LARGE_TESTS.values()]
+    on_clusters = [Part(FEDERATIONS, (*chosen("cluster"), FEDERATION, *not_large, *CLUSTER_TIMEOUT))]
+    if everything:  # separate calls, so that each removes its clusters before the next starts
         on_clusters.insert(0, Part(LABS, ("tests/cluster", f"--ignore={FEDERATION}", *CLUSTER_TIMEOUT)))
+        on_clusters += [
+            Part(title, (*chosen("cluster"), tests, *CLUSTER_TIMEOUT)) for title, tests in LARGE_TESTS.items()
+        ]
     if findings.no_api_server and not findings.lacking:
         on_api_servers = []
         left_out.append(f"Left out: {API_SERVERS}: {findings.no_api_server}")

@@ -32,6 +32,15 @@ jobs:
       # This container can run API servers but no lab. With CI=true, leaving out the labs would be an error.
       - run: CI=false make lint test test-conformance test-kubernetes
 
+  machine:
+    runs-on: ubuntu-24.04
+    container: {image: "python:3.11-bookworm", options: --init --privileged}
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - run: make test-machine
+
   files:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
@@ -67,7 +76,7 @@ jobs:
           if-no-files-found: error
 
   publish:
-    needs: [tests, images]
+    needs: [tests, machine, images]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:

@@ -15,7 +15,8 @@ jobs:
       fail-fast: false
       matrix:
         target: [test-all, chaos, fuzz, real-tables, flower-examples]
-    runs-on: ubuntu-24.04
+    # The standard runner promises too little disk for test-all; see docs/contribute/testing.md.
+    runs-on: ${{ vars.WEEKLY_RUNNER || 'ubuntu-24.04' }}
     # Tests fetch Debian's packages. Labs and small disks need the privileges.
     container: {image: "python:3.11-bookworm", options: --init --privileged}
     timeout-minutes: 360

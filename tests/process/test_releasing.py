@@ -52,11 +52,12 @@ def test_nothing_is_published_before_the_tests_have_passed() -> None:
     assert [name for name, job in jobs.items() if "permissions" in job] == ["publish"]
     commands = [step.get("run", "") for name in jobs["publish"]["needs"] for step in jobs[name]["steps"]]
     assert any("make lint test" in command for command in commands)
+    assert "make test-machine" in commands
 
 
 @pytest.mark.full
-def test_actionlint_accepts_the_workflow() -> None:
-    assert run("actionlint", WORKFLOW) == ""
+def test_actionlint_accepts_the_workflows() -> None:
+    assert run("actionlint", *WORKFLOW.parent.glob("*.yaml")) == ""
 
 
 def test_the_notes_are_this_versions_section_of_the_changelog(tmp_path: Path) -> None:

@@ -7,6 +7,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
+import yaml
 
 from tools import run_tests as tool
 
@@ -28,7 +29,8 @@ def parts_of(plan: tool.Plan) -> tuple[tool.Part, ...]:
     [
         pytest.param({}, {}, (WITHOUT, SERVERS, FEDERATION), False, (), id="everything is there"),
         pytest.param(
-            {}, {"everything": True}, (WITHOUT, SERVERS, LABS, FEDERATION), False, (), id="make test-all",
+            {}, {"everything": True}, (WITHOUT, SERVERS, LABS, FEDERATION, *tool.LARGE_TESTS), False, (),
+            id="make test-all",
         ),
         pytest.param(NOTHING, {}, (WITHOUT, SERVERS, FEDERATION), True, (), id="nothing is in the cache"),
         pytest.param(
@@ -90,6 +92,20 @@ def test_ci_runs_all_lanes_in_one_call() -> None:
     printed = subprocess.run(["make", "-n", *targets], cwd=ROOT, capture_output=True, text=True, check=True)
     (call,) = [line for line in printed.stdout.splitlines() if "run_tests.py" in line]
     assert f'--lanes "{" ".join(tool.LANES)}"' in call
+
+
+@pytest.mark.parametrize("workflow", ["pull-request", "release"])
+def test_a_workflow_runs_all_lanes(workflow: str) -> None:
+    jobs = yaml.safe_load((ROOT / f".github/workflows/{workflow}.yaml").read_text())["jobs"]
+    commands = [step.get("run", "") for job in jobs.values() for step in job["steps"]]
+    assert set(tool.LANES) <= {word for command in commands for word in command.partition("make ")[2].split()}
+
+
+@pytest.mark.parametrize("tests", tool.LARGE_TESTS.values())
+def test_the_large_tests_exist(tests: str) -> None:
+    """Otherwise only the weekly run would notice a new name."""
+    path, _, name = tests.partition("::")
+    assert (f"def {name}(" if name else "def test_") in (ROOT / path).read_text()
 
 
 def test_every_directory_with_tests_is_in_each_plan() -> None:
