@@ -68,6 +68,8 @@ class ApiServer:
         application.router.add_route("*", "/{path:.*}", self._answer)
         self.logs: dict[str, str] = {}
         """What pods have written, by their names."""
+        self.sent_logs: set[str] = set()
+        """The pods whose logs were read."""
         self.metrics: dict[str, str] = {}
         """What pods answer to `GET /metrics`, by NAME:PORT."""
         self.unknown_fields: set[str] = set()
@@ -146,6 +148,7 @@ class ApiServer:
                 {"metadata": {"resourceVersion": self._version()}, "items": self._list(request)}
             )
         if subresource == "log" and name in self.logs:
+            self.sent_logs.add(name)
             return web.Response(text=self.logs[name])
         if subresource == "proxy" and name in self.metrics:
             return web.Response(text=self.metrics[name])

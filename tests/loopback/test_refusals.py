@@ -19,7 +19,7 @@ from federation.runtime import jobs, mirror, pods, port
 from hanse.hub import cluster_logs
 from hanse.session.errors import Refused
 from hanse.session.session import Session
-from tests.fakes import api_server, kubelet
+from tests.fakes import api_server, kubelet, waiting
 
 NAMESPACE = "hospitals"
 WORKLOAD = port.Workload(
@@ -87,6 +87,19 @@ async def test_the_last_lines_of_a_log_outlive_the_job(
             lines = stored["data"][pods.LOG_KEY].splitlines()
             assert (len(lines), lines[-1]) == (port.KEPT_LOG_LINES, last)
             assert [owner["uid"] for owner in stored["metadata"]["ownerReferences"]] == ["uid-heart"]
+
+
+async def test_the_log_of_an_evicted_pod_is_read_before_its_node_deletes_it(
+    server: api_server.ApiServer, runtime: jobs.Jobs, node: kubelet.Kubelet
+) -> None:
+    server.logs["client-pod"] = "writes all rows\n"
+    await runtime.start(WORKLOAD)
+    await node.run("client")
+    await node.warn("client", "Evicted", "Pod ephemeral local storage usage exceeds the total limit")
+    await waiting.until_async(lambda: "client-pod" in server.sent_logs)
+    server.logs["client-pod"] = ""
+    await node.end("client", 137)
+    assert (await until_exited(runtime))[-1].log_tail == ("writes all rows",)
 
 
 @pytest.mark.promise("The owner of an edge can read the log of a client for a week after its end")

@@ -46,8 +46,10 @@ def test_who_is_put_out_and_who_crashes_is_named_with_its_last_lines(clusters: C
     assert (
         "more than its limit of 32Mi to its node's disk, and the node ended it. Write" in put_out["message"]
     )
-    assert "raise the limit of ephemeral-storage. It failed after 1 restart.\n" in put_out["message"]
-    assert "writes all rows" in put_out["message"].splitlines()
+    cause, *log = put_out["message"].splitlines()
+    assert cause.endswith("raise the limit of ephemeral-storage. It failed after 1 restart.")
+    # A real node can delete the log first. tests/loopback/test_refusals.py controls the order.
+    assert "writes all rows" in log or not log
     assert (crashed["state"], crashed["reason"]) == ("Failed", "ClientExited")
     assert crashed["message"].startswith(
         "the client ended with exit code 4 after 1 restart; see the end of its"
