@@ -37,7 +37,7 @@ class Conflict:
         return applies and re.search(self.sentence, printed) is not None
 
 
-_METRICS_STAY = r"dropped \d+ metric|withholds all metrics|no metric leaves, because"
+_METRICS_STAY = r"dropped \d+ metric|withholds all metrics"
 
 CONFLICTS = (
     Conflict(
@@ -124,6 +124,7 @@ CONFLICTS = (
     Conflict(
         {Mode.PRIVATE}, r"integer arrays, such as counters, do not change", Explains.ARRAYS, "integer-buffers"
     ),
+    Conflict({Mode.PRIVATE}, r"no metric leaves, because", Explains.VALUES, "legacy-cid"),
     Conflict({Mode.PRIVATE}, _METRICS_STAY, Explains.FAILURE, "several-starts"),
     Conflict({Mode.PRIVATE}, r"replies failed and counted as no change", Explains.VALUES, "privacy"),
 )
