@@ -163,6 +163,31 @@ async def test_a_simulation_keeps_what_pods_write(node: Node, tmp_path: pathlib.
     assert written(tmp_path / "logs") == {"zurich.client.log": "one\ntwo\nthe last line\n"}
 
 
+async def test_a_process_gets_only_the_log_of_its_container(node: Node, tmp_path: pathlib.Path) -> None:
+    names = {"zurich": "agent", "zurich.gate": "gate"}
+    both = [{"name": container, "image": "i"} for container in names.values()]
+    pod = await node.api.get("Pod", "client-x", node.namespace)
+    metadata = {"name": "agent", "namespace": node.namespace, "labels": {"runs": "both"}}
+    await node.api.create(pod | {"metadata": metadata, "spec": pod["spec"] | {"containers": both}})
+    statuses = [
+        container | {"containerID": container["name"], "state": {"running": {}}} for container in both
+    ]
+    running = {"status": {"phase": "Running", "containerStatuses": statuses}}
+    await node.api.patch("Pod", "agent", node.namespace, running, subresource="status")
+    sources = [
+        pod_logs.Source(name, node.api, node.namespace, "runs=both", ends=True, container=container)
+        for name, container in names.items()
+    ]
+    async with pod_logs.saving(sources, tmp_path / "logs"):
+        asked = [await node.asked_for() for _ in sources]
+        for request, lines in asked:
+            lines.put_nowait(request.match_info["container"])
+            lines.put_nowait(None)
+    await node.api.delete("Pod", "agent", node.namespace, grace_seconds=0)
+    assert written(tmp_path / "logs") == {"zurich.log": "agent\n", "zurich.gate.log": "gate\n"}
+    assert node.asked.empty()
+
+
 def written(directory: pathlib.Path) -> dict[str, str]:
     """What is in the files of a directory."""
     return {file.name: file.read_text() for file in directory.iterdir()}

@@ -287,7 +287,8 @@ def _sources(apis: Mapping[str, client.Client], namespace: str, name: str) -> li
     for edge, api in apis.items():
         if edge != lab_port.HUB:
             sources += [
-                pod_logs.Source(edge, api, at_edge, f"{component}=agent"),
+                pod_logs.Source(edge, api, at_edge, f"{component}=agent", container="agent"),
+                pod_logs.Source(f"{edge}.gate", api, at_edge, f"{component}=agent", container="gate"),
                 pod_logs.Source(f"{edge}.client", api, at_edge, f"{component}=client", ends=True),
             ]
     return sources

@@ -20,13 +20,18 @@ DRAIN_SECONDS = 10.0
 
 @dataclasses.dataclass(frozen=True)
 class Source:
-    """The pods of one process of the federation. `ends`: they end with the training."""
+    """The pods of one process of the federation.
+
+    ends: they end with the training.
+    container: the one that runs the process, if the pod has several. Empty means all.
+    """
 
     name: str
     api: client.Client
     namespace: str
     labels: str
     ends: bool = False
+    container: str = ""
 
 
 @contextlib.asynccontextmanager
@@ -76,6 +81,8 @@ class _Follower:
 
     def _start_readers(self, pod: client.Object, readers: asyncio.TaskGroup) -> None:
         for status in (pod.get("status") or {}).get("containerStatuses") or ():
+            if self.source.container and status["name"] != self.source.container:
+                continue
             container = status.get("containerID")  # a restarted container has another id
             if container and container not in self._followed:
                 self._followed.add(container)
