@@ -49,7 +49,7 @@ lanes:
 	@$(if $(filter test-conformance,$(LANES)),$(ENVIRONMENT) .venv-real-tables base real-tables)
 	@$(BIN)/python tools/run_tests.py --lanes "$(LANES)" --clusters "$(CLUSTERS)" $(ARGS)
 
-test-all:  ## run every test, on two versions of Kubernetes and with torch (about 6 GB)
+test-all:  ## run every test, on two versions of Kubernetes and with torch
 	@$(ENVIRONMENT) .venv base dev
 	@$(ENVIRONMENT) .venv-s3-server s3-server
 	@$(ENVIRONMENT) .venv-real-tables base real-tables
