@@ -179,8 +179,8 @@ async def test_a_process_gets_only_the_log_of_its_container(node: Node, tmp_path
         for name, container in names.items()
     ]
     async with pod_logs.saving(sources, tmp_path / "logs"):
-        asked = [await node.asked_for() for _ in sources]
-        for request, lines in asked:
+        log_requests = [await node.asked_for() for _ in sources]
+        for request, lines in log_requests:
             lines.put_nowait(request.match_info["container"])
             lines.put_nowait(None)
     await node.api.delete("Pod", "agent", node.namespace, grace_seconds=0)
