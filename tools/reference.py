@@ -111,6 +111,7 @@ MAY_CHANGE = {
     meta.Change.GROWS: "to more",
     meta.Change.NEXT_START: "next start",
     meta.Change.NEXT_TRAINING: "next training",
+    meta.Change.REPLACES_CLIENTS: "at once",
 }
 """What the column `change` says, by the sentence with which a field's description ends."""
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from edge_agent.agent import gate_access, owner_files, owner_report
-from edge_agent.agent.clients import app_bundles, workloads
+from edge_agent.agent.clients import app_bundles, setups, workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.parts import division
 from edge_agent.policy import decision
@@ -39,6 +39,7 @@ class ExistingClient:
     name: str
     hub: str
     assignment: assignments.Assignment
+    setup: setups.Setup
 
 
 class NoEnvironment(Exception):
@@ -120,6 +121,10 @@ class Backend(abc.ABC):
         eventual: returns the decision after all waiting.
         """
         return decided
+
+    def setup_of(self, allowed: decision.Allowed, offer: offers.Offer) -> setups.Setup:
+        """Return what `workload` takes from the data set and from this edge's settings."""
+        return setups.of_offer(offer)
 
     async def existing_clients(self) -> tuple[ExistingClient, ...]:
         """Return the clients that an earlier agent left. Clients without a readable annotation

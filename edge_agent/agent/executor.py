@@ -173,7 +173,7 @@ class Agent:
         self._credentials.take_over(existing.assignment)
         decided = self._decided(existing.assignment)
         is_filtered = not isinstance(decided, decision.Allowed) or decided.release is not None
-        self._enqueue(facts.ClientFound(existing.assignment, is_filtered))
+        self._enqueue(facts.ClientFound(existing.assignment, is_filtered, existing.setup))
 
     async def _work(self) -> None:
         loop = asyncio.get_running_loop()
@@ -342,9 +342,12 @@ class Agent:
         now = self._settings.now()
         eventual = functools.partial(decision.after_waiting, request, self._declared.policies, now)
         decided = self._backend.restrict(assignment, self._declared.decide(request, now), eventual)
-        return self._admission.restrict(
+        decided = self._admission.restrict(
             assignment, request, decided, offer.protection, self._table.assignments()
         )
+        if not isinstance(decided, decision.Allowed):
+            return decided
+        return dataclasses.replace(decided, setup=self._backend.setup_of(decided, _as_given(offer, decided)))
 
     def _request(self, assignment: assignments.Assignment, offer: offers.Offer) -> decision.Request:
         return decision.request_of(
@@ -464,10 +467,7 @@ class Agent:
             offer = self._offer(order.assignment.dataset)
             if offer is None or (offer.protection is None) != (order.decision.privacy is None):
                 raise offers.DatasetUnavailable(f"data set {order.assignment.dataset} is no longer offered")
-            masks = order.decision.masks
-            offer = offers.under(
-                offer, order.decision.privacy, demands_masks=bool(masks and masks.known_members)
-            )
+            offer = _as_given(offer, order.decision)
             await self._ensure_app(order.assignment)
             await self._ensure_environment(order.assignment)
             workload = await self._backend.workload(self._hub, order.assignment, order.decision, offer)
@@ -601,6 +601,11 @@ class Agent:
                 disrupted=event.disrupted or event.exit_code == client_config.REPLACED,
             )
         )
+
+
+def _as_given(offer: offers.Offer, allowed: decision.Allowed) -> offers.Offer:
+    demands_masks = bool(allowed.masks and allowed.masks.known_members)
+    return offers.under(offer, allowed.privacy, demands_masks=demands_masks)
 
 
 def _unavailable_service(error: Exception) -> tuple[reasons.ClusterReason, str]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+from collections.abc import Mapping
 
 from edge_agent.policy import decision as policy
 from federation.api import reasons
@@ -75,10 +76,12 @@ class ClientFound:
     contains it.
 
     is_filtered: the hub may learn nothing of it until a rule without `release` allows it.
+    setup: what it was started with, see `clients.setups`.
     """
 
     assignment: assignments.Assignment
     is_filtered: bool = False
+    setup: Mapping[str, str] = dataclasses.field(default_factory=dict)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

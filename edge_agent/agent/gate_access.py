@@ -64,6 +64,7 @@ class GateAccess:
             higher_limits=allowed.higher_limits,
             release=allowed.release,
             approved_replies=allowed.approved_replies,
+            approval=allowed.approval,
             masks=allowed.masks,
             attestation=allowed.attestation,
             run_config=assignment.run_config if allowed.masks or allowed.attestation else None,

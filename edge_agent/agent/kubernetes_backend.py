@@ -7,6 +7,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import dataclasses
+import json
 import os
 import secrets
 from collections.abc import Callable, Mapping, Sequence
@@ -18,6 +19,7 @@ from edge_agent.agent.clients import (
     environment_mounts,
     environments,
     package_pods,
+    setups,
     state_claims,
     workloads,
 )
@@ -87,6 +89,9 @@ class KubernetesBackend(backends.Backend):
     async def declared(self) -> owner_files.Resources:
         return await self._owner.declared()
 
+    def setup_of(self, allowed: decision.Allowed, offer: offers.Offer) -> setups.Setup:
+        return {**super().setup_of(allowed, offer), **setups.of_pod(self._settings, allowed)}
+
     async def existing_clients(self) -> tuple[backends.ExistingClient, ...]:
         """Return the clients whose Jobs exist, from the annotation on each Job.
 
@@ -117,13 +122,17 @@ class KubernetesBackend(backends.Backend):
                     raise assignments.InvalidAssignment("it does not connect through this gate")
                 if not assignment.run_config:
                     assignment = workloads.completed(assignment, await self._client_config(name))
-            except (assignments.InvalidAssignment, port.RuntimeUnavailable) as error:
+                if setups.ANNOTATION in annotations:
+                    setup = json.loads(annotations[setups.ANNOTATION])
+                else:
+                    setup = setups.of_job(job, await self._client_config(name))
+            except (assignments.InvalidAssignment, port.RuntimeUnavailable, json.JSONDecodeError) as error:
                 _log.warning(
                     "client ended that cannot be taken over", name=metadata["name"], error=str(error)
                 )
                 await self.runtime.stop(metadata["name"], self._stop_grace_seconds)
                 continue
-            clients.append(backends.ExistingClient(name, hub, assignment))
+            clients.append(backends.ExistingClient(name, hub, assignment, setup))
         return tuple(clients)
 
     async def _client_config(self, name: str) -> bytes:
@@ -185,6 +194,7 @@ class KubernetesBackend(backends.Backend):
         if allowed.queue is not None and not await runtime_jobs.has_kueue(self._api, name):
             allowed = dataclasses.replace(allowed, queue=None)  # copies then need no reservation
         workload = workloads.pod(hub, assignment, allowed, offer, prepared, self._settings)
+        workload = setups.annotate(workload, setups.of(assignment, allowed))
         return environment_mounts.with_environment(workload, key) if key else workload
 
     async def _on_reserved_nodes(self, client: port.Workload) -> port.Workload:

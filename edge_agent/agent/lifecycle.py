@@ -9,6 +9,8 @@ A training from start to end:
     -> the client exits with 0: Ended -> the assignment is withdrawn: Gone
 The owner withdraws permission during the training:
     Running -> Decided(Refused) -> (StopClient) Stopping -> the client has ended -> Deciding -> Refused
+The owner changes what the client was started with, such as its data set or its limits:
+    Running -> (StopClient) Stopping -> the client has ended -> Deciding -> Preparing -> (StartClient) Running
 A client crashes:
     Running -> Restarting -> after the backoff Preparing -> (StartClient) Running -> ... -> Failed
 A training is suspended and resumed:
@@ -30,7 +32,7 @@ from collections.abc import Mapping
 from typing import ClassVar, Literal
 
 from edge_agent.agent import facts
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import setups, workloads
 from edge_agent.policy import decision as policy
 from federation.api import reasons
 from federation.system import backoff
@@ -77,6 +79,7 @@ class Trigger(enum.Enum):
     REFUSED = "policy refuses it"
     DEFERRED = "policy lets it wait"
     CHANGED = "the hub changed it"
+    RECONFIGURED = "the owner changed its setup"
     REQUEUED = "policy names another queue while it waits"
     WITHDRAWN = "no longer wanted"
     PREPARED = "app and credentials are here"
@@ -127,6 +130,7 @@ TRANSITIONS: Mapping[State, Mapping[Trigger, State]] = {
         Trigger.REFUSED: State.STOPPING,
         Trigger.DEFERRED: State.STOPPING,
         Trigger.CHANGED: State.STOPPING,
+        Trigger.RECONFIGURED: State.STOPPING,
         Trigger.REQUEUED: State.STOPPING,
         Trigger.READDRESSED: State.STOPPING,
         Trigger.ON_HOLD: State.STOPPING,
@@ -134,6 +138,7 @@ TRANSITIONS: Mapping[State, Mapping[Trigger, State]] = {
     },
     State.RESTARTING: {Trigger.BACKOFF_OVER: State.PREPARING, **_BEFORE_THE_START},
     State.FAILED: {
+        Trigger.RECONFIGURED: State.DECIDING,
         Trigger.REFUSED: State.REFUSED,
         Trigger.CHANGED: State.DECIDING,
         Trigger.WITHDRAWN: State.GONE,
@@ -218,13 +223,18 @@ class _Supplies:
 
 @dataclasses.dataclass(slots=True)
 class _History:
-    """What the clients of an assignment have done. runs_copies: the last one had a private data set."""
+    """What the clients of an assignment have done.
+
+    runs_copies: the last one had a private data set.
+    setup: what the last one was started with, as far as it is known.
+    """
 
     restarts: int = 0
     disruptions: int = 0
     has_run: bool = False
     ended_by_itself: bool = False
     runs_copies: bool = False
+    setup: setups.Setup = dataclasses.field(default_factory=dict)
 
 
 @dataclasses.dataclass(slots=True)
@@ -263,6 +273,13 @@ class _Entry:
     def shows_quota_wait(self) -> bool:
         is_hidden = self.is_concealed and self.history.ended_by_itself
         return self.phase is _Phase.WAITING_FOR_QUOTA and not is_hidden
+
+    @property
+    def is_reconfigured(self) -> bool:
+        """Whether the owner now gives a client something else than the last one got."""
+        if not isinstance(self.decision, policy.Allowed):
+            return False
+        return bool(setups.changed_parts(self.history.setup, setups.of(self.in_force, self.decision)))
 
     @property
     def prepared(self) -> bool:
@@ -360,7 +377,7 @@ class Table:
             self._take_assignments(fact)
             return
         if isinstance(fact, facts.ClientFound):
-            self._take_over(now, fact.assignment, fact.is_filtered)
+            self._take_over(now, fact)
             return
         entry = self._entries.get(fact.uid)
         if entry is None:
@@ -396,12 +413,13 @@ class Table:
                 entry.stage.address = ""
                 entry.assignment = dataclasses.replace(entry.assignment, aggregator_address="")
 
-    def _take_over(self, now: float, assignment: Assignment, is_filtered: bool) -> None:
+    def _take_over(self, now: float, fact: facts.ClientFound) -> None:
         # The assignment counts as wanted until the hub's list arrives, because clients keep running while the
         # hub is unreachable.
-        client = _Running(assignment, None, now, _Phase.STARTED)
-        adopted = _Entry(assignment, client, is_filtered=is_filtered, history=_History(has_run=True))
-        self._entries.setdefault(assignment.uid, adopted)
+        client = _Running(fact.assignment, None, now, _Phase.STARTED)
+        history = _History(has_run=True, setup=fact.setup)
+        adopted = _Entry(fact.assignment, client, is_filtered=fact.is_filtered, history=history)
+        self._entries.setdefault(fact.assignment.uid, adopted)
 
     def _take_assignments(self, fact: facts.AssignmentsReceived) -> None:
         assigned = {assignment.uid: assignment for assignment in fact.assignments}
@@ -457,6 +475,9 @@ class Table:
                 self._start(now, entry, entry.decision)
             case _Running() as client if outdated := _outdated(client, entry):
                 self._move(entry, outdated)
+            case _Plain(State.FAILED) if entry.is_reconfigured:  # the owner may have removed the cause
+                entry.history.restarts, entry.history.setup = 0, {}
+                self._move(entry, Trigger.RECONFIGURED)
             case _Restarting(due_at) if now >= due_at:
                 self._move(entry, Trigger.BACKOFF_OVER)
             case _Ended() if assignment.on_hold:  # it may have ended because the training was suspended
@@ -531,6 +552,7 @@ class Table:
         phase = _Phase.STARTING if entry.assignment.packages is None else _Phase.FETCHING_PACKAGES
         self._move(entry, Trigger.ADDRESSED, _Running(entry.assignment, allowed, now, phase))
         entry.history.runs_copies = allowed.privacy is not None
+        entry.history.setup = setups.of(entry.assignment, allowed)
         self._instructions.append(facts.StartClient(entry.assignment.uid, entry.assignment, allowed))
         self._report(entry, facts.Reported.PREPARING, "", "the client is being started")
 
@@ -690,7 +712,11 @@ def _outdated(client: _Running, entry: _Entry) -> Trigger | None:
     """Return why another client must replace this one."""
     assignment = entry.assignment
     if isinstance(entry.decision, policy.Allowed):
-        client.started_under = client.started_under or entry.decision
+        if client.started_under is None:
+            client.started_under = entry.decision
+            entry.history.setup = {**setups.of(entry.in_force, entry.decision), **entry.history.setup}
+        if entry.is_reconfigured:
+            return Trigger.RECONFIGURED
         if client.phase is _Phase.WAITING_FOR_QUOTA and client.started_under.queue != entry.decision.queue:
             return Trigger.REQUEUED
     if assignment.on_hold:

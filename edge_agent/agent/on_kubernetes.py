@@ -187,6 +187,7 @@ async def _run(
         hub_address=hub,
         package_mirrors=kubernetes.package_mirrors,
         package_mirror_fallback=kubernetes.package_mirror_fallback,
+        runtime_class=kubernetes.runtime_class,
     )
     claims = _claim_settings(kubernetes)
     servers = (

@@ -41,7 +41,11 @@ _UTC_NOW = functools.partial(dt.datetime.now, dt.UTC)
 
 def handler_of(outlet: sessions.Outlet) -> sessions.RouteHandler:
     if outlet.route.release is None:
-        return streaming.Streaming(outlet)
+        if not routes.last_filtered_file(outlet.state_directory, outlet.route.name).exists():
+            return streaming.Streaming(outlet)
+        from edge_agent.gate.filtering import removed_release
+
+        return removed_release.RemovedRelease(outlet)
     from edge_agent.gate.filtering import session, steps  # only filters need numpy's memory
     from edge_agent.gate.masking import steps as masking
     from edge_agent.gate.privacy import step as privacy

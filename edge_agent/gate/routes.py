@@ -61,6 +61,8 @@ class Route(pydantic.BaseModel):
     """None: all that the client sends leaves."""
     approved_replies: int | None = None
     """Bounds the replies of a route that filters, beside `release`."""
+    approval: Annotated[str, pydantic.Field(pattern=r"^[0-9a-f]{64}$")] | None = None
+    """All routes with this approval, also earlier ones, share the bound of their replies."""
     privacy: budget.Terms | None = None
     """Set for a private data set, always together with `release`."""
     examples: int | None = None
@@ -101,6 +103,11 @@ def state_of(state_directory: pathlib.Path, name: str = "") -> pathlib.Path:
 def failure_mark(state_directory: pathlib.Path, name: str) -> pathlib.Path:
     """Return the file that exists while the agent has given up a client and does not tell the hub."""
     return state_of(state_directory, name) / "client-failed"
+
+
+def last_filtered_file(state_directory: pathlib.Path, name: str) -> pathlib.Path:
+    """Return the file with the last route that had a `release`, while messages of it may be open."""
+    return state_of(state_directory, name) / "last-filtered-route.json"
 
 
 class RouteDirectory:

@@ -21,6 +21,7 @@ import collections
 import dataclasses
 import datetime as dt
 import decimal
+import hashlib
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
@@ -115,6 +116,8 @@ class Allowed:
     verdict, is_approved_by_name: the owner's approval, if the rule needs one.
     hub_wheels: the hashes of the wheels that need come from neither image nor mirror; None: all.
     approved_replies: how many messages the app may answer in the rounds that the owner has approved.
+    approval: identifies the approval under which the gate counts replies, over all trainings that it covers.
+    setup: set by the agent; see `agent.clients.setups`.
     """
 
     rule: str
@@ -135,6 +138,8 @@ class Allowed:
     trusts_trainer: bool = False
     hub_wheels: tuple[str, ...] | None = None
     approved_replies: int | None = None
+    approval: str | None = None
+    setup: Mapping[str, str] = dataclasses.field(default_factory=dict)
 
     @property
     def owners_release(self) -> release_api.Release | None:
@@ -369,6 +374,7 @@ def _by_strictest(
         approved_replies=release.replies_in(request.rounds)
         if release and is_approved and request.rounds
         else None,
+        approval=_identify_approval(request, verdict) if release and is_approved else None,
         egress_bytes_per_day=limiting.egress_bytes_per_day,
         egress_rule=None if limiting is rule else (limiting.policy, limiting.name),
         higher_limits=tuple(
@@ -380,6 +386,12 @@ def _by_strictest(
         queue=next((candidate.queue for candidate in allowing if candidate.queue is not None), None),
         other_rules=tuple(other.name for other in binding if other is not rule),
     )
+
+
+def _identify_approval(request: Request, verdict: approvals.Verdict | None) -> str:
+    """Return a digest that changes only if the owner approves again. No verdict: a name is approved."""
+    given = request.terms.training if verdict is None else f"{verdict.terms.id} {verdict.at.timestamp()}"
+    return hashlib.sha256(given.encode()).hexdigest()
 
 
 def _with_masks(request: Request, binding: Sequence[rules.Rule], decided: Decision) -> Decision:

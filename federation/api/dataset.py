@@ -14,7 +14,7 @@ MOUNT_PATH_TEXT = "$(MOUNT_PATH)"  # in strings of nodeConfig; the edge replaces
 S3_URL_PATTERN = r"^s3://[A-Za-z0-9][A-Za-z0-9._-]*(/.*)?$"
 meta.PATTERN_WORDS[S3_URL_PATTERN] = "a bucket and a prefix such as s3://cardiology/heart-disease"
 
-_NEXT = Change.NEXT_TRAINING
+_NEXT = Change.REPLACES_CLIENTS
 _FETCHED = Change.ANY_TIME  # a change fetches the objects again; clients are stopped and wait for them
 
 

@@ -54,6 +54,7 @@ class Change(StrEnum):
     GROWS = "May change to a larger number at any time; applies from the next round."
     NEXT_START = "May change at any time; applies to processes that start afterwards."
     NEXT_TRAINING = "May change at any time; applies to trainings that start afterwards."
+    REPLACES_CLIENTS = "May change at any time; running clients are replaced."
     BY_HUB = "Set by the hub."
     BY_AGENT = "Set by the edge agent."
     BY_HANSE = "Set by Hanse."

@@ -15,6 +15,7 @@ from edge_agent.agent import executor as agents
 from edge_agent.gate import holds, passes, routes
 from federation.api import reasons
 from federation.runtime import name_resolution, port, processes
+from federation.system import durable
 from federation.trust import authorisation, certificates
 from federation.trust import credentials as trust
 from federation.trust import identity as identities
@@ -492,3 +493,25 @@ def test_a_bad_configuration_ends_with_code_two(
     finally:
         logs.reset()
     assert "configuration not usable" in capsys.readouterr().err
+
+
+async def test_the_client_follows_its_owners_edits(edge: RunningAgent) -> None:
+    """A replacement is no restart, of which this training allows none."""
+    manifest, policy = edge.declared / "data.yaml", edge.declared / "policy.yaml"
+
+    async def after_edit(path: pathlib.Path, old: str, new: str) -> port.Workload:
+        text = await asyncio.to_thread(path.read_text)
+        durable.replace(path, text.replace(old, new).encode())
+        return await edge.runtime.started.get()
+
+    def node_config(client: port.Workload) -> dict[str, Any]:
+        return json.loads(client.files["config.json"])["node_config"]
+
+    async with working(edge):
+        edge.hub.want(edge.hub.assignment(maximum_restarts=0))
+        await edge.runtime.started.get()
+        assert node_config(await after_edit(manifest, "fold: 3", "fold: 4"))["fold"] == 4
+        client = await after_edit(manifest, "1,2,3", "4,5")
+        assert await asyncio.to_thread(pathlib.Path(node_config(client)["data-path"]).read_text) == "4,5"
+        client = await after_edit(policy, "effect: Allow", "limits: {memory: 1Gi}")
+        assert client.resources.limits == {"memory": "1Gi"}

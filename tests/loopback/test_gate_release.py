@@ -4,6 +4,7 @@ import asyncio
 import functools
 import hashlib
 import pathlib
+import shutil
 import tracemalloc
 from collections.abc import Callable, Iterator
 
@@ -476,3 +477,29 @@ async def test_an_approval_bounds_the_replies_and_a_line_tells_content_from_over
         assert "approval of 3 rounds covers 1 replies" in (await edge.hub.receive()).header.error.reason
     values = sum(MODEL[name].nbytes for name in ("weights", "bias"))
     assert audited(edge)[0].details["content_bytes"] == str(values + 8)
+
+
+@pytest.mark.parametrize("limit", ["approved_replies", "maximum_replies"])
+async def test_a_training_that_is_created_again_continues_the_count_of_its_approval(
+    tmp_path: pathlib.Path, limit: str
+) -> None:
+    async with running(tmp_path, maximum_replies=2 if limit == "maximum_replies" else 100) as edge:
+        published = routes.RouteDirectory(tmp_path / "routes")
+
+        async def create_again(uid: str, approval: str) -> None:
+            await edge.stop()
+            shutil.rmtree(routes.state_of(edge.state, filtered_edge.NAME))  # as the agent does
+            approved = 2 if limit == "approved_replies" else None
+            changes = {"uid": uid, "approval": approval * 64, "approved_replies": approved}
+            published.publish(published.read()[filtered_edge.NAME].model_copy(update=changes))
+            await edge.start()
+
+        for uid in ("first", "second"):
+            await create_again(uid, "a")
+            assert not (await edge.exchange(message(uid, MODEL), records(MODEL))).header.HasField("error")
+        await create_again("third", "a")
+        await edge.hub.send(message("third", MODEL))
+        refusal = (await edge.hub.receive()).header.error.reason
+        assert "covers 2 replies, and earlier trainings of this name have used 2" in refusal
+        await create_again("fourth", "b")
+        assert not (await edge.exchange(message("fourth", MODEL), records(MODEL))).header.HasField("error")

@@ -174,3 +174,25 @@ def test_a_socket_in_the_data_set_keeps_the_client_from_starting(place: Path, da
         assert "anna.sock is a socket" in faults(site)["manifests"]
         site.until(lambda: "anna.sock is a socket" in page_problems(site))
         assert not list(site.at.agent.logs.glob("client-*"))
+
+
+def test_a_corrected_directory_replaces_the_client_in_the_same_round(place: Path, data: Path) -> None:
+    reading = 'def look(context):\n    return pathlib.Path(context.node_config["data"]).read_text()'
+    app = sites.CLIENT_APP.replace("def look(context):\n    return {}", reading)
+    clean = place / "clean"
+    clean.mkdir()
+    (clean / "rows.csv").write_text("age\n60\n")
+    scenario = sites.write_training(place / "scenario", rounds=3, hold=2, client_app=app)
+    with sites.federation(place, scenario) as (hub, site):
+        site.join(hub.invitation())
+        site.hanse("datasets", "offer", "numbers", data)
+        site.declare("rules", federations.policy([federations.allow_all()]))
+        (state,) = site.held()
+        assert json.loads((state / "seen.json").read_text()) == "age\n63\n"
+        manifest = site.at.resources / "numbers.yaml"
+        (place / "edited").write_text(manifest.read_text().replace(str(data), str(clean)))
+        (place / "edited").replace(manifest)
+        site.until(lambda: json.loads((state / "seen.json").read_text()) == "age\n60\n")
+        (state / "go").touch()
+        site.until(lambda: hub.status().get("phase") == "Completed")
+        assert np.all(load_file(hub.model())["bias"] == 1 + 2 + 3)

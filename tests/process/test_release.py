@@ -83,3 +83,35 @@ async def test_a_new_release_and_killed_processes_change_no_allowed_value(tmp_pa
         await waiting.until_async(lambda: not any(routes.iterdir()))
     assert status["model"]["sha256"] == reference["model"]["sha256"]
     counting.assert_no_call_repeated(federation.signals)
+
+
+async def test_a_round_goes_on_when_the_owner_removes_a_release_or_adds_it_again(tmp_path: Path) -> None:
+    """The gate has confirmed message and reply of round 2, so neither hub nor client sends them again."""
+    holds = ("edge-1.train-1", "edge-1.train-2", "edge-1.train-3", "edge-1.train-4")
+    async with hubs.federation(tmp_path, 4, holds, minimum=2) as federation:
+        routes = tmp_path / "edge-1-state" / "gate" / "routes"
+
+        async def change_in(number: int, **rule: object) -> None:
+            calls = federation.signals / "edge-1.calls"
+            await waiting.until_async(lambda: calls.exists() and f"train-{number}" in calls.read_text())
+            federation.rule("edge-1", **rule)
+
+        async def filter_from(number: int, seconds: int) -> None:
+            await change_in(number, release={"arrays": ["*"], "replyIntervalSeconds": seconds})
+            await waiting.until_async(
+                lambda: any(
+                    f'"replyIntervalSeconds":{seconds}' in path.read_text()
+                    for path in routes.glob("*/last-filtered-route.json")
+                )
+            )
+            (federation.signals / f"edge-1.train-{number}").unlink()
+
+        await filter_from(1, seconds=0)
+        await filter_from(2, seconds=3600)
+        await waiting.until_async(lambda: list(routes.glob("*/spool/*.reply")))
+        federation.rule("edge-1")
+        await filter_from(3, seconds=0)
+        await change_in(4)  # while the app works
+        (federation.signals / "edge-1.train-4").unlink()
+        await federation.completed()
+    counting.assert_no_call_repeated(federation.signals)

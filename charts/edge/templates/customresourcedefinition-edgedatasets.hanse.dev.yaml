@@ -87,15 +87,15 @@ spec:
                 type: string
               volume:
                 description: volume specifies where the data are. Clients mount it read-only. Required. May change
-                  at any time; applies to trainings that start afterwards.
+                  at any time; running clients are replaced.
                 properties:
                   persistentVolumeClaim:
                     description: persistentVolumeClaim is a claim of this namespace. No default. May change at any
-                      time; applies to trainings that start afterwards.
+                      time; running clients are replaced.
                     properties:
                       claimName:
                         description: claimName is the PersistentVolumeClaim's name. Required. At most 253 characters.
-                          May change at any time; applies to trainings that start afterwards.
+                          May change at any time; running clients are replaced.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -104,12 +104,12 @@ spec:
                     - claimName
                     type: object
                   hostPath:
-                    description: hostPath is a directory of the node. No default. May change at any time; applies
-                      to trainings that start afterwards.
+                    description: hostPath is a directory of the node. No default. May change at any time; running
+                      clients are replaced.
                     properties:
                       path:
                         description: path is the directory on the node. Required. At most 4096 characters. May change
-                          at any time; applies to trainings that start afterwards.
+                          at any time; running clients are replaced.
                         maxLength: 4096
                         minLength: 1
                         pattern: ^/[^\x00]*$
@@ -119,11 +119,11 @@ spec:
                     type: object
                   configMap:
                     description: configMap is a ConfigMap of this namespace. No default. May change at any time;
-                      applies to trainings that start afterwards.
+                      running clients are replaced.
                     properties:
                       name:
                         description: name is the ConfigMap's name. Required. At most 253 characters. May change
-                          at any time; applies to trainings that start afterwards.
+                          at any time; running clients are replaced.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -132,25 +132,25 @@ spec:
                     - name
                     type: object
                   csi:
-                    description: csi is a volume of a CSI driver. No default. May change at any time; applies to
-                      trainings that start afterwards.
+                    description: csi is a volume of a CSI driver. No default. May change at any time; running clients
+                      are replaced.
                     properties:
                       driver:
                         description: driver is the CSI driver's name. Required. At most 253 characters. May change
-                          at any time; applies to trainings that start afterwards.
+                          at any time; running clients are replaced.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
                       volumeHandle:
                         description: volumeHandle is the driver's name for the volume. No default. At most 1024
-                          characters. May change at any time; applies to trainings that start afterwards.
+                          characters. May change at any time; running clients are replaced.
                         maxLength: 1024
                         minLength: 1
                         type: string
                       attributes:
                         description: attributes are passed to the driver. No default. At most 64 entries. May change
-                          at any time; applies to trainings that start afterwards.
+                          at any time; running clients are replaced.
                         additionalProperties:
                           maxLength: 1024
                           type: string
@@ -229,7 +229,7 @@ spec:
                     has(self.s3)].filter(given, given).size() == 1'
               mountPath:
                 description: mountPath is the directory in which a client finds the data. Default "/data". At most
-                  4096 characters. May change at any time; applies to trainings that start afterwards.
+                  4096 characters. May change at any time; running clients are replaced.
                 default: /data
                 maxLength: 4096
                 minLength: 1
@@ -237,8 +237,8 @@ spec:
                 type: string
               nodeConfig:
                 description: nodeConfig is the ClientApp's context.node_config. $(MOUNT_PATH) in a text is replaced
-                  by the mount path. No default. At most 256 entries. May change at any time; applies to trainings
-                  that start afterwards.
+                  by the mount path. No default. At most 256 entries. May change at any time; running clients are
+                  replaced.
                 additionalProperties:
                   maxItems: 0
                   maxLength: 4096
@@ -250,15 +250,15 @@ spec:
                 description: 'results specifies where results stay at the edge: files that an app writes into its
                   working directory, and arrays that it keeps in context.state, such as personal layers. Each training
                   has its own directory NAMESPACE/NAME there. Without it, they are removed with the training. No
-                  default. May change at any time; applies to trainings that start afterwards.'
+                  default. May change at any time; running clients are replaced.'
                 properties:
                   persistentVolumeClaim:
                     description: persistentVolumeClaim is a claim of this namespace that clients can write. No default.
-                      May change at any time; applies to trainings that start afterwards.
+                      May change at any time; running clients are replaced.
                     properties:
                       claimName:
                         description: claimName is the PersistentVolumeClaim's name. Required. At most 253 characters.
-                          May change at any time; applies to trainings that start afterwards.
+                          May change at any time; running clients are replaced.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -268,11 +268,11 @@ spec:
                     type: object
                   hostPath:
                     description: hostPath is a directory of the node that user 65532 can write. No default. May
-                      change at any time; applies to trainings that start afterwards.
+                      change at any time; running clients are replaced.
                     properties:
                       path:
                         description: path is the directory on the node. Required. At most 4096 characters. May change
-                          at any time; applies to trainings that start afterwards.
+                          at any time; running clients are replaced.
                         maxLength: 4096
                         minLength: 1
                         pattern: ^/[^\x00]*$

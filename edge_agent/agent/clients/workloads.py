@@ -159,6 +159,8 @@ class Settings:
     """HOST:PORT with which the edge has joined."""
     package_mirrors: tuple[package_indexes.Index, ...] = ()
     package_mirror_fallback: bool = False
+    runtime_class: str = ""
+    """The runtime sets it. It is here so that `setups` notices a change."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

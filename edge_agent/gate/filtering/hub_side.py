@@ -44,8 +44,13 @@ class HubSide:
         on_message: Callable[[], Awaitable[None]],
         on_settled: Callable[[str], Awaitable[None]],
         on_goodbye: Callable[[pb.Goodbye], None],
+        takes_messages: bool = True,
     ) -> None:
-        """on_settled: gets the id of each message that is withdrawn, or whose reply is confirmed."""
+        """on_settled: gets the id of each message that is withdrawn, or whose reply is confirmed.
+
+        takes_messages: otherwise they stay unconfirmed, and the hub sends them again in the next session.
+        """
+        self._takes_messages = takes_messages
         self._aggregator, self._spool, self._greet = aggregator, spool, greet
         self._on_message, self._on_settled, self._on_goodbye = on_message, on_settled, on_goodbye
         self._inbox = inbox.Inbox(spool.directory / "hub.partial", spool.admit, holds=True)
@@ -132,6 +137,8 @@ class HubSide:
         await self._on_message()  # the last connection may have ended while one was stored
 
     async def _receive(self, frame: pb.TransferBegin | frames.Chunk) -> None:
+        if not self._takes_messages:
+            return
         if (transfer_id := await waiting.in_thread(self._inbox.take, frame)) is not None:
             self._failures = 0
             self._queue.send(pb.ClientFrame(received=pb.TransferReceived(transfer_id=transfer_id)))

@@ -25,14 +25,23 @@ import threading
 from collections.abc import Sequence
 
 from edge_agent.gate import holds, routes, sessions
-from edge_agent.gate.filtering import client_side, drafts, findings, hub_side, message_files, reading, waiting
+from edge_agent.gate.filtering import (
+    approval_counts,
+    client_side,
+    drafts,
+    findings,
+    hub_side,
+    message_files,
+    reading,
+    waiting,
+)
 from edge_agent.gate.filtering import spool as spools
 from edge_agent.gate.filtering import steps as step_types
 from edge_agent.gate.filters import chain, replies
 from federation.api import reasons
 from federation.api import release as api
 from federation.audit import events, writer
-from federation.system import tasks
+from federation.system import durable, tasks
 from federation.telemetry import logs
 from federation.wire import codec, outbox
 from federation.wire import hanse_pb2 as pb
@@ -40,6 +49,7 @@ from federation.wire import hanse_pb2 as pb
 _log = logs.get_logger(__name__)
 
 DISK_RETRY_SECONDS = 5.0
+POLL_SECONDS = 0.1
 
 _NO_DISK = holds.Hold(
     reasons.ClusterReason.NOT_ADMITTED,
@@ -51,6 +61,7 @@ _UNRELATED_TO_CONTENT = {
     "aggregator_server_name",
     "rounds",
     "approved_replies",
+    "approval",
     "egress_bytes_per_day",
     "egress_rule",
     "higher_limits",
@@ -68,6 +79,8 @@ class Filtering:
         release: api.Release,
         steps: step_types.Steps | None = None,
         copies: int = 1,
+        *,
+        takes_messages: bool = True,
     ) -> None:
         self._outlet, self._route, self._release = outlet, outlet.route, release
         self._steps = steps or step_types.Steps()
@@ -87,6 +100,7 @@ class Filtering:
             on_message=self._take_new_messages,
             on_settled=self._close,
             on_goodbye=self._end_clients,
+            takes_messages=takes_messages,
         )
         self._tasks = asyncio.TaskGroup()
         self._answering: dict[str, asyncio.Task[None]] = {}
@@ -102,6 +116,9 @@ class Filtering:
         source = f"{self._route.dataset} {self._route.app_digest} {len(self._copies)}"
         try:
             await waiting.in_thread(self._spool.open, source)
+            route_file = routes.last_filtered_file(self._outlet.state_directory, self._route.name)
+            route_text = self._route.model_dump_json(by_alias=True, exclude_none=True)
+            await waiting.in_thread(durable.replace, route_file, route_text.encode(), 0o600)
             self._is_open.set()
             async with self._tasks:
                 await self._take_new_messages()
@@ -111,6 +128,17 @@ class Filtering:
             self._outlet.holds.show(_NO_DISK)
             await asyncio.sleep(DISK_RETRY_SECONDS)
             raise
+
+    async def finish(self) -> None:
+        """Run until no message is open. This needs `takes_messages=False`."""
+
+        async def until_settled() -> None:
+            await self._is_open.wait()
+            while self._spool.entries:  # noqa: ASYNC110  (threads change them)
+                await asyncio.sleep(POLL_SECONDS)
+
+        await tasks.together(self.run(), until_settled())
+        await waiting.in_thread(self._spool.end)
 
     async def serve(self, client: sessions.ClientCall) -> None:
         if client.copy >= len(self._copies):
@@ -193,10 +221,15 @@ class Filtering:
             elif (draft := self._steps.answer(message)) is not None:
                 self._store(entry, draft, findings.Findings())
             else:
-                self._spool.count(message.header, self._route.rounds)
+                self._spool.count(message.header, self._route.rounds, self._count_in_approval)
         except Exception as error:
             self._store_stopped(entry, message, error, findings.Findings())
         return message
+
+    def _count_in_approval(self, count: int) -> int:
+        if self._route.approval is None:
+            return 0
+        return approval_counts.count_message(self._outlet.state_directory, self._route.approval, count)
 
     # -- steps 2 and 3 ---------------------------------------------------------------------------------------
 
@@ -265,6 +298,12 @@ class Filtering:
             raise replies.Refused(
                 f"the owner's approval of {self._route.rounds:,} rounds covers {approved:,} replies; ask the "
                 "edge's owner to raise release.repliesPerRound"
+            )
+        if entry.count_in_approval > (approved := self._route.approved_replies or release.maximum_replies):
+            raise replies.Refused(
+                f"the owner's approval covers {approved:,} replies, and earlier trainings of this name have "
+                f"used {entry.count_in_approval - entry.count:,} of them; ask the edge's owner to withdraw "
+                "the approval and give a new one"
             )
         if examples < (release.minimum_examples or 0):
             raise replies.Refused(

@@ -14,7 +14,7 @@ from __future__ import annotations
 import errno
 import pathlib
 import threading
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import pydantic
 
@@ -37,6 +37,7 @@ class Entry(pydantic.BaseModel, frozen=True):
     """An open message.
 
     count: its place among the messages for the app, from 1; 0 until it is known to be one.
+    count_in_approval: its place among those of all trainings under the same approval; 0 without one.
     terms: the digest of the rule under which its reply was built.
     findings: for the audit line of that reply.
     is_audited: its reply has its audit line.
@@ -46,6 +47,7 @@ class Entry(pydantic.BaseModel, frozen=True):
     message_id: str
     number: int
     count: int = 0
+    count_in_approval: int = 0
     is_last_round: bool = False
     terms: str = ""
     findings: finding_types.Findings = finding_types.Findings()
@@ -112,6 +114,13 @@ class Spool:
         with self._lock:
             self._save()
 
+    def end(self) -> None:
+        """Keep only the counts. A later `release` then waits for the hub's message, as the first one does."""
+        with self._lock:
+            for path in self.directory.glob("*.partial"):
+                path.unlink()
+            self._save(messages=0)
+
     def message_path(self, entry: Entry) -> pathlib.Path:
         return self.directory / f"{entry.number}.message"
 
@@ -142,10 +151,14 @@ class Spool:
                 remembered=(*self._tally.remembered, key)[-REMEMBERED_MESSAGES:],
             )
 
-    def count(self, header: pb.MessageHeader, rounds: int) -> None:
+    def count(
+        self, header: pb.MessageHeader, rounds: int, count_in_approval: Callable[[int], int] | None = None
+    ) -> None:
         """Count an open message as one for the app, once. rounds: those of the training; 0 if unknown.
 
         The hub can call any round the last. So only one train message and one other message are believed.
+
+        count_in_approval: takes the message's `count`, and counts it under the approval.
         """
         with self._lock:
             entry = self.entries[header.message_id]
@@ -154,7 +167,11 @@ class Spool:
             kind, kinds = "train" if reading.trains(header) else "other", self._tally.last_round_kinds
             is_last_round = 0 < rounds <= reading.round_of(header) and kind not in kinds
             count = self._tally.app_messages + 1
-            entry = entry.model_copy(update={"count": count, "is_last_round": is_last_round})
+            counts = {
+                "count": count,
+                "count_in_approval": count_in_approval(count) if count_in_approval else 0,
+            }
+            entry = entry.model_copy(update={**counts, "is_last_round": is_last_round})
             self._save(
                 app_messages=count,
                 last_round_kinds=kinds | {kind} if is_last_round else kinds,

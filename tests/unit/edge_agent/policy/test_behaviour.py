@@ -1,11 +1,12 @@
 """An approval covers all that decides what runs, and its review begins with the owner's question."""
 
 import dataclasses
+import datetime as dt
 from typing import Any
 
 import pytest
 
-from edge_agent.policy import behaviour, decision, reviews
+from edge_agent.policy import behaviour, decision, reviews, rules
 from federation.api import approvals, policy
 from federation.wire import assignments, served_models
 from tests.fakes import trainers
@@ -148,3 +149,18 @@ def test_the_answer_says_whether_rows_can_leave_and_what_the_owner_trusts() -> N
         ),
     ):
         assert text.startswith(beginning) and trust in text
+
+
+def test_replies_are_counted_under_one_name_until_the_owner_approves_again() -> None:
+    request = request_of(ASSIGNMENT)
+    (rule,) = rules.read(approving(request, TUTORIAL))
+
+    def approval(asked: decision.Request, by: rules.Rule) -> str | None:
+        return decision.decide_by_rules(asked, [by], trainers.NOW).approval
+
+    first = approval(request, rule)
+    assert first
+    assert approval(request_of(dataclasses.replace(ASSIGNMENT, uid="another")), rule) == first
+    later = rule.verdicts[0].model_copy(update={"at": trainers.NOW + dt.timedelta(seconds=1)})
+    assert approval(request, dataclasses.replace(rule, verdicts=(later,))) not in (None, first)
+    assert approval(request, dataclasses.replace(rule, manual_approval=False)) is None

@@ -1,0 +1,117 @@
+"""Describes what the owner gives a client at its start, so that the agent notices a change. Pure.
+
+A setup has a digest for each of its parts. A pod carries it in an annotation, because pods outlive their
+agent. A part that an earlier version did not record counts as unchanged, so an upgrade replaces no client.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import hashlib
+import json
+import pathlib
+from collections.abc import Mapping
+from typing import Any
+
+import pydantic_core
+
+from edge_agent.agent.clients import workloads
+from edge_agent.agent.datasets import offers, volumes
+from edge_agent.policy import decision
+from federation.api import meta
+from federation.runtime import pod_states, port
+from federation.wire import assignments
+
+Setup = Mapping[str, str]
+
+ANNOTATION = "hanse.dev/setup"
+
+DATASET, LIMITS, WHEELS, POD, NETWORK_CHECK = "data set", "limits", "wheels", "pod", "network check"
+
+_NOT_GIVEN = {"name", "examples", "labels", "schema_digest", "mounted_bytes", "protection"}
+"""The fields of an offer that reach no client. Gate and supervisor follow `protection` themselves. Every
+other field counts, also one that is added later.
+"""
+
+
+def of(assignment: assignments.Assignment, allowed: decision.Allowed) -> Setup:
+    """Return the setup with which a client would start now."""
+    wheels = None if assignment.packages is None or allowed.hub_wheels is None else sorted(allowed.hub_wheels)
+    limits = workloads.resources(assignment, allowed).limits
+    return {**allowed.setup, LIMITS: _digest_limits(limits), WHEELS: _digest(wheels)}
+
+
+def of_offer(offer: offers.Offer) -> Setup:
+    """Return the part for the data set. Fields without a value are left out, so a new one changes nothing."""
+    given = {field.name: getattr(offer, field.name) for field in dataclasses.fields(offer)}
+    if offer.mount is not None:
+        given["node_config"] = offers.node_config(offer, pathlib.Path(offer.mount.path))
+    unset = offers.Offer(offer.name)
+    changed = {
+        name: [str(value.path), value.source, value.sub_path] if isinstance(value, port.Mount) else value
+        for name, value in given.items()
+        if name not in _NOT_GIVEN and value != getattr(unset, name)
+    }
+    return {DATASET: _digest(changed)}
+
+
+def of_pod(settings: workloads.Settings, allowed: decision.Allowed) -> Setup:
+    """Return the parts that only a pod has. Its image is none of them: an upgrade changes the edge's own."""
+    confinement = [
+        settings.node_selector,
+        settings.tolerations,
+        settings.scratch_size,
+        settings.runtime_class,
+        sorted(settings.open_addresses),
+    ]
+    return {POD: _digest(confinement), NETWORK_CHECK: _digest(allowed.release is not None)}
+
+
+def of_job(job: Mapping[str, Any], client_config: bytes) -> Setup:
+    """Return the setup of a Job that has no annotation, because an agent of 0.4.0 or before created it."""
+    spec = job["spec"]["template"]["spec"]
+    container = next(entry for entry in spec["containers"] if entry["name"] == pod_states.CONTAINER)
+    sources = {volume["name"]: volume for volume in spec["volumes"]}
+    mounts = {
+        mount["name"]: _read_mount(mount, sources[mount["name"]]) for mount in container["volumeMounts"]
+    }
+    results = next((mount for mount in mounts.values() if mount.path == volumes.RESULTS), None)
+    offer = offers.Offer(
+        "",
+        node_config=json.loads(client_config)["node_config"],
+        mount=mounts.get("mount-0"),  # `workloads.pod` lists the data first
+        results_mount=None if results is None else dataclasses.replace(results, sub_path=""),
+    )
+    has_check = any(entry["name"] == pod_states.CHECK for entry in spec.get("initContainers", ()))
+    limits = _digest_limits(container["resources"].get("limits", {}))
+    return {**of_offer(offer), LIMITS: limits, NETWORK_CHECK: _digest(has_check)}
+
+
+def annotate(client: port.Workload, setup: Setup) -> port.Workload:
+    annotations = {**client.pod.annotations, ANNOTATION: json.dumps(setup)}
+    return dataclasses.replace(client, pod=dataclasses.replace(client.pod, annotations=annotations))
+
+
+def changed_parts(started_with: Setup, wanted: Setup) -> list[str]:
+    return [part for part, digest in wanted.items() if started_with.get(part, digest) != digest]
+
+
+def _read_mount(mount: Mapping[str, Any], volume: Mapping[str, Any]) -> port.Mount:
+    source = {kind: dict(fields) for kind, fields in volume.items() if kind != "name"}
+    source.get("configMap", {}).pop("defaultMode", None)  # the API server adds it
+    return port.Mount(pathlib.PurePosixPath(mount["mountPath"]), source, sub_path=mount.get("subPath", ""))
+
+
+def _digest_limits(limits: Mapping[str, str]) -> str:
+    """Digest the amounts and not their spelling: the API server turns 1024Mi into 1Gi."""
+    amounts = dict(limits)
+    for name, text in limits.items():
+        with contextlib.suppress(ValueError):  # the runtime refuses it
+            amounts[name] = f"{meta.quantity(text).normalize():f}"
+    return _digest(amounts)
+
+
+def _digest(value: object) -> str:
+    plain = pydantic_core.to_jsonable_python(value, bytes_mode="hex")
+    return hashlib.sha256(json.dumps(plain, sort_keys=True).encode()).hexdigest()[:32]
