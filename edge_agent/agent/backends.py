@@ -18,8 +18,8 @@ from edge_agent.agent.clients import app_bundles, setups, workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.parts import division
 from edge_agent.policy import decision
-from federation.api import approvals, dataset_privacy, reasons, sentences
-from federation.apps import bundle, lock_summary
+from federation.api import app_packages, approvals, dataset_privacy, reasons, sentences
+from federation.apps import bundle, contents, lock_summary
 from federation.apps import errors as app_errors
 from federation.apps import lock as locks
 from federation.runtime import port
@@ -69,6 +69,9 @@ def announced_lock(archives: app_bundles.Archives, assignment: assignments.Assig
             "operator to upgrade Hanse"
         )
     return files.get(locks.FILE, b"")
+
+
+_own_packages = functools.cache(contents.installed)
 
 
 class Backend(abc.ABC):
@@ -121,6 +124,11 @@ class Backend(abc.ABC):
         eventual: returns the decision after all waiting.
         """
         return decided
+
+    def find_installed(self, brought: app_packages.Summary) -> approvals.Installed:
+        """Return what clients have of an app's packages. Outside a cluster, they have the agent's own."""
+        versions = {name: version for name, version in _own_packages().items() if name in brought.names}
+        return approvals.Installed(python=".".join(platform.python_version_tuple()[:2]), packages=versions)
 
     def setup_of(self, allowed: decision.Allowed, offer: offers.Offer) -> setups.Setup:
         """Return what `workload` takes from the data set and from this edge's settings."""

@@ -240,6 +240,9 @@ class Agent:
                     available=available,
                     dataset_bytes=offers.size_of(offer),
                     mirror=self._backend.mirror,
+                    installed=None
+                    if assignment.packages is None
+                    else self._backend.find_installed(assignment.packages),
                 )
             except Exception:  # an invalid assignment must not end the agent
                 _log.debug("assignment not understood", uid=assignment.uid, exc_info=True)

@@ -29,7 +29,7 @@ from edge_agent.agent.serving import model_servers
 from edge_agent.gate import config as gate_config
 from edge_agent.parts import division
 from edge_agent.policy import decision
-from federation.api import approvals, dataset_privacy
+from federation.api import app_packages, approvals, dataset_privacy
 from federation.kube import client, errors
 from federation.runtime import jobs as runtime_jobs
 from federation.runtime import name_resolution, port
@@ -88,6 +88,9 @@ class KubernetesBackend(backends.Backend):
 
     async def declared(self) -> owner_files.Resources:
         return await self._owner.declared()
+
+    def find_installed(self, brought: app_packages.Summary) -> approvals.Installed:
+        return approvals.Installed(image=self.default_image)
 
     def setup_of(self, allowed: decision.Allowed, offer: offers.Offer) -> setups.Setup:
         return {**super().setup_of(allowed, offer), **setups.of_pod(self._settings, allowed)}

@@ -5,7 +5,7 @@ An approval covers all `PARTS`. Terminal, page and `hanse policy test` show them
 The app's digest, and so a signature, covers the app's source and its lock. The lock names each package and
 declared file by hash. `federation.apps.hidden_code` refuses other code in an app, and `packages.fromHub`
 limits the packages that nobody vouches for. A rule with digests or signers also refuses each other part that
-names code, unless the rule names that too. It leaves the settings to the hub.
+names code, unless the rule names that too. It leaves the settings to the hub, unless it has `runConfig`.
 
 Each other field that the hub sends is in `HARMLESS`. A test fails for a field that is in neither.
 """

@@ -25,7 +25,7 @@ import hashlib
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from edge_agent.policy import behaviour, rules
+from edge_agent.policy import behaviour, rules, run_configs
 from edge_agent.policy.privacy import budget
 from federation.api import app_packages, approvals, globs, images, meta, queues, reasons, sentences
 from federation.api import policy as api
@@ -653,6 +653,13 @@ def _package_problem(packages: app_packages.Summary, rule: rules.Rule) -> str:
     return ""
 
 
+def _run_config(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+    if rule.run_config is None or request.use is Use.SERVICE:  # its evaluation was checked
+        return None
+    problem = run_configs.find_problem(rule.run_config, json.loads(request.run_config))
+    return _Finding(_Reason.POLICY_DENIED, problem) if problem else None
+
+
 def _strategy(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     if rule.strategies is not None and request.use is not Use.TRAINING:  # a model has none
         return _Finding(_Reason.STRATEGY_NOT_ALLOWED, "is about trainings") if rule.denies else None
@@ -828,6 +835,7 @@ _CHECKS: tuple[_Check, ...] = (
     _app,
     _strategy,
     _packages,
+    _run_config,
     _privacy,
     _limits,
     _examples,

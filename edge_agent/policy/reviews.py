@@ -42,6 +42,7 @@ def approval_request(
     available: float = 0.0,
     dataset_bytes: int | None = None,
     mirror: approvals.Mirror | None = None,
+    installed: approvals.Installed | None = None,
 ) -> approvals.ApprovalRequest:
     """Describe a training that waits for the approval which `rule` asks for.
 
@@ -64,6 +65,7 @@ def approval_request(
         rule=rule,
         answer=_bounded(answer),
         mirror=mirror,
+        installed=installed,
         signatures=_bounded(signature.description for signature in rejections_first),
         leaves=_bounded(leaves),
         automatic_rule=automatic.rule if isinstance(automatic, decision.Allowed) else "",

@@ -157,6 +157,7 @@ class Rule:
     signers: tuple[str, ...] | None = None
     packages: api.PackagesRule | None = None
     package_bytes: int | None = None
+    run_config: api.RunConfigRule | None = None
     strategies: tuple[str, ...] | None = None
     maximum_epsilon: decimal.Decimal | None = None
     ceilings: Mapping[str, str] = dataclasses.field(default_factory=dict)
@@ -250,6 +251,7 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
         digests=rule.apps.digests if rule.apps else None,
         signers=rule.apps.signed_by if rule.apps else None,
         packages=rule.packages,
+        run_config=rule.run_config,
         release=rule.release,
         egress_bytes_per_day=None if egress is None else int(meta.quantity(egress)),
         queue=rule.queue,

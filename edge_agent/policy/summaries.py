@@ -107,6 +107,7 @@ def _of_rule(rule: rules.Rule, protection: budget.Protection | None) -> str:
         "a listed app": rule.digests is not None,
         "a listed image": rule.images is not None,
         "limited packages": rule.packages is not None,
+        "limited settings": rule.run_config is not None,
         "a listed strategy": rule.strategies is not None,
         "differential privacy": rule.maximum_epsilon is not None,
         f"secure aggregation among {rule.known_members} known members": bool(rule.known_members),

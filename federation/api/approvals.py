@@ -97,6 +97,18 @@ class Mirror(StrEnum):
     FIRST = "First"
 
 
+class Installed(Model):
+    """What an edge's clients have without a wheel from the hub or a mirror."""
+
+    image: Annotated[_Text, Doc("is the edge's own client image, on a cluster.", _AGENT)] = ""
+    python: Annotated[_Text, Doc("is the version of Python, on a machine.", _AGENT)] = ""
+    packages: Annotated[
+        dict[str, _Text],
+        Field(max_length=512),
+        Doc("are the machine's versions of the packages that the app brings, by name.", _AGENT),
+    ] = Field(default_factory=dict)
+
+
 class ApprovalRequest(Model):
     """A training that waits for the owner's approval."""
 
@@ -108,6 +120,9 @@ class ApprovalRequest(Model):
     mirror: Annotated[
         Mirror | None,
         Doc("says whether wheels come only or first from the edge's mirror, if it has one.", _AGENT),
+    ] = None
+    installed: Annotated[
+        Installed | None, Doc("says what the edge has itself, if the app brings packages.", _AGENT)
     ] = None
     signatures: Annotated[
         _Sentences, meta.atomic("are the signatures and reviews that the owner's keys confirm.", _AGENT)

@@ -12,7 +12,7 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from federation.api import approvals, meta, training
+from federation.api import approvals, dataset_privacy, meta, training
 from federation.api.meta import Change, Doc, Model, Rule
 from federation.api.queues import Queue
 from federation.api.release import Release
@@ -117,6 +117,53 @@ class PackagesRule(Model):
             _ANY,
         ),
     ] = None
+
+
+_SettingName = Annotated[str, Field(min_length=1, max_length=253)]
+
+
+class SettingChoice(Model):
+    """The texts that a setting may have."""
+
+    name: Annotated[_SettingName, Doc("is the setting's key in the run config.", _ANY)]
+    values: Annotated[
+        tuple[Annotated[str, Field(max_length=4096)], ...],
+        Field(min_length=1, max_length=64),
+        meta.a_set("are the allowed texts.", _ANY),
+    ]
+
+
+class SettingRange(Model):
+    """The numbers that a setting may have."""
+
+    CEL = (meta.any_of("minimum", "maximum"),)
+
+    name: Annotated[_SettingName, Doc("is the setting's key in the run config.", _ANY)]
+    minimum: Annotated[dataset_privacy.Bound | None, Doc("is the smallest allowed number.", _ANY)] = None
+    maximum: Annotated[dataset_privacy.Bound | None, Doc("is the largest allowed number.", _ANY)] = None
+
+
+class RunConfigRule(Model):
+    """Which settings a training may give its app. All others keep the app's defaults."""
+
+    fixed: Annotated[
+        meta.ScalarMap, Doc("are settings that a training must state with exactly these values.", _ANY)
+    ] = Field(default_factory=dict)
+    choices: Annotated[
+        tuple[SettingChoice, ...],
+        Field(max_length=64),
+        meta.keyed("are settings that a training must state with one of these texts.", _ANY, "name"),
+    ] = ()
+    ranges: Annotated[
+        tuple[SettingRange, ...],
+        Field(max_length=64),
+        meta.keyed("are settings that a training must state with a number in a range.", _ANY, "name"),
+    ] = ()
+    free: Annotated[
+        tuple[Glob, ...],
+        Field(max_length=256),
+        meta.a_set("are patterns of the other settings that a training may set; * matches any text.", _ANY),
+    ] = ()
 
 
 class PolicyDifferentialPrivacy(Model):
@@ -277,6 +324,11 @@ class PolicyRule(Model):
             ".packages",
         ),
         Rule(
+            "!has(self.runConfig) || !has(self.effect) || self.effect == 'Allow'",
+            "a rule that denies trainings allows no settings; set runConfig in the rules that allow",
+            ".runConfig",
+        ),
+        Rule(
             f"{_NO_TRAINER} || (has(self.apps) && (!has(self.effect) || self.effect == 'Allow'))",
             "privacy.trainer trusts certain apps; name them in apps.digests or apps.signedBy of a rule "
             "that allows",
@@ -342,6 +394,14 @@ class PolicyRule(Model):
         Doc(
             "limits the packages and files that an app may bring. Without it, an app may bring any, unless "
             "the rule has images or apps.signedBy and no apps.digests: then it may bring none.",
+            _ANY,
+        ),
+    ] = None
+    run_config: Annotated[
+        RunConfigRule | None,
+        Doc(
+            "fixes or limits the app's settings. Without it, the hub chooses them, also for an app that the "
+            "rule trusts by digest or signature.",
             _ANY,
         ),
     ] = None

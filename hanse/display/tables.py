@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 
-from federation.api import untrusted_text
+from hanse.display import escapes
 
 GAP = "   "
 Row = Mapping[str, object]
@@ -29,7 +29,7 @@ def of_rows(rows: Sequence[Row], hidden: Collection[str] = ()) -> str:
 
 
 def plain(text: str) -> str:
-    """Return one line without terminal control characters, because some of the text comes from edges and
-    apps.
+    """Return one line with escapes for control and invisible characters. Hubs, edges and apps write some
+    of the text, and two names that differ must look different.
     """
-    return untrusted_text.one_line(text, len(text)).strip()
+    return escapes.visible(text.replace("\n", " ").replace("\t", " ")).strip()

@@ -29,7 +29,7 @@ from federation.kube import client
 from federation.system import scratch
 from federation.wire import assignments
 from hanse.apps import blobs, cache, packing, resolver, signature_files
-from hanse.edge import edge_manifests, installed, machine_access, machines, package_lists
+from hanse.edge import edge_manifests, installed, machine_access, machines, package_lists, rule_words
 from hanse.session import kube_api
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -259,7 +259,21 @@ def run(
         )
     if machine is not None:
         eventual = machine.situation().abilities.restrict(assignment, eventual, eventual)
-    return _document(request, decided, eventual) | _brought(session, trial, fetches_licences)
+    document = _document(request, decided, eventual) | _brought(session, trial, fetches_licences)
+    if isinstance(eventual, decision.Allowed):
+        document["settings"] = _describe_settings(eventual, policies)
+    return document
+
+
+def _describe_settings(allowed: decision.Allowed, policies: Sequence[policy.EdgePolicy]) -> list[str]:
+    """Ask each rule that selects the training, because the hub needs only one of them."""
+    return [
+        f"Rule {rule.name}: {sentence}"
+        for owners in policies
+        for rule in owners.spec.rules
+        if rule.effect is policy.Effect.ALLOW and rule.name in (allowed.rule, *allowed.other_rules)
+        for sentence in rule_words.describe_settings(rule)
+    ]
 
 
 def _brought(session: Session, trial: _Trial, fetches_licences: bool) -> dict[str, Any]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Iterator, Sequence
 
+from edge_agent.policy import run_configs
 from federation.api import meta, release_words, sentences
 from federation.api import policy as api
 
@@ -24,6 +25,27 @@ def of(rule: api.PolicyRule) -> Words:
         return Words(scope, tuple(_conditions(rule)), tuple(_leaves(rule)))
     during = f"during {_one_of(rule.schedule.windows)}" if rule.schedule else "at any time"
     return Words(scope, (f"They may not run {during}, whatever other rules say.",))
+
+
+def describe_settings(rule: api.PolicyRule) -> list[str]:
+    """Return who chooses an app's settings under a rule that allows."""
+    if (settings := rule.run_config) is None:
+        if rule.approval is api.Approval.MANUAL:  # an approval covers the run config
+            return []
+        cover = ", because no digest or signature covers them" if rule.apps else ""
+        return [f"The hub chooses the app's settings{cover}. `runConfig` in the rule fixes or limits them."]
+    return [
+        *(
+            f"The setting {demand.name} takes only {demand.allowed}."
+            for demand in run_configs.list_demands(settings)
+        ),
+        *(
+            [f"The hub chooses the other settings that match {_one_of(settings.free)}."]
+            if settings.free
+            else []
+        ),
+        "Each setting that the rule does not name keeps the app's default.",
+    ]
 
 
 def _one_of(names: Sequence[str]) -> str:
@@ -81,6 +103,8 @@ def _conditions(rule: api.PolicyRule) -> Iterator[str]:
             yield f"The data set must declare at least {limits.minimum_examples:,} examples."
     if rule.privacy and (promise := rule.privacy.differential_privacy):
         yield f"A training must promise an epsilon of at most {promise.maximum_epsilon}. Nothing checks that."
+    if rule.apps or rule.run_config:
+        yield from describe_settings(rule)
     yield from _packages(rule)
     if rule.packages and (hashes := rule.packages.from_hub):
         yield f"Packages come from your image or mirror, except {len(hashes):,} wheels named by hash."

@@ -262,6 +262,103 @@ spec:
                       - message: is empty; give names, maximumSize or fromHub, or leave it out to restrict nothing
                         rule: has(self.names) || has(self.maximumSize) || has(self.fromHub)
                       nullable: true
+                    runConfig:
+                      description: runConfig fixes or limits the app's settings. Without it, the hub chooses them,
+                        also for an app that the rule trusts by digest or signature. No default. May change at any
+                        time.
+                      properties:
+                        fixed:
+                          description: fixed are settings that a training must state with exactly these values.
+                            No default. At most 256 entries. May change at any time.
+                          additionalProperties:
+                            maxItems: 0
+                            maxLength: 4096
+                            maxProperties: 0
+                            x-kubernetes-preserve-unknown-fields: true
+                          maxProperties: 256
+                          type: object
+                          nullable: true
+                        choices:
+                          description: choices are settings that a training must state with one of these texts.
+                            No default. At most 64 items. May change at any time.
+                          items:
+                            properties:
+                              name:
+                                description: name is the setting's key in the run config. Required. At most 253
+                                  characters. May change at any time.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              values:
+                                description: values are the allowed texts. Required. At most 64 items. May change
+                                  at any time.
+                                items:
+                                  maxLength: 4096
+                                  type: string
+                                maxItems: 64
+                                minItems: 1
+                                type: array
+                                x-kubernetes-list-type: set
+                            required:
+                            - name
+                            - values
+                            type: object
+                          maxItems: 64
+                          type: array
+                          x-kubernetes-list-map-keys:
+                          - name
+                          x-kubernetes-list-type: map
+                          nullable: true
+                        ranges:
+                          description: ranges are settings that a training must state with a number in a range.
+                            No default. At most 64 items. May change at any time.
+                          items:
+                            properties:
+                              name:
+                                description: name is the setting's key in the run config. Required. At most 253
+                                  characters. May change at any time.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              minimum:
+                                description: minimum is the smallest allowed number. No default. At most 38 characters.
+                                  May change at any time.
+                                maxLength: 38
+                                pattern: ^-?[0-9]{1,18}(\.[0-9]{1,18})?$
+                                type: string
+                                nullable: true
+                              maximum:
+                                description: maximum is the largest allowed number. No default. At most 38 characters.
+                                  May change at any time.
+                                maxLength: 38
+                                pattern: ^-?[0-9]{1,18}(\.[0-9]{1,18})?$
+                                type: string
+                                nullable: true
+                            required:
+                            - name
+                            type: object
+                            x-kubernetes-validations:
+                            - message: is empty; give minimum or maximum, or leave it out to restrict nothing
+                              rule: has(self.minimum) || has(self.maximum)
+                          maxItems: 64
+                          type: array
+                          x-kubernetes-list-map-keys:
+                          - name
+                          x-kubernetes-list-type: map
+                          nullable: true
+                        free:
+                          description: free are patterns of the other settings that a training may set; * matches
+                            any text. No default. At most 256 items. May change at any time.
+                          items:
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          maxItems: 256
+                          type: array
+                          x-kubernetes-list-type: set
+                          nullable: true
+                      type: object
+                      nullable: true
                     strategies:
                       description: strategies are the strategies that match, by name; without it, all, including
                         an app's own ServerApp. No default. At most 64 items. May change at any time.
@@ -657,6 +754,9 @@ spec:
                   - fieldPath: .packages
                     message: a rule that denies trainings allows no packages; set packages in the rules that allow
                     rule: '!has(self.packages) || !has(self.effect) || self.effect == ''Allow'''
+                  - fieldPath: .runConfig
+                    message: a rule that denies trainings allows no settings; set runConfig in the rules that allow
+                    rule: '!has(self.runConfig) || !has(self.effect) || self.effect == ''Allow'''
                   - fieldPath: .privacy
                     message: privacy.trainer trusts certain apps; name them in apps.digests or apps.signedBy of
                       a rule that allows
@@ -795,6 +895,29 @@ spec:
                       - Only
                       - First
                       type: string
+                    installed:
+                      description: installed says what the edge has itself, if the app brings packages. Set by the
+                        edge agent.
+                      properties:
+                        image:
+                          description: image is the edge's own client image, on a cluster. At most 400 characters.
+                            Set by the edge agent.
+                          maxLength: 400
+                          type: string
+                        python:
+                          description: python is the version of Python, on a machine. At most 400 characters. Set
+                            by the edge agent.
+                          maxLength: 400
+                          type: string
+                        packages:
+                          description: packages are the machine's versions of the packages that the app brings,
+                            by name. At most 512 entries. Set by the edge agent.
+                          additionalProperties:
+                            maxLength: 400
+                            type: string
+                          maxProperties: 512
+                          type: object
+                      type: object
                     signatures:
                       description: signatures are the signatures and reviews that the owner's keys confirm. At most
                         16 items. Set by the edge agent.

@@ -52,7 +52,8 @@ def approve(
     """Review, approve or reject a training that waits for your edge's approval, or list those that wait.
 
     Run it with the kubeconfig of the edge. At a terminal, it shows what the training asks for, and asks you.
-    Without a terminal, it approves at once. An approval covers this app and run config only.
+    With a pipe or a redirection there, it needs --yes. Without any terminal, it approves at once. An approval
+    covers this app and run config only.
 
     Examples: `hanse approve`, `hanse approve cardiology/hospitals --for 30d`,
     `hanse approve cardiology/hospitals --save review`, `hanse approve cardiology/hospitals --withdraw`
@@ -103,11 +104,20 @@ def approve(
 
 
 def _ask(asked: Sequence[approvals.Review], *, yes: bool) -> None:
-    """A script gets no question, also if it only captures the output and was started at a terminal."""
+    """Return if the owner agrees, or if no person is there. Raises: Refused.
+
+    A question beside a pipe could be hidden, or take the keys that are meant for a pager.
+    """
     if not output.is_set(output.QUIET):
         typer.echo(_text(asked), err=True)
-    if yes or not (sys.stdin.isatty() and sys.stdout.isatty()):
+    terminals = [stream is not None and stream.isatty() for stream in (sys.stdin, sys.stdout, sys.stderr)]
+    if yes or not any(terminals):
         return
+    if not all(terminals):
+        raise Refused(
+            "nothing was approved, because the command cannot ask you beside a pipe or a redirection; "
+            "add --show to read or save the review, or --yes to approve"
+        )
     with contextlib.suppress(typer.Abort):  # the input has ended
         if typer.confirm(f"Approve {asked[0].training}?", err=True):
             return

@@ -100,7 +100,7 @@ def stop_training(
 def _lines(document: dict[str, Any]) -> Iterator[str]:
     cause = document.get("message") or f"rule {document['rule']} of EdgePolicy {document['policy']}"
     yield f"{document['training']} on {document['dataset']}, app {document['appDigest'] or 'in an image'}"
-    yield from document.get("signatures", ())
+    yield from map(tables.plain, document.get("signatures", ()))
     yield f"{document['decision']}: {tables.plain(cause)}"
     if other_rules := document.get("otherRules"):
         yield f"Also selected by {', '.join(other_rules)}. Any release and all daily limits apply."
@@ -112,6 +112,9 @@ def _lines(document: dict[str, Any]) -> Iterator[str]:
     yield "What it asks for:"
     for part, value in behaviour.shown(approvals.Terms.model_validate(document["terms"])):
         yield f"  {part.label + ':':<12}{hidden_text.visible(value) or f'({part.if_empty})'}"
+    if document.get("settings"):
+        yield "Who chooses the settings:"
+        yield from (f"  {tables.plain(sentence)}" for sentence in document["settings"])
     if "packages" in document:
         yield "What the app brings:"
         for package in document["packages"]:

@@ -34,6 +34,12 @@ RULE = {
     "apps": {"digests": [DIGEST], "signedBy": ["board"]},
     "images": ["client:1"],
     "packages": {"names": ["scipy"], "maximumSize": "1G", "fromHub": [DIGEST]},
+    "runConfig": {
+        "fixed": {"label": "sick"},
+        "choices": [{"name": "task", "values": ["binary"]}],
+        "ranges": [{"name": "rate", "minimum": "0", "maximum": "1"}],
+        "free": ["seed"],
+    },
     "strategies": ["FedAvg"],
     "privacy": {
         "differentialPrivacy": {"maximumEpsilon": "3"},

@@ -130,3 +130,15 @@ def test_it_answers_the_owners_question_and_shows_what_an_approval_would_cover(p
     text = policy_test([FILTERED | {"approval": "Manual"}], "--set", "spec.purpose=Risk\u3164study")
     assert "In short:\n  Rows of persons can leave if" in text and "for each of your 123 examples" in text
     assert "Purpose:    Risk\\u3164study\n" in text and "in the 50 replies" in text
+
+
+def test_it_says_who_chooses_the_settings_of_a_trusted_app(policy_test):
+    digest = json.loads(policy_test([{"name": "any"}], "-o", "json"))["appDigest"]
+    trusting = {"name": "read", "apps": {"digests": [digest]}}
+    assert "Rule read: The hub chooses the app's settings, because no digest" in policy_test([trusting])
+    limited = trusting | {"runConfig": {"free": ["*"]}}
+    text = policy_test([limited, {"name": "open"}])
+    assert "Rule read: The hub chooses the other settings that match *." in text
+    assert "Rule open: The hub chooses the app's settings." in text
+    fixed = trusting | {"runConfig": {"fixed": {"label": "sick"}}}
+    assert 'allows only "sick" for the setting label' in policy_test([fixed], code=1)

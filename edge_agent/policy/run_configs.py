@@ -1,0 +1,78 @@
+"""Checks the settings that the hub gives an app against a rule's `runConfig`. Pure.
+
+The edge decides before it has the app, and the hub could lie about the defaults in its pyproject.toml. So no
+default counts: a training must state each setting that the rule fixes or limits. It may state others only if
+the rule calls them free. The rest keep the defaults, which the app's digest covers.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import decimal
+import functools
+import json
+from collections.abc import Callable, Iterator, Mapping
+
+from federation.api import globs, sentences
+from federation.api import policy as api
+
+_MOST_CHARACTERS = 200
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Demand:
+    """What a rule asks of one setting. allowed: in words, such as "numbers of at least 5"."""
+
+    name: str
+    allowed: str
+    is_met_by: Callable[[object], bool]
+
+
+def list_demands(rule: api.RunConfigRule) -> Iterator[Demand]:
+    for name, value in rule.fixed.items():
+        yield Demand(name, _show(value), functools.partial(_equals, value))
+    for choice in rule.choices:
+        texts = sentences.bounded(" or ".join(map(_show, choice.values)), _MOST_CHARACTERS)
+        yield Demand(choice.name, texts, choice.values.__contains__)
+    for bounds in rule.ranges:
+        sides = (("at least", bounds.minimum), ("at most", bounds.maximum))
+        numbers = " and ".join(f"{side} {bound}" for side, bound in sides if bound is not None)
+        yield Demand(bounds.name, f"numbers of {numbers}", functools.partial(_is_within, bounds))
+
+
+def find_problem(rule: api.RunConfigRule, stated: Mapping[str, object]) -> str:
+    """Return what completes "policy NAME of CLUSTER"; empty if the rule allows these settings."""
+    others = set(stated)
+    for demand in list_demands(rule):
+        allows = f"allows only {demand.allowed} for the setting {demand.name}"
+        if demand.name not in stated:
+            return f"{allows}, and does not rely on the app's default; state it in spec.app.runConfig"
+        if not demand.is_met_by(stated[demand.name]):
+            return f"{allows}, not {_show(stated[demand.name])}; correct spec.app.runConfig or ask its owner"
+        others.discard(demand.name)
+    if forbidden := sorted(
+        name for name in others if not any(globs.matches(free, name) for free in rule.free)
+    ):
+        names = sentences.bounded(sentences.listed(forbidden, 5), _MOST_CHARACTERS)
+        return f"lets no training set {names}; leave that out of spec.app.runConfig or ask its owner"
+    return ""
+
+
+def _equals(wanted: object, value: object) -> bool:
+    """Compare as JSON does: 1 is 1.0, but it is not true."""
+    return value == wanted and isinstance(value, bool) == isinstance(wanted, bool)
+
+
+def _is_within(limit: api.SettingRange, value: object) -> bool:
+    if isinstance(value, bool) or not isinstance(value, int | float):
+        return False
+    number = decimal.Decimal(str(value))
+    return (
+        number.is_finite()
+        and (limit.minimum is None or number >= decimal.Decimal(limit.minimum))
+        and (limit.maximum is None or number <= decimal.Decimal(limit.maximum))
+    )
+
+
+def _show(value: object) -> str:
+    return sentences.bounded(json.dumps(value, ensure_ascii=False), _MOST_CHARACTERS)
