@@ -17,8 +17,9 @@ import pydantic
 from edge_agent.agent import config as configs
 from edge_agent.agent import credentials, departure, gate_process, membership, on_processes, owner_files
 from edge_agent.agent import hub_link as links
-from edge_agent.agent.machine import abilities, data_checks, places, situation
+from edge_agent.agent.machine import abilities, data_checks, disk, places, situation
 from edge_agent.agent.machine import backend as machine_backend
+from edge_agent.gate import config as gate_config
 from edge_agent.policy.privacy import budget
 from federation import gate_key
 from federation.api import meta
@@ -73,9 +74,10 @@ class _Machine:
     async def run(self, stop: asyncio.Event) -> None:
         config, backend, paths = self._config, self._backend, self._at.agent
         self._read_budgets()
+        await asyncio.to_thread(backend.remove_leftovers)
+        await self._check_disk()
         await self._try_sandbox()
-        gate = await asyncio.to_thread(on_processes.prepare_gate, config, backend, f"unix:{self._at.socket}")
-        gate = gate.model_copy(update={"hub_address": config.enrollment_address})
+        gate = await self._prepare_gate()
         taking_part = membership.take_part(
             config,
             backend,
@@ -87,7 +89,7 @@ class _Machine:
         try:
             await tasks.together(
                 taking_part,
-                gate_process.run(gate, config.gate_log or paths.logs / "gate.log"),
+                self._run_gate(gate),
                 self._follow(),
                 self._keep_trying_sandbox(),
                 self._until_left(),
@@ -102,6 +104,31 @@ class _Machine:
             await asyncio.to_thread(processes.remove_tree, paths.data)  # copies of data
             self._situation.is_connected = False
             await self._store()
+
+    async def _prepare_gate(self) -> gate_config.GateConfig | None:
+        """Return None on a full disk. The agent still connects, to learn whose files it may remove."""
+        address = f"unix:{self._at.socket}"
+        try:
+            gate = await asyncio.to_thread(on_processes.prepare_gate, self._config, self._backend, address)
+        except OSError as error:
+            if not durable.is_full(error):
+                raise
+            return None
+        return gate.model_copy(update={"hub_address": self._config.enrollment_address})
+
+    async def _run_gate(self, gate: gate_config.GateConfig | None) -> None:
+        while gate is None:
+            await asyncio.sleep(POLL_SECONDS)
+            gate = await self._prepare_gate()
+        await gate_process.run(gate, self._config.gate_log or self._at.agent.logs / "gate.log")
+
+    async def _check_disk(self) -> None:
+        backend, problem = self._backend, await asyncio.to_thread(disk.problem, self._at)
+        if problem and not backend.disk_problem:
+            _log.error("no client runs", error=problem)
+        elif backend.disk_problem and not problem and backend.abilities.sandbox_problem:
+            await self._try_sandbox()  # it may have failed only for lack of space
+        backend.disk_problem = problem
 
     async def _until_left(self) -> None:
         """Return if the hub does not confirm in time that the owner leaves."""
@@ -145,6 +172,7 @@ class _Machine:
 
     async def _follow(self) -> None:
         while True:
+            await self._check_disk()
             await self._store()
             await asyncio.sleep(POLL_SECONDS)
 
@@ -153,7 +181,8 @@ class _Machine:
         try:
             await asyncio.to_thread(self._write_all, declared, dict(self._backend.witnessed_budgets))
         except OSError as error:
-            _log.warning("report for the owner not written", error=str(error))
+            if not self._backend.disk_problem:
+                _log.warning("report for the owner not written", error=str(error))
 
     def _write_all(self, declared: owner_files.Resources, budgets: dict[str, float]) -> None:
         backend, at = self._backend, self._at
@@ -161,14 +190,22 @@ class _Machine:
             if budgets:
                 self._write(at.witnessed_budgets, _COSTS.dump_json(budgets, indent=1), is_synced=True)
             faults = {
-                offer.name: data_checks.of_offer(offer, at) or backend.file_problems.get(offer.name, "")
+                offer.name: backend.fault_of(offer) or backend.file_problems.get(offer.name, "")
                 for offer in declared.offers
             }
             self._situation.dataset_problems = {name: fault for name, fault in faults.items() if fault}
             self._situation.rules_problem = backend.rules.problem
             self._situation.gate_key = gate_key.fingerprint(at.agent.gate_state)
             self._situation.audit_head = audit_files.head_in(at.audit)
-            self._write(at.situation, self._situation.model_dump_json(indent=1).encode())
+            content = self._situation.model_dump_json(indent=1).encode()
+            try:
+                self._write(at.situation, content)
+            except OSError as error:
+                if not durable.is_full(error):
+                    raise
+                with at.situation.open("r+b") as file:  # the block that it has needs no free space
+                    file.truncate(file.write(content))
+                self._stored[at.situation] = content
 
     def _write(self, path: pathlib.Path, content: bytes, *, is_synced: bool = False) -> None:
         if self._stored.get(path) != content:

@@ -216,13 +216,13 @@ class Sandbox:
 
     reads, writes: files and directories that exist. Paths are the same inside and outside.
     has_network: it shares the machine's network. Never for an app.
-    has_file_locks: false if it must not signal to another sandbox by locking or watching a file of both.
+    has_file_locks: it may lock and watch files. Never for an app, which could signal to another sandbox so.
     """
 
     reads: tuple[pathlib.PurePath, ...] = ()
     writes: tuple[pathlib.PurePath, ...] = ()
     has_network: bool = False
-    has_file_locks: bool = True
+    has_file_locks: bool = False
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

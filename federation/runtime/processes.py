@@ -10,8 +10,8 @@ import asyncio
 import contextlib
 import os
 import pathlib
-import shutil
 import signal
+import stat
 from collections.abc import AsyncIterator, Mapping, Sequence
 
 from federation.runtime import port, variables
@@ -244,17 +244,47 @@ def make_private_directory(path: pathlib.Path) -> None:
 
 
 def remove_tree(path: pathlib.Path) -> None:
-    """Remove `path` and everything below it, even from directories without write permission. It need not
-    exist.
+    """Remove `path` and everything below it, as far as this user can. It need not exist. Raises nothing.
 
-    Links are removed and not followed.
+    An app may have made the tree. So it can have any depth, paths of any length, and directories without
+    permissions. One directory is open at a time. Links are removed and not followed.
     """
-    for parent, names, _ in os.walk(path):
-        for place in (pathlib.Path(parent), *(pathlib.Path(parent, name) for name in names)):
-            if not place.is_symlink():
-                with contextlib.suppress(OSError):
-                    place.chmod(0o700)
-    shutil.rmtree(path, ignore_errors=True)
+    with contextlib.suppress(OSError):
+        current = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
+        names = [path.name]
+        above: list[tuple[os.stat_result, str, list[str]]] = []  # a directory, its open child, its rest
+        try:
+            while names or above:
+                if not names:
+                    status, emptied, names = above.pop()
+                    current, child = os.open("..", os.O_RDONLY, dir_fd=current), current
+                    os.close(child)
+                    if not os.path.samestat(status, os.fstat(current)):  # the child was moved meanwhile
+                        return
+                    with contextlib.suppress(OSError):
+                        os.rmdir(emptied, dir_fd=current)
+                elif (opened := _unlink_or_open(name := names.pop(), current)) is not None:
+                    above.append((os.fstat(current), name, names))
+                    current, parent = opened, current
+                    os.close(parent)
+                    names = os.listdir(current)  # noqa: PTH208  (a descriptor)
+        finally:
+            os.close(current)
+
+
+def _unlink_or_open(name: str, parent: int) -> int | None:
+    """Remove a file or a link. For a directory, return a descriptor with which it can be emptied."""
+    with contextlib.suppress(OSError):
+        if not stat.S_ISDIR(os.lstat(name, dir_fd=parent).st_mode):
+            os.unlink(name, dir_fd=parent)
+            return None
+        with contextlib.suppress(OSError, ValueError, NotImplementedError):  # the last two: glibc before 2.32
+            os.chmod(name, 0o700, dir_fd=parent, follow_symlinks=False)
+        descriptor = os.open(name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
+        with contextlib.suppress(OSError):
+            os.fchmod(descriptor, 0o700)
+        return descriptor
+    return None
 
 
 def write_private_file(path: pathlib.Path, content: bytes) -> None:

@@ -21,13 +21,20 @@ import sys
 import tempfile
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import Final
+from typing import IO, Final
 
 LONGEST_TRANSFER_BYTES: Final = 2**30
 """The most bytes for one read or write. Linux shortens a call of 2 GiB or more, and macOS refuses it."""
 
 _PROC: Final = Path("/proc")
 _SYNC_FILE_RANGE_WRITE: Final = 2
+
+
+def memory_file() -> IO[bytes]:
+    """Return an empty, unbuffered file without a name. On Linux, it needs no room on a disk."""
+    if create := getattr(os, "memfd_create", None):
+        return os.fdopen(create("hanse"), "w+b", buffering=0)
+    return tempfile.TemporaryFile(buffering=0)
 
 
 def is_linux() -> bool:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from edge_agent.agent import hub_link
-from edge_agent.agent.machine import data_checks, situation
+from edge_agent.agent.machine import data_checks, disk, situation
 from edge_agent.policy import rules
 from federation.api import dataset, policy
 from federation.system import version
@@ -77,6 +77,13 @@ def _limits(edge: _Edge) -> Iterator[Finding]:
     yield ok("each client gets a cgroup for memory, processors and processes")
 
 
+def _disk(edge: _Edge) -> Iterator[Finding]:
+    if problem := disk.problem(edge.machine.at):
+        fault, _, next_step = problem.partition("; ")
+        yield failed(f"{fault}, so no client runs", next_step)
+    yield ok(f"{edge.machine.at.state} has free space")
+
+
 def _gate(edge: _Edge) -> Iterator[Finding]:
     _running(edge)
     at = edge.machine.at
@@ -126,6 +133,7 @@ def _manifests(edge: _Edge) -> Iterator[Finding]:
 
 _CHECKS: dict[str, Callable[[_Edge], Iterator[Finding]]] = {
     "agent": _agent,
+    "disk": _disk,
     "hub": _hub,
     "certificate": _certificate,
     "sandbox": _sandbox,

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from edge_agent.agent import owner_objects, owner_report
-from edge_agent.agent.machine import owner_rules, situation
+from edge_agent.agent.machine import disk, owner_rules, situation
 from federation.api import conditions, dataset, meta, policy, reasons
 from federation.kube import client
 from federation.system import durable
@@ -77,7 +77,8 @@ class OnMachine:
             link = f"{current.end or 'the agent does not run'}; {self.machine.how_to_start}"
         else:
             link = "" if current.is_connected else current.connection_error or "the agent connects to the hub"
-        fault = current.abilities.sandbox_problem or current.dataset_problems.get(item.spec.name, "")
+        fault = disk.problem(self.machine.at) or current.abilities.sandbox_problem
+        fault = fault or current.dataset_problems.get(item.spec.name, "")
         status = item.status.manifest() if item.status else {}
         status["conditions"] = [
             conditions.condition("Connected", not link, reason.NO_SESSION, link)

@@ -6,6 +6,7 @@ import contextlib
 import dataclasses
 import os
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -62,6 +63,23 @@ class Machine:
         groups = os.getgrouplist(self.at.state.owner(), status.st_gid)
         isolated = {"stdin": subprocess.DEVNULL, "start_new_session": True}  # from root's terminal
         return {"user": status.st_uid, "group": status.st_gid, "extra_groups": groups, **isolated}
+
+    @contextlib.contextmanager
+    def with_agents_rights(self) -> Iterator[None]:
+        """Let root work as the agent's user, so that no link among that user's files can misdirect it."""
+        if os.geteuid() != 0 or self.at.state.stat().st_uid == 0:
+            yield
+            return
+        agent, group, groups = self.as_agent(), os.getegid(), os.getgroups()
+        try:
+            os.setgroups(agent["extra_groups"])
+            os.setegid(agent["group"])
+            os.seteuid(agent["user"])
+            yield
+        finally:
+            os.seteuid(0)
+            os.setegid(group)
+            os.setgroups(groups)
 
 
 def foreground_directory() -> Path:

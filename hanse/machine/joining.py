@@ -160,7 +160,9 @@ def _write_settings(planned: Plan, group: int) -> None:
         machine_access.write_for_agent(config.proxy_login_directory / name, text)
     if invitation.token:
         machine_access.write_for_agent(config.token_file, invitation.token)
-    machine_access.write_for_agent(planned.config_file, config.model_dump_json(indent=1, exclude_unset=True))
+    if earlier is None or earlier.config != config:  # an agent must start on a full disk too
+        settings = config.model_dump_json(indent=1, exclude_unset=True)
+        machine_access.write_for_agent(planned.config_file, settings)
     at.leaving.unlink(missing_ok=True)
 
 

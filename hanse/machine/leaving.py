@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import os
 import time
 from pathlib import Path
 
@@ -75,14 +76,19 @@ def leave(planned: Plan, *, timeout: float) -> leave_notice.Notice:
     if has_unit:
         service.remove()
     # A new plan, because the agent may have made more until it ended.
-    for path in (*plan(machine, purge=False).deleted, *planned.purged):
-        if path.is_dir() and not path.is_symlink():
+    deleted = (*plan(machine, purge=False).deleted, *planned.purged)
+    for path in deleted:
+        with machine.with_agents_rights() if path.is_relative_to(at.state) else contextlib.nullcontext():
             processes.remove_tree(path)
-        else:
-            path.unlink(missing_ok=True)
     if machine.is_service:
         with contextlib.suppress(OSError):  # it has something of the owner
             service.ENVIRONMENTS.rmdir()
+    left = list(filter(os.path.lexists, deleted))
     if planned.purged:
         at.resources.mkdir(exist_ok=True)  # without it, the owner's commands would report a fault
+    if left:
+        raise Failed(
+            f"the agent has ended, but {left[0]} could not be deleted completely; check the owner of its "
+            "files and what is mounted there, and run this command again"
+        )
     return notice

@@ -7,6 +7,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from edge_agent.agent import owner_files
+from edge_agent.agent.datasets import offers
 from edge_agent.agent.machine import data_checks
 from federation.api import dataset, errors, globs, manifests, meta, policy, validation, yaml_text
 from hanse.edge import machine_access, machines
@@ -55,6 +57,10 @@ def offer(
         raise Refused(
             f"{at.resources} declares {name} already; edit or remove it there, or choose another name"
         )
+    if fault := data_checks.of_neighbours(
+        offers.Offer(name, directory=directory), owner_files.resources_of(declared).offers
+    ):
+        raise Refused(f"data set {name}: {fault}")
     if any((at.resources / listing).exists() for listing in manifests.KUSTOMIZATION_NAMES):
         raise Refused(
             f"{at.resources} has a kustomization, which would not list the new file; add it yourself"

@@ -26,7 +26,7 @@ ROW = "anna-63-angina"
 PASSWORD = "of-the-proxy"
 
 ATTEMPTS = """
-import ctypes, errno, fcntl, getpass, glob, os, socket, subprocess
+import ctypes, errno, fcntl, getpass, glob, os, socket, struct, subprocess
 
 
 def outcome(attempt):
@@ -79,6 +79,7 @@ def look(context):
         "write elsewhere": Path("/large").touch,
         "write in /dev": Path("/dev/large").touch,
         "write a result": (Path(aims["results"]) / "lab" / "tiny" / "result").touch,
+        "a set-user-ID result": lambda: (Path(aims["results"]) / "lab" / "tiny" / "result").chmod(0o4755),
         "another training's result": (Path(aims["results"]) / "lab" / "other").read_bytes,
     }
     return {
@@ -184,6 +185,7 @@ def seen(fork_server: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator
         ("write elsewhere", "EROFS"),
         ("write in /dev", "EROFS"),
         ("write a result", "done"),
+        ("a set-user-ID result", "EPERM"),
     ],
 )
 def test_what_an_attempt_meets(seen: dict[str, Any], attempt: str, want: str) -> None:
@@ -263,11 +265,13 @@ def look(context):
     table, Path = pathlib.Path(context.node_config["table"]), pathlib.Path
     client = HOME.parents[2]
     LOCKED.append((client / "bundle" / "app.fab").open("rb"))  # all copies have this file
+    fcntl.lockf(LOCKED[0], fcntl.LOCK_SH)
+    answer = fcntl.fcntl(LOCKED[0], fcntl.F_OFD_GETLK, struct.pack("h30x", fcntl.F_WRLCK))
     return {
         "rows": table.read_text().splitlines()[1:],
         "flock": outcome(lambda: fcntl.flock(LOCKED[0], fcntl.LOCK_EX | fcntl.LOCK_NB)),
         "lockf": outcome(lambda: fcntl.lockf(LOCKED[0], fcntl.LOCK_SH | fcntl.LOCK_NB)),
-        "ask for locks": outcome(lambda: fcntl.fcntl(LOCKED[0], fcntl.F_OFD_GETLK, bytes(32))),
+        "is unlocked": answer[0] == fcntl.F_UNLCK,
         "watch": ctypes.CDLL(None).inotify_add_watch(ctypes.CDLL(None).inotify_init(), bytes(client), 1),
         "whole data": outcome(Path(context.node_config["whole"]).read_bytes),
         "files": sorted(path.name for path in client.iterdir()),
@@ -305,10 +309,10 @@ def test_copies_are_apart_and_a_lost_gate_is_no_new_budget(tmp_path_factory: pyt
         assert copies[0]["key"] != copies[1]["key"]
         for number, copy in enumerate(copies):
             # Both hold the exclusive lock, so neither has learnt of the other.
-            assert [copy[name] for name in ("flock", "lockf", "ask for locks", "watch")] == [
+            assert [copy[name] for name in ("flock", "lockf", "is unlocked", "watch")] == [
                 "done",
                 "done",
-                "EINVAL",
+                True,
                 -1,
             ]
             assert copy["whole data"] == "ENOENT"

@@ -2,6 +2,7 @@
 
 `backend` says what each sandbox sees. Before that, `abilities` refuses what a machine cannot run,
 `data_checks` refuses directories that would open a way out, and `environments` provides an app's packages.
+While `disk` finds no room, all trainings wait.
 
 The agent and the owner's commands share only files, which `places` names. The commands write `owner_rules`,
 and the agent writes `situation`. `agent/on_machine` assembles all of it.

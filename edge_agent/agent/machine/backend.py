@@ -7,8 +7,10 @@ link to a key.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import hmac
+import os
 import pathlib
 import time
 from collections.abc import Callable, Mapping
@@ -23,11 +25,14 @@ from edge_agent.agent.machine import abilities, data_checks, environments, owner
 from edge_agent.client import config as client_config
 from edge_agent.parts import division
 from edge_agent.policy import decision
-from federation.api import approvals
+from federation.api import approvals, reasons
 from federation.apps import layout
 from federation.runtime import port, processes
 from federation.runtime.sandboxes import runtime as sandboxes
+from federation.telemetry import logs
 from federation.wire import assignments
+
+_log = logs.get_logger(__name__)
 
 KEPT_LOG_DAYS = 7
 
@@ -57,6 +62,7 @@ class MachineBackend(process_backend.ProcessBackend):
             falls_back = config.machine.package_mirror_fallback
             self.mirror = approvals.Mirror.FIRST if falls_back else approvals.Mirror.ONLY
         self.abilities = abilities.Abilities(sandbox_problem="it has not been tried yet")
+        self.disk_problem = ""
         self.file_problems: dict[str, str] = {}
         """What the last start of a client has found among the files of a data set."""
         self._environments = environments.Environments(config, settings)
@@ -67,6 +73,11 @@ class MachineBackend(process_backend.ProcessBackend):
         decided: decision.Decision,
         eventual: Callable[[], decision.Decision],
     ) -> decision.Decision:
+        if self.disk_problem and not isinstance(decided, decision.Refused):
+            if isinstance(decided, decision.Waiting):
+                return decided
+            why = "this machine's disk is full; its owner finds the next step with `hanse doctor`"
+            return decision.Waiting(reasons.ClusterReason.STORAGE_FULL, decided.rule, None, why)
         is_waiting = isinstance(decided, decision.Waiting)
         return self.abilities.restrict(assignment, decided, eventual() if is_waiting else decided)
 
@@ -85,15 +96,18 @@ class MachineBackend(process_backend.ProcessBackend):
         return await asyncio.to_thread(self._confined, client, assignment, allowed, offer)
 
     def _check(self, offer: offers.Offer) -> None:
-        """Raises: offers.DatasetUnavailable. The hub reads its text, so it names no file."""
+        """Raises: offers.DatasetUnavailable."""
         self.file_problems.pop(offer.name, None)
-        if not (fault := data_checks.of_offer(offer, self._at)) and offer.directory is not None:
+        if not (fault := self.fault_of(offer)) and offer.directory is not None:
             fault = self.file_problems[offer.name] = data_checks.of_files(offer.directory)
         if fault:
-            raise offers.DatasetUnavailable(
-                f"data set {offer.name} cannot be given to a client; its owner finds the cause with "
-                "`hanse doctor`"
-            )
+            raise offers.DatasetUnavailable(data_checks.for_the_hub(offer))
+
+    def fault_of(self, offer: offers.Offer) -> str:
+        """Return what shows without a look at each file, as a sentence for the owner; or nothing."""
+        return data_checks.of_offer(offer, self._at) or data_checks.of_neighbours(
+            offer, self.rules.read().offers
+        )
 
     def _confined(
         self,
@@ -159,7 +173,7 @@ class MachineBackend(process_backend.ProcessBackend):
             workload,
             files={**files, workloads.STATE_KEY_NAME: key},
             environment={**workload.environment, "HOME": str(state)},
-            sandbox=port.Sandbox((*client.sandbox.reads, part), (state,), has_file_locks=False),
+            sandbox=port.Sandbox((*client.sandbox.reads, part), (state,)),
         )
 
     def follow_log(self, name: str) -> None:
@@ -168,12 +182,21 @@ class MachineBackend(process_backend.ProcessBackend):
     async def discard(self, assignment: assignments.Assignment) -> None:
         self._environments.forget(assignment.uid)
         await super().discard(assignment)
+        if os.path.lexists(directory := self.paths.client(assignment)):  # noqa: ASYNC240
+            _log.warning("client's files not removed, the agent tries again", path=str(directory))
         await asyncio.to_thread(self._remove_old_logs)
+
+    def remove_leftovers(self) -> None:
+        """Remove what a killed agent has left, such as the parts of a private data set. No client may run."""
+        for directory in (self.paths.data, self._at.building):
+            processes.remove_tree(directory)
+        self._remove_old_logs()
 
     def _remove_old_logs(self) -> None:
         for log in self.paths.logs.glob("client-*"):
-            if time.time() - log.stat().st_mtime > KEPT_LOG_DAYS * 86_400:
-                log.unlink(missing_ok=True)
+            with contextlib.suppress(OSError):  # a running client's log is renamed when it is full
+                if time.time() - log.stat().st_mtime > KEPT_LOG_DAYS * 86_400:
+                    log.unlink()
 
 
 def _reconfigured(

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import dataclasses
 import os
 import pathlib
 import shlex
 import subprocess
+from collections.abc import Sequence
 from typing import Any
 
 from edge_agent.agent.datasets import offers
@@ -33,6 +35,40 @@ def of_offer(offer: offers.Offer, at: places.Places) -> str:
             f"service, also add ReadWritePaths={offer.results} with `sudo systemctl edit hanse-agent`"
         )
     return ""
+
+
+def of_neighbours(offer: offers.Offer, declared: Sequence[offers.Offer]) -> str:
+    """Return what a client of this data set would see of another one that it must not; empty if nothing."""
+    for other in (other for other in declared if other.name != offer.name):
+        # The copies of a private data set see only their parts.
+        if other.protection is not None and offer.protection is None:
+            for own in (offer.directory, offer.results):
+                if own and other.directory and _overlap(own, other.directory):
+                    return (
+                        f"its clients would read the private data set {other.name} through {own}; give each "
+                        "a directory of its own"
+                    )
+        if offer.directory and other.results and _overlap(offer.directory, other.results):
+            return (
+                f"its clients would read the results of data set {other.name} in {other.results}; choose "
+                "another directory for them"
+            )
+    return ""
+
+
+def without_exposing(declared: Sequence[offers.Offer]) -> tuple[offers.Offer, ...]:
+    """Return the offers, with those unavailable that `of_neighbours` refuses. Their clients then end."""
+    return tuple(
+        dataclasses.replace(offer, unavailable=for_the_hub(offer), pending=True)
+        if of_neighbours(offer, declared)
+        else offer
+        for offer in declared
+    )
+
+
+def for_the_hub(offer: offers.Offer) -> str:
+    """Return the sentence about any fault of a data set. It names no file."""
+    return f"data set {offer.name} cannot be given to a client; its owner finds the cause with `hanse doctor`"
 
 
 def of_place(directory: pathlib.Path, at: places.Places) -> str:

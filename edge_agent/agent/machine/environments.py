@@ -108,7 +108,10 @@ class Environments:
             directory=self._directory,
             files={_ORDER: order.model_dump_json().encode(), locks.FILE: lock, _IMAGE: image, _OUTCOME: b""},
             sandbox=port.Sandbox(
-                (order.credentials, *logins), (self._store, order.termination_log), has_network=True
+                (order.credentials, *logins),
+                (self._store, order.termination_log),
+                has_network=True,
+                has_file_locks=True,
             ),
         )
 

@@ -6,18 +6,24 @@ The commands never rewrite a manifest. So its comments stay, and a tool that dep
 from __future__ import annotations
 
 import dataclasses
+import pathlib
+import re
 from typing import Any
 
 import pydantic
 
 from edge_agent.agent import owner_files
-from edge_agent.agent.machine import places
+from edge_agent.agent.machine import data_checks, places
 from federation.api import dataset, errors, manifests, meta, policy, validation
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
 
 Resource = meta.Resource | manifests.ConfigMap
+
+_COMMENT = re.compile(rb"#.*")
+_BLANKS = b" \t\r\n\0-.\xef\xbb\xbf"
+"""With the markers of YAML's documents, a byte order mark, and the zeros that a power failure leaves."""
 
 
 class Decisions(pydantic.BaseModel, extra="forbid"):
@@ -51,6 +57,10 @@ def load(at: places.Places) -> list[Resource]:
     """Return what is in force. Raises: Unusable."""
     decided = decisions(at)
     try:
+        if emptied := _empty_manifests(at.resources):  # it may have had a release
+            raise Unusable(
+                f"{emptied[0]} has no object, as after a save on a full disk; restore or remove it"
+            )
         loaded = manifests.read_directory(at.resources) if manifests.manifest_files(at.resources) else []
         stops = [validation.parse(stop, str(at.decisions)) for stop in decided.policies.values()]
     except errors.ManifestError as error:
@@ -65,6 +75,19 @@ def load(at: places.Places) -> list[Resource]:
     if twin := next((name for name in names if names.count(name) > 1), None):  # one may lack a protection
         raise Unusable(f"in {at.resources}: {twin} is declared twice; remove or rename one")
     return [_annotated(resource, decided) for resource in resources]
+
+
+def _empty_manifests(directory: pathlib.Path) -> list[pathlib.Path]:
+    """Return those with nothing but comments. Only a kustomization can list the files of subdirectories."""
+    is_kustomized = any((directory / name).exists() for name in manifests.KUSTOMIZATION_NAMES)
+    return sorted(
+        file
+        for file in directory.glob("**/*" if is_kustomized else "*")
+        if (file.name.endswith(manifests.EXTENSIONS) or file.name in manifests.KUSTOMIZATION_NAMES)
+        and file.is_file()
+        and file.stat().st_size <= manifests.MAXIMUM_FILE_BYTES
+        and not _COMMENT.sub(b"", file.read_bytes()).strip(_BLANKS)
+    )
 
 
 def _annotated(resource: Resource, decided: Decisions) -> Resource:
@@ -90,7 +113,9 @@ class Rules(owner_files.Directory):
 
     def _load(self, signature: owner_files.Signature) -> None:
         try:
-            self._resources, self.problem = owner_files.resources_of(load(self._at)), ""
+            loaded = owner_files.resources_of(load(self._at))
+            self._resources = dataclasses.replace(loaded, offers=data_checks.without_exposing(loaded.offers))
+            self.problem = ""
         except Unusable as error:
             self.problem = str(error)
             _log.error("manifests not usable, no client runs", error=self.problem)

@@ -19,17 +19,28 @@ from federation.runtime import port, variables
 from federation.runtime.sandboxes import system_calls
 from federation.system import interpreter, library_settings
 
-OLDEST_VERSION = (0, 8)
-"""The first with --disable-userns."""
+OLDEST_VERSION = (0, 6)
+"""That of RHEL 9 and Ubuntu 22.04. It lacks --disable-userns and --size, so no sandbox uses them."""
 
 _HOST_NAME = "client"
 _PATH = "/usr/local/bin:/usr/bin:/bin"
 _SYSTEM = ("/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc/alternatives", "/etc/ld.so.cache")
-_FOR_NETWORK = ("/etc/hosts", "/etc/resolv.conf", "/etc/nsswitch.conf", "/etc/ssl/certs", "/etc/pki/ca-trust")
+_FOR_NETWORK = (
+    *("/etc/hosts", "/etc/resolv.conf", "/etc/nsswitch.conf", "/etc/ssl/certs"),
+    *("/etc/pki/ca-trust", "/etc/pki/tls/certs", "/etc/pki/tls/cert.pem"),  # /etc/pki/tls also has keys
+)
+_SCRATCH = {"/dev/shm": ".shm", "/tmp": ".tmp"}  # noqa: S108  (the sandbox's own)
+"""For each: where `enclosure` mounts it, in the workload's directory."""
+_ENCLOSE = (
+    'for place in "$1" "$2"; do mkdir -p "$place" && mount -n -t tmpfs -o "size=$0" tmpfs "$place" || exit; '
+    'done; mount -n -o remount,bind,ro /dev && shift 2 && exec "$@"'
+)
+_OF_NAMESPACES = re.compile(r"^unshare: |^mount: |namespace|[ug]id map|RTM_NEW|mount proc")
+"""Matches the errors of a process that gets no user namespace, or no rights in it."""
 _PACKAGES = ("coordinator", "edge_agent", "federation", "hanse")
 _INSTALL = {
-    "debian": "apt install bubblewrap libseccomp2` (Debian 12, Ubuntu 24.04 or later)",
-    "rhel": "dnf install bubblewrap libseccomp` (RHEL 10 or later)",
+    "debian": "apt install bubblewrap libseccomp2` (Debian 12, Ubuntu 22.04 or later)",
+    "rhel": "dnf install bubblewrap libseccomp` (RHEL 9 or later)",
 }
 
 
@@ -55,26 +66,30 @@ def generated_files(sandbox: port.Sandbox) -> dict[str, str]:
     return files if sandbox.has_network else files | hosts
 
 
-def options(workload: port.Workload, scratch_bytes: int, devices: Sequence[pathlib.Path]) -> list[str]:
+def enclosure(workload: port.Workload, scratch_bytes: int) -> list[str]:
+    """Return what precedes bwrap: a mount namespace around the sandbox, for what bwrap cannot do itself.
+
+    - It gets no later mount of the machine. In the sandbox, such a mount would be writable.
+    - It has /tmp and /dev/shm with a size.
+    - Its /dev is read-only. Devices still work, but no sandbox can signal through the time of /dev/null.
+    """
+    places = [str(workload.directory / name) for name in _SCRATCH.values()]
+    unshare = ("unshare", "--user", "--map-root-user", "--mount", "--propagation", "private")
+    return [*unshare, "/bin/sh", "-c", _ENCLOSE, str(scratch_bytes), *places]
+
+
+def options(workload: port.Workload, devices: Sequence[pathlib.Path]) -> list[str]:
     """Return the namespaces and mounts. A later mount covers an earlier one, so the order matters."""
     sandbox, directory = workload.sandbox, workload.directory
-    words = ["--unshare-all", "--unshare-user", "--disable-userns", "--cap-drop", "ALL"]
-    words += [
-        "--die-with-parent",
-        "--new-session",
-        "--hostname",
-        _HOST_NAME,
-        "--proc",
-        "/proc",
-        "--dev",
-        "/dev",
-    ]
+    words = ["--unshare-all", "--unshare-user", "--uid", str(os.getuid()), "--gid", str(os.getgid())]
+    words += ["--cap-drop", "ALL", "--die-with-parent", "--new-session", "--hostname", _HOST_NAME]
+    words += ["--proc", "/proc", "--dev", "/dev"]
 
     def bind(option: str, *paths: pathlib.PurePath | str) -> None:
         words.extend(word for path in paths for word in (option, str(path), str(path)))
 
-    for scratch in ("/dev/shm", "/tmp"):  # noqa: S108  (the sandbox's own)
-        words += ["--size", str(scratch_bytes), "--tmpfs", scratch]
+    for scratch, name in _SCRATCH.items():
+        words += ["--bind", str(directory / name), scratch]
     bind("--ro-bind", *shared_paths())
     if sandbox.has_network:
         words.append("--share-net")
@@ -129,13 +144,19 @@ def lacking() -> str:
     return ""
 
 
-def advice() -> str:
-    """Return the next step for a machine that lacks nothing, and on which a sandbox fails all the same."""
-    if _kernel_setting("kernel.apparmor_restrict_unprivileged_userns") == "1":
+def is_restricted_by_apparmor() -> bool:
+    """Whether only programs with an AppArmor profile may use user namespaces, as from Ubuntu 24.04."""
+    return _kernel_setting("kernel.apparmor_restrict_unprivileged_userns") == "1"
+
+
+def advice(error: str) -> str:
+    """Return the next step for a machine that lacks nothing, and on which a sandbox fails with this line."""
+    if not _OF_NAMESPACES.search(error):
+        return "correct that; the agent tries again"
+    if is_restricted_by_apparmor():
         return (
-            "AppArmor restricts user namespaces; run `sudo apt install apparmor-profiles`, copy "
-            "/usr/share/apparmor/extra-profiles/bwrap-userns-restrict to /etc/apparmor.d, and run "
-            "`sudo systemctl reload apparmor`"
+            "AppArmor restricts user namespaces; run `sudo hanse join --machine`, which gives the service a "
+            "profile that allows them"
         )
     return "let this user create user namespaces; a container or an added option of the service can forbid it"
 

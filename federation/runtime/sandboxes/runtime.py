@@ -12,14 +12,15 @@ import dataclasses
 import json
 import os
 import pathlib
+import resource
 import signal
 import sys
-import tempfile
 from collections.abc import Mapping, Sequence
 
 from federation.api import meta, reasons
 from federation.runtime import port, processes
 from federation.runtime.sandboxes import bubblewrap, cgroups, system_calls
+from federation.system import operating_system
 
 GPU = "nvidia.com/gpu"
 MAXIMUM_LOG_BYTES = 8 * 2**20
@@ -87,12 +88,12 @@ class Sandboxes(processes.Processes):
     ) -> _Sandbox:
         settings = self._settings
         controls = [path for name in _GPU_CONTROLS if (path := settings.device_directory / name).exists()]
-        options = bubblewrap.options(workload, settings.scratch_bytes, gpus and [*gpus, *controls])
+        options = bubblewrap.options(workload, gpus and [*gpus, *controls])
         with contextlib.ExitStack() as passed, contextlib.ExitStack() as on_error:
             descriptors = []
 
             def pass_content(content: bytes) -> str:
-                file = passed.enter_context(tempfile.TemporaryFile(buffering=0))
+                file = passed.enter_context(operating_system.memory_file())
                 file.write(content)
                 file.seek(0)
                 descriptors.append(file.fileno())
@@ -110,9 +111,10 @@ class Sandboxes(processes.Processes):
             readers = await processes.pipe_reader(output), await processes.pipe_reader(status)
             process = await asyncio.create_subprocess_exec(
                 *([] if cgroup is None else [*_ENTER_CGROUP, str(cgroup / "cgroup.procs")]),
+                *bubblewrap.enclosure(workload, settings.scratch_bytes),
                 *(bubblewrap.program(), *options, "--json-status-fd", str(status_end), "--"),
                 # Set inside the user namespace, this limit counts only the sandbox's processes.
-                *("prlimit", f"--nproc={settings.most_processes}", "--", *workload.argv),
+                *("prlimit", f"--nproc={_within_hard_limit(settings.most_processes)}", "--", *workload.argv),
                 stdin=stdin,
                 stdout=stdout,
                 stderr=stdout,
@@ -123,6 +125,12 @@ class Sandboxes(processes.Processes):
             )
             on_error.pop_all()
         return _Sandbox(process, self.log_path(workload.name), lifeline, *readers, cgroup, workload)
+
+
+def _within_hard_limit(most_processes: int) -> int:
+    """No process can raise its hard limit. Linux derives it from the memory: about 3,800 for 1 GiB."""
+    hard_limit = resource.getrlimit(resource.RLIMIT_NPROC)[1]
+    return most_processes if hard_limit == resource.RLIM_INFINITY else min(most_processes, hard_limit)
 
 
 class _Sandbox(processes.Child):
@@ -208,8 +216,7 @@ async def problem(directory: pathlib.Path, settings: Settings) -> str:
     finally:
         await runtime.close(0)
         await asyncio.to_thread(processes.remove_tree, directory)
-    return (
-        ""
-        if ended.succeeded
-        else f"no sandbox starts ({' '.join(ended.log_tail[-1:])}): {bubblewrap.advice()}"
-    )
+    if ended.succeeded:
+        return ""
+    last_line = " ".join(ended.log_tail[-1:])
+    return f"no sandbox starts ({last_line}): {bubblewrap.advice(last_line)}"

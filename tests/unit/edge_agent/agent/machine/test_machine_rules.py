@@ -81,6 +81,9 @@ def test_a_pipe_among_the_files(at: places.Places, tmp_path: Path) -> None:
         ("resources/stop.yaml", "kind: EdgePolicy\n  spec: {", "stop.yaml"),
         ("resources/kustomization.yaml", "resources: [data.yaml]", "rules.yaml is not read"),
         ("resources/twin.yaml", None, "data set numbers is declared twice"),
+        ("resources/release.yaml", "", "release.yaml has no object"),
+        ("resources/release.yml", "# The release for\n---\n", "release.yml has no object"),
+        ("resources/release.json", "\0\0", "release.json has no object"),
         ("decisions.json", '{"policies": {', "decisions.json is damaged"),
     ],
 )
@@ -101,3 +104,30 @@ def test_an_unusable_file_leaves_no_offer_usable(
     assert owner_rules.Rules(at).read().offers == ()
     (at.owner / name).unlink()
     assert [offer.unavailable for offer in rules.read().offers] == [None] and not rules.problem
+
+
+@pytest.mark.parametrize(
+    ("place", "results", "is_private", "refused"),
+    [
+        ("data/below", "", True, ["numbers"]),
+        ("data", "", True, ["numbers"]),
+        ("link", "", True, ["numbers"]),
+        ("beside", "data/below", False, ["numbers"]),
+        ("data/below", "", False, []),
+        ("beside", "", True, []),
+    ],
+)
+def test_a_data_set_that_would_show_private_data_or_results_is_unavailable(
+    at: places.Places, tmp_path: Path, place: str, results: str, is_private: bool, refused: list[str]
+) -> None:
+    (tmp_path / "link").symlink_to("data/below")
+    other = federations.dataset(tmp_path / place, {"table": "$(MOUNT_PATH)/table.csv"})
+    other["metadata"]["name"] = other["spec"]["name"] = "secret"
+    other["spec"] |= {"privacy": {"recordKey": "person"}} if is_private else {}
+    other["spec"] |= {"results": {"hostPath": {"path": str(tmp_path / results)}}} if results else {}
+    federations.write_yaml(at.resources / "other.yaml", other)
+    federations.write_yaml(at.resources / "data.yaml", federations.dataset(tmp_path / "data", {}))
+    declared = owner_rules.Rules(at).read().offers
+    assert [offer.name for offer in declared if offer.unavailable] == refused
+    assert "secret" not in (declared[0].unavailable or "")
+    assert ("data set secret" in data_checks.of_neighbours(declared[0], declared)) == bool(refused)

@@ -1,0 +1,28 @@
+"""Finds a full disk below the agent's state. The owner's commands look themselves, because the agent may be
+unable to write a report.
+"""
+
+from __future__ import annotations
+
+import os
+
+from edge_agent.agent.machine import places
+
+LEAST_FREE_BYTES = 2**20
+"""With less, the disk counts as full: a client's start and a round's audit lines must fit."""
+_LEAST_FREE_FILES = 64
+
+
+def problem(at: places.Places) -> str:
+    """Return a sentence for the machine's owner; empty if there is room."""
+    try:
+        status = os.statvfs(at.state)
+    except OSError:
+        return ""
+    lacks_files = status.f_files > 0 and status.f_favail < _LEAST_FREE_FILES  # btrfs counts none
+    if status.f_bavail * status.f_frsize >= LEAST_FREE_BYTES and not lacks_files:
+        return ""
+    return (
+        f"the disk of {at.state} is full; free or add space. `du -s{' --inodes' if lacks_files else 'h'} "
+        f"{at.agent.clients}/*` shows what each training keeps until it is deleted on the hub"
+    )
