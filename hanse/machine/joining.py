@@ -19,7 +19,7 @@ from federation.runtime.sandboxes import bubblewrap, cgroups
 from federation.system import interpreter, version
 from federation.wire import proxies
 from hanse.edge import edge_manifests, installed, joining, machine_access, machines, name_check
-from hanse.machine import service
+from hanse.machine import apparmor, command_link, service
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
 
@@ -55,6 +55,10 @@ class Plan:
             yield f"  the system user {service.USER}, as whom the agent and its sandboxes run"
             yield f"  {self.environment}: the agent's own copy of Hanse"
             yield f"  {machines.UNIT_FILE}: starts the agent with this machine"
+            if bubblewrap.is_restricted_by_apparmor():
+                yield f"  {apparmor.FILE}: lets this service create the user namespaces of its sandboxes"
+            if command := command_link.target(self.environment):
+                yield f"  {command_link.LINK}: a link to {command}, so that `sudo hanse` works"
         yield f"  {at.owner}: settings, approvals, and your data sets and policies in {at.resources.name}/"
         yield f"  {at.state}: keys, audit log, budgets and the clients' state"
         for path in self.replaced_environments:
@@ -81,6 +85,8 @@ def plan(request: joining.Request, *, in_foreground: bool) -> Plan:
         service.python()
     elif os.geteuid() == 0:
         raise Refused("a sandbox does not confine root; use --foreground as an ordinary user, without sudo")
+    else:
+        service.check_own_python()
     directory = machines.foreground_directory() if in_foreground else machines.SERVICE_DIRECTORY
     earlier = machines.in_directory(directory)
     if earlier is not None and in_foreground and situation.is_running(earlier.at):
@@ -135,6 +141,10 @@ def install(session: Session, planned: Plan, *, timeout: float) -> None:
             os.environ.setdefault("HTTPS_PROXY", planned.invitation.proxy)
         service.build(planned.environment, session.reporter.progress)
     _write_settings(planned, group=service.add_account().pw_gid)
+    if bubblewrap.is_restricted_by_apparmor():
+        apparmor.install()
+    if command := command_link.target(planned.environment):
+        command_link.create(command)
     began_at = time.time()
     service.start(planned.environment, planned.config_file)
     session.reporter.progress(f"{machines.UNIT} is started")

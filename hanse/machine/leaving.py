@@ -12,7 +12,7 @@ from edge_agent.agent.machine import situation
 from edge_agent.gate import routes
 from federation.runtime import processes
 from hanse.edge import leave_notice, machine_access, machines
-from hanse.machine import service
+from hanse.machine import apparmor, command_link, service
 from hanse.session.errors import Failed
 
 POLL_SECONDS = 0.1
@@ -32,8 +32,9 @@ class Plan:
 
 def plan(machine: machines.Machine, *, purge: bool) -> Plan:
     at, paths, config = machine.at, machine.at.agent, machine.config
+    link = [command_link.LINK] if command_link.leads_to_service() else []
     made = [
-        *([machines.UNIT_FILE, *service.environments()] if machine.is_service else []),
+        *([machines.UNIT_FILE, apparmor.FILE, *link, *service.environments()] if machine.is_service else []),
         *(
             config.token_file,
             config.proxy_login_directory,
@@ -88,7 +89,7 @@ def leave(planned: Plan, *, timeout: float) -> leave_notice.Notice:
         at.resources.mkdir(exist_ok=True)  # without it, the owner's commands would report a fault
     if left:
         raise Failed(
-            f"the agent has ended, but {left[0]} could not be deleted completely; check the owner of its "
-            "files and what is mounted there, and run this command again"
+            f"{left[0]} could not be deleted completely; check the owner of its files and what is mounted "
+            "there, and run this command again" + (f" ({notice.sentence()})" if notice.is_member else "")
         )
     return notice

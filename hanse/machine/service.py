@@ -19,6 +19,7 @@ from federation.apps import environment as app_environment
 from federation.system import durable, version
 from hanse.edge import machines
 from hanse.lab.images import source, wheels
+from hanse.machine import apparmor
 from hanse.session import bundled
 from hanse.session.errors import Failed, Refused
 
@@ -48,6 +49,8 @@ StateDirectoryMode=0700
 RuntimeDirectory=hanse
 RuntimeDirectoryMode=0700
 Environment=TMPDIR={state}
+# This profile exists only where AppArmor restricts user namespaces.
+AppArmorProfile=-{profile}
 # The agent gives each client a cgroup with its limits, and ends the clients itself.
 Delegate=yes
 TasksMax=infinity
@@ -95,19 +98,31 @@ def is_built(directory: Path) -> bool:
 def python() -> tuple[Path, str]:
     """Return an interpreter that the service's user can run, and its version. Raises: Refused."""
     own = (Path(sys.executable).resolve(), "{}.{}".format(*sys.version_info[:2]))
+    installed = [
+        (Path(place, f"python{number}"), number)
+        for number in contents.IMAGE_PYTHONS
+        for place in ("/usr/bin", "/usr/local/bin")
+    ]
     # With the Python of the images, an app gets the same versions of its packages as on a cluster.
-    for path, number in (
-        *(
-            (Path(place, f"python{contents.IMAGE_PYTHON}"), contents.IMAGE_PYTHON)
-            for place in ("/usr/bin", "/usr/local/bin")
-        ),
-        own,
-    ):
-        if path.exists() and all(part.stat().st_mode & stat.S_IXOTH for part in path.resolve().parents):
+    preferred = (contents.IMAGE_PYTHON, own[1])
+    for path, number in sorted([*installed, own], key=lambda entry: [entry[1] != one for one in preferred]):
+        is_open = path.exists() and all(part.stat().st_mode & stat.S_IXOTH for part in path.resolve().parents)
+        if is_open and number in contents.IMAGE_PYTHONS:
             return path, number
+    check_own_python()
     raise Refused(
         f"the service's user cannot run {own[0]}; install Python {contents.IMAGE_PYTHON} for all users"
     )
+
+
+def check_own_python() -> None:
+    """Raise Refused if no app's lock has wheels for the Python that runs this command."""
+    if (number := "{}.{}".format(*sys.version_info[:2])) not in contents.IMAGE_PYTHONS:
+        first, last = contents.IMAGE_PYTHONS[0], contents.IMAGE_PYTHONS[-1]
+        raise Refused(
+            f"this is Python {number}, and the packages of apps are locked for {first} to {last}; install "
+            "Hanse with one of these"
+        )
 
 
 def build(directory: Path, progress: Callable[[str], None]) -> None:
@@ -155,7 +170,7 @@ def add_account() -> pwd.struct_passwd:
 
 
 def unit(directory: Path, config: Path) -> str:
-    return _UNIT.format(user=USER, environment=directory, config=config, state=STATE)
+    return _UNIT.format(user=USER, environment=directory, config=config, state=STATE, profile=apparmor.NAME)
 
 
 def start(directory: Path, config: Path) -> None:
@@ -173,6 +188,7 @@ def remove() -> None:
         machines.UNIT_FILE.unlink()
         _run("systemctl", "daemon-reload")
         machines.systemctl("reset-failed", machines.UNIT)
+    apparmor.remove()
 
 
 def _run(*command: str) -> None:

@@ -35,13 +35,13 @@ ExecStart=mount --bind /dev/.proc/sys/user /proc/sys/user
 _CERTIFICATES = Path("/etc/ssl/certs/ca-certificates.crt")
 
 
-def _base(packages: Sequence[str]) -> Path:
+def _base(packages: Sequence[str], suite: str) -> Path:
     sandbox_host.install("debootstrap", "debootstrap")
-    home = cache.directory(os.environ) / "-".join(("guest", SUITE, *packages))
+    home = cache.directory(os.environ) / "-".join(("guest", suite, *packages))
     if not home.exists():
         with cache.new_directory(home) as partial:
             included = ",".join(("systemd", "systemd-sysv", "sudo", *packages))
-            command = ["debootstrap", "--variant=minbase", f"--include={included}", SUITE, partial / "root"]
+            command = ["debootstrap", "--variant=minbase", f"--include={included}", suite, partial / "root"]
             done = subprocess.run(["unshare", "--mount", *command], capture_output=True, text=True)
             assert done.returncode == 0, done.stdout[-2000:] + done.stderr
     return home / "root"
@@ -63,11 +63,13 @@ def _kernel() -> Path:
 class Guest:
     """root: its files. shared: directories of this machine that it sees at the same paths."""
 
-    def __init__(self, place: Path, packages: Sequence[str] = (), shared: Sequence[Path] = ()) -> None:
+    def __init__(
+        self, place: Path, packages: Sequence[str] = (), shared: Sequence[Path] = (), suite: str = SUITE
+    ) -> None:
         sandbox_host.install("systemd-nspawn", "systemd-container")
         self.root, self._log, self._shared = place / "root", place / "console", shared
         self._pid = 0
-        subprocess.run(["cp", "-a", _base(packages), self.root], check=True)
+        subprocess.run(["cp", "-a", _base(packages, suite), self.root], check=True)
         # It takes packages from where this machine does.
         (self.root / "etc" / "ssl" / "of-the-host.crt").parent.mkdir(exist_ok=True)
         (self.root / "etc" / "ssl" / "of-the-host.crt").write_bytes(_CERTIFICATES.read_bytes())

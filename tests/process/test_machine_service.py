@@ -31,14 +31,14 @@ def place() -> Iterator[Path]:
     shutil.rmtree(directory)
 
 
-def with_this_hanse(place: Path) -> guests.Guest:
+def with_this_hanse(place: Path, *packages: str, suite: str = guests.SUITE) -> guests.Guest:
     """Return a guest whose command `hanse` is that of the tests, which saves installing it."""
     uv_cache = Path(
         subprocess.check_output([Path(sys.prefix, "bin", "uv"), "cache", "dir"], text=True).strip()
     )
     uv_cache.mkdir(parents=True, exist_ok=True)
     shared = {running.ROOT, Path(sys.prefix), Path(sys.base_prefix), uv_cache} - {Path("/usr")}
-    guest = guests.Guest(place, ("bubblewrap", "python3"), sorted(shared))
+    guest = guests.Guest(place, ("bubblewrap", "python3", *packages), sorted(shared), suite)
     guest.variables["UV_CACHE_DIR"] = str(uv_cache)
     guest.path("/usr/local/bin/hanse").symlink_to(Path(sys.prefix, "bin", "hanse"))
     guest.path("/srv/numbers").mkdir(mode=0o700)
@@ -76,7 +76,15 @@ def test_the_service_from_joining_to_leaving(place: Path) -> None:
             refused = guest.run(f"sudo hanse join --machine {wrong}", status=1)
             assert refused.index("/etc/systemd/system/hanse-agent.service") < refused.index("installing")
             assert "the hub refused to let edge-1 join" in refused
-            assert "edge-1 is connected" in guest.run(f"sudo hanse join --machine {hub.invitation()}")
+            assert "/usr/bin/hanse" not in refused
+            # From here on, sudo has the path that it has on RHEL.
+            guest.path("/etc/sudoers.d/path").write_text(
+                "Defaults secure_path=/sbin:/bin:/usr/sbin:/usr/bin\n"
+            )
+            joined = guest.run(f"sudo /usr/local/bin/hanse join --machine {hub.invitation()}")
+            assert (
+                "/usr/bin/hanse: a link to /usr/local/bin/hanse" in joined and "edge-1 is connected" in joined
+            )
             guest.run("systemd-analyze verify /etc/systemd/system/hanse-agent.service")
             modes = guest.run("sudo stat -c '%U:%G %a' /etc/hanse /etc/hanse/token /var/lib/hanse /run/hanse")
             assert modes.splitlines() == ["root:hanse 2750", "root:hanse 640", *["hanse:hanse 700"] * 2]
@@ -113,8 +121,11 @@ def test_the_service_from_joining_to_leaving(place: Path) -> None:
 
             guest.run("sudo hanse doctor; sudo hanse gate replace-keys")
             assert not guest.run("sudo find /var/lib/hanse ! -user hanse")
-            left = guest.run("sudo systemctl stop hanse-agent; sudo hanse leave")
-            assert "the hub knows that edge-1 left" in left
+            guest.run("sudo systemctl stop hanse-agent; sudo mkdir -p /var/lib/hanse/building/of/root")
+            # It deletes with the rights of the agent's user, whose links must not lead root elsewhere.
+            left = guest.run("sudo hanse leave", status=1)
+            assert "the hub knows that edge-1 left" in left and "building could not be deleted" in left
+            guest.run("sudo chown -R hanse /var/lib/hanse/building; sudo hanse leave")
             assert not any(
                 guest.path(path).exists() for path in (unit, "/opt/hanse", "/var/lib/hanse/identity")
             )
@@ -206,9 +217,30 @@ def test_limits_under_cgroup_v2(place: Path) -> None:
     check_limits(guest)
 
 
-def check_limits(guest: guests.Guest) -> None:
+UNDER_APPARMOR = """
+/opt/hanse/*/bin/python -c 'from hanse.machine import apparmor; apparmor.install()'
+systemctl stop hanse-agent
+rm -f /var/lib/hanse/situation.json
+systemctl start hanse-agent
+until grep -qs gate_key /var/lib/hanse/situation.json; do sleep 2; done
+echo "profile: $(cat /proc/$(systemctl show --value -p MainPID hanse-agent)/attr/current)"
+"""
+
+
+@pytest.mark.full
+def test_sandboxes_under_the_profile_for_apparmor(place: Path) -> None:
+    """Debian 13 has AppArmor 4, as Ubuntu 24.04 has. Only Ubuntu's kernel has the restriction."""
+    guest = with_this_hanse(place, "apparmor", suite="trixie")
+    invitation = joining.as_one_word("127.0.0.1:1", hubs.token("edge-1")[0], f"sha256:{'5c' * 32}", "edge-1")
+    with guest.booted():
+        guest.run(f"sudo hanse join --machine {invitation} --timeout 1s", status=1)
+    console = check_limits(guest, UNDER_APPARMOR)
+    assert "profile: hanse-agent (enforce)" in console
+
+
+def check_limits(guest: guests.Guest, preparation: str = "") -> str:
     shutil.copy(Path(__file__).with_name("limits_in_a_service.py"), guest.path("/srv/limits.py"))
-    console = guest.run_virtual_machine(IN_THE_VIRTUAL_MACHINE)
+    console = guest.run_virtual_machine(preparation + IN_THE_VIRTUAL_MACHINE)
     print(console)
     assert len(re.findall(r'"sandbox_problem": "", +"limits_problem": ""', console)) == 2
     assert console.count("cgroup: 0::/system.slice/hanse-agent.service/agent") == 2
@@ -217,3 +249,4 @@ def check_limits(guest: guests.Guest) -> None:
     assert float(outcomes["processor"]) < 0.2  # a busy machine only lowers it
     assert 55 < int(outcomes["processes"]) < 64
     assert outcomes["cgroups"] == ["agent"]
+    return console

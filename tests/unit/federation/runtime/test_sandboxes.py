@@ -207,6 +207,19 @@ def test_user_namespaces_are_blamed_only_for_their_errors(error: str, is_blamed:
     assert ("user namespaces" in bubblewrap.advice(error)) == is_blamed
 
 
+def test_a_sandbox_with_the_network_gets_trusted_roots_and_no_keys(tmp_path: Path) -> None:
+    fetching = port.Workload("packages", ("true",), tmp_path, sandbox=port.Sandbox(has_network=True))
+    mounted = [Path(word) for word in bubblewrap.options(fetching, []) if word.startswith("/etc")]
+
+    def is_visible(path: str) -> bool:
+        return any(map(Path(path).is_relative_to, mounted))
+
+    assert all(
+        map(is_visible, ("/etc/pki/tls/cert.pem", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/certs"))
+    )
+    assert not any(map(is_visible, ("/etc/pki/tls/private", "/etc/ssl/private", "/etc/pki/entitlement")))
+
+
 def test_limits_become_the_files_of_a_cgroup(tmp_path: Path) -> None:
     def written(name: str, **limits: str) -> dict[str, str]:
         cgroups.create(tmp_path / name, limits, 64)
