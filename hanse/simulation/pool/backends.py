@@ -71,7 +71,7 @@ class DirectBackend(PooledBackend):
     ) -> workloads.WayOut:
         # This names the fields that need no gate, so that a new restriction is refused too.
         restrictions = dataclasses.replace(
-            allowed, limits={}, policy="", other_rules=(), signed_by=(), queue=None
+            allowed, limits={}, policy="", other_rules=(), signed_by=(), queue=None, setup={}
         )
         if restrictions != decision.Allowed(allowed.rule) or offer.protection is not None:
             raise port.WorkloadImpossible(
