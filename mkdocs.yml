@@ -31,6 +31,7 @@ nav:
       - guide/csv-to-report.md
       - guide/study.md
       - guide/pytorch-app.md
+      - guide/flower-scripts.md
       - guide/three-clusters.md
       - edge/first-approval.md
       - edge/one-machine.md
@@ -82,6 +83,7 @@ nav:
       - reference/details/certificate-authority.md
       - reference/details/faults.md
       - reference/details/flower-apps.md
+      - reference/details/flower-scripts.md
       - reference/details/gate.md
       - reference/details/gitops.md
       - reference/details/installation.md

@@ -42,7 +42,7 @@ from coordinator.aggregator.serverapp import (
     total_rounds,
 )
 from federation.api import failures, reasons, sentences, training
-from federation.apps import bundle, environment, tracebacks
+from federation.apps import bundle, data_links, environment, tracebacks
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.flower import averages, host, kept_rounds, node_ids, noise_sources, watch
@@ -81,6 +81,7 @@ class Aggregator:
         self._spool = config.work_directory / "spool"
         self._run_id = node_ids.run_id(config.namespace, config.name)
         self._run_config: dict[str, Any] = {}
+        self._node_config = {"data": str(config.data_directory)} if config.data_directory else {}
         self._parent: Mapping[str, Any] = {}
         """The model with which the training started, for the model card."""
         self._masked_grid: masked_grid.MaskedGrid | None = None
@@ -314,8 +315,7 @@ class Aggregator:
             steers = model.first is not None or model.keep is not None
             watch.install(self._watcher, self._compaction(), self._watcher if steers else None)
             log.info("server app starts")
-            node_config = {"data": str(self._config.data_directory)} if self._config.data_directory else {}
-            context = host.make_context(self._run_id, host.SERVER_NODE_ID, node_config, run_config)
+            context = host.make_context(self._run_id, host.SERVER_NODE_ID, self._node_config, run_config)
             self._watcher.context = context
             self._noise.randomness.seed(self._run_id, noise_sources.find(self._server_sources()))
             failpoints.reach("aggregator.app-starts")
@@ -328,10 +328,12 @@ class Aggregator:
             return self._ended(over.reason, over.message)
         except loading.StrategyInvalid as error:
             return _of_the_strategy(error)
-        except app_errors.NoResult as refusal:
+        except (app_errors.NoResult, app_errors.InvalidProject) as refusal:
             return self._ended(reasons.TrainingReason.SERVER_APP_FAILED, str(refusal))
         except SystemExit as exit_call:
-            action = f"called exit({exit_call.code}) before it returned"
+            action = (
+                f"called exit({exit_call.code}){tracebacks.describe_argparse(exit_call)} before it returned"
+            )
             return self._app_failed(reasons.TrainingReason.SERVER_APP_EXITED, action, exit_call)
         except BaseException as error:  # a user's app may raise anything; each error becomes one condition
             # the end of the training caused the app's exception
@@ -429,6 +431,8 @@ class Aggregator:
             if self._guest is None:
                 environment.link_files(directory)
             described = app_config.load(directory)
+            if described.data_at and self._node_config:
+                data_links.create(directory, described.data_at, self._node_config)
             self._lists_torch = any(dependency.startswith("torch") for dependency in described.dependencies)
             reference, run_config = described.server_app, app_config.merge(described.defaults, overrides)
             sys.path.insert(0, str(directory))

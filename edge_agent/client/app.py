@@ -7,6 +7,7 @@ expects. The connection to the aggregator uses another thread.
 
 from __future__ import annotations
 
+import atexit
 import contextlib
 import gc
 import os
@@ -29,16 +30,17 @@ from edge_agent.client import (
     results,
     saved_generators,
     saved_state,
+    script_state,
     shutdown,
     worker,
 )
 from edge_agent.client import config as client_config
 from federation.api import failures, reasons
-from federation.apps import bundle, environment, tracebacks
+from federation.apps import bundle, data_links, environment, tracebacks
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.flower import arrays as flower_arrays
-from federation.flower import host, node_ids, older_clients, randomness
+from federation.flower import host, node_ids, older_clients, randomness, scripts
 from federation.flower import messages as flower_messages
 from federation.runtime import port
 from federation.system import durable, failpoints
@@ -96,6 +98,8 @@ def _run(config: client_config.ClientConfig, generators: randomness.Randomness) 
         client = Client(config, generators, exchange, saved, withdrawn, process.interruptible)
     except CannotWork as error:
         return _refuse(exchange, error.reason, str(error)) if error.reason else 1
+    if client.is_script:
+        atexit.register(client.finish)  # the agent's SIGTERM often comes before the aggregator's goodbye
     exchange.start()
     while isinstance(item := inbox.get(), Message):
         client.take(item)
@@ -139,8 +143,12 @@ class Client:
             frames = failures.app_frames("\n".join(_app_code(config).traceback(error.__cause__ or error)))
             location = f" ({frames[-1].location})" if frames else ""
             raise CannotWork(reasons.ClusterReason.APP_NOT_LOADABLE, f"{error}{location}") from error
+        self._script = client_app if isinstance(client_app, scripts.ClientScript) else None
+        variables = None
+        if self._script is not None and saved is not None:
+            variables = script_state.ScriptState(self._script.client, _app_code(config).has_module)
         try:
-            kept_generators = _open_generators(config, saved) if saved is not None else None
+            kept_generators = _open_generators(config, saved, variables) if saved is not None else None
             state = saved.open() if saved is not None else None
         except saved_state.StateLost as error:
             log.error("state of the client app lost", detail=str(error))
@@ -151,7 +159,9 @@ class Client:
             raise CannotWork(reason, str(error)) from error
         run_id, node_id = _run_and_node(config)
         context = host.make_context(run_id, node_id, config.node_config, run_config, state)
-        app = older_clients.adapted(client_app)
+        app: shutdown.App = older_clients.adapted(client_app)
+        if variables is not None:
+            app = variables.around(app)
         models = None if config.kept_model is None else kept_models.KeptModels(config.kept_model, config)
         self._worker = worker.Worker(
             around_app(app if models is None else models.around(app)), context, _app_code(config)
@@ -174,6 +184,19 @@ class Client:
     def take(self, message: Message) -> None:
         """Answer a message. Raises: as `MessageHandler.take`."""
         self._handler.take(message)
+        self._results.save(self._worker.state)
+
+    @property
+    def is_script(self) -> bool:
+        return self._script is not None
+
+    def finish(self) -> None:
+        """Run the rest of a script, and keep the files that it writes."""
+        assert self._script is not None
+        try:
+            self._script.finish()
+        except (Exception, SystemExit):
+            log.exception("script failed after the training")
         self._results.save(self._worker.state)
 
 
@@ -205,14 +228,16 @@ def _saved_state(config: client_config.ClientConfig) -> saved_state.SavedState |
 
 
 def _open_generators(
-    config: client_config.ClientConfig, saved: saved_state.SavedState
+    config: client_config.ClientConfig,
+    saved: saved_state.SavedState,
+    variables: script_state.ScriptState | None,
 ) -> saved_generators.SavedGenerators:
     """Call it after the app's import, and before `saved` is opened. Raises: OSError."""
     assert config.state_key_file is not None
     generators = saved_generators.SavedGenerators(
         config.state_directory / "generators",
         config.state_key_file.read_bytes(),
-        app_generators.AppGenerators(_app_code(config).has_module),
+        app_generators.AppGenerators(_app_code(config).has_module, variables.lost if variables else None),
         is_unconfirmed=saved.is_unconfirmed,
     )
     generators.open(is_restart=saved.exists())
@@ -248,8 +273,12 @@ def _load(config: client_config.ClientConfig) -> tuple[ClientApp, dict[str, app_
     environment.link_files(directory)
     described = app_config.load(directory)
     run_config = app_config.merge(described.defaults, config.run_config)
+    if described.data_at:
+        data_links.create(directory, described.data_at, config.node_config)
     os.chdir(directory)
-    return host.load_client_app(config.client_app or app_config.client_app(described), directory), run_config
+    context = host.make_context(*_run_and_node(config), config.node_config, run_config)
+    reference = config.client_app or app_config.client_app(described)
+    return host.load_client_app(reference, directory, context), run_config
 
 
 def unpack(config: client_config.ClientConfig, directory: pathlib.Path) -> None:

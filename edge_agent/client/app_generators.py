@@ -22,8 +22,12 @@ from federation.flower import generators, randomness
 class AppGenerators:
     """Create it after the app's import, and use it on the thread that runs the app."""
 
-    def __init__(self, is_of_app: Callable[[str], bool]) -> None:
-        """is_of_app: whether the module with this name is the app's own."""
+    def __init__(self, is_of_app: Callable[[str], bool], lost: Callable[[], list[str]] | None = None) -> None:
+        """is_of_app: whether the module with this name is the app's own.
+
+        lost: returns the variables that a restart would reset (default: all that have changed).
+        """
+        self._lost = lost
         self._modules = module_variables.Modules(is_of_app, skipped=module_variables.libraries)
         self._imported = self._modules.names()
         self._markers, _ = self._variables()
@@ -39,7 +43,7 @@ class AppGenerators:
         states = {"global": global_states, "own": {name: _state_of(value) for name, value in own.items()}}
         libraries = (name for name in generators.OTHER_LIBRARIES if name in sys.modules)
         return json.dumps(states, default=_encoded_array), [
-            *module_variables.changed(self._markers, markers),
+            *(self._lost() if self._lost else module_variables.changed(self._markers, markers)),
             *(f"module {name}" for name in self._modules.names() if name not in self._imported),
             *(f"the random generator of {name}" for name in libraries),
         ]

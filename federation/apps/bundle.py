@@ -146,11 +146,17 @@ def about_file_in(error: str, directory: pathlib.Path) -> str:
     Raises: NoAppDirectory, NoProject, InvalidProject, OSError.
     """
     packed = files(directory) | declared_files(directory)
+    data_at = config.load(directory, needs_component=False).data_at
     for parent, directories, names in os.walk(directory):
         directories[:] = sorted(name for name in directories if not name.startswith("."))
         for path in (pathlib.Path(parent, name) for name in sorted(names) if name in error):
             name = path.relative_to(directory).as_posix()
             if name not in packed and re.search(rf"(?<![\w.-]){re.escape(name)}(?!\.?[\w-])", error):
+                if _is_data(name, data_at):
+                    return (
+                        f"{shown(name)} is not packed, because of data-at in [tool.hanse]; "
+                        "put it into each edge's data set, or for the server into spec.server.data"
+                    )
                 return f"{shown(name)} exists but is not packed, because {_why_left_out(path, name)}"
     return ""
 
@@ -159,7 +165,8 @@ def _why_left_out(path: pathlib.Path, name: str) -> str:
     if not _spec(INCLUDED)(name):
         return (
             f"an app's bundle has only {KINDS} files, as in Flower; add it to files in [tool.hanse] of "
-            f"{PROJECT_FILE} (every edge gets a copy), or give its absolute path in spec.app.runConfig "
+            f"{PROJECT_FILE} (every edge gets a copy), set data-at there (each edge shows its own), "
+            "or give its absolute path in spec.app.runConfig "
             "(on a cluster: a path in spec.server.image or spec.client.image)"
         )
     if path.is_symlink():
@@ -219,13 +226,21 @@ def _choose(directory: pathlib.Path) -> tuple[dict[str, pathlib.Path], list[str]
                 f"{KINDS} files"
             )
     declared = _declared(directory, every_file, must_match=False)
-    chosen = [name for name in chosen if name not in declared and not refused(name)]
+    data_at = config.read_data_at(config.read_project(files[PROJECT_FILE]), directory / PROJECT_FILE)
+    chosen = [
+        name for name in chosen if name not in declared and not refused(name) and not _is_data(name, data_at)
+    ]
     packed_names = {PROJECT_FILE, *filter(allowed, chosen)}
     left_out = [name for name in chosen if not allowed(name)]
     if LOCK_FILE in every_file and is_lock(every_file[LOCK_FILE].read_bytes()):
         packed_names.add(LOCK_FILE)  # no pattern may take the app's packages out of its digest
         left_out = [name for name in left_out if name != "uv.lock"]
     return {name: every_file[name] for name in sorted(packed_names)}, left_out
+
+
+def _is_data(name: str, data_at: str) -> bool:
+    """Whether each edge has its own file in this place. The author's copy must not travel with the app."""
+    return bool(data_at) and f"{name}/".startswith(f"{data_at}/") and not name.endswith(".py")
 
 
 def is_lock(content: bytes) -> bool:

@@ -17,7 +17,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from federation.api import typing_slips
-from federation.apps import errors
+from federation.apps import data_links, errors
+from federation.apps import scripts as app_scripts
 
 PROJECT_FILE = "pyproject.toml"
 MAXIMUM_PROJECT_BYTES = 64 * 1024
@@ -48,6 +49,10 @@ class AppConfig:
     version: str = ""
     dependencies: tuple[str, ...] = ()
     """As in `[project]`, for example `torch>=2.7`."""
+    scripts: app_scripts.Scripts | None = None
+    """The command lines that take the place of components."""
+    data_at: str = ""
+    """The path within the app at which an edge's data appear; empty if the app needs none."""
 
 
 def load(directory: pathlib.Path, *, needs_component: bool = True) -> AppConfig:
@@ -65,7 +70,12 @@ def load(directory: pathlib.Path, *, needs_component: bool = True) -> AppConfig:
     project = read_project(path)
     app = _table(project, path, "tool", "flwr", "app")
     components = _table(app, path, "components")
-    if needs_component and not {"serverapp", "clientapp"} & set(components):
+    scripts = read_scripts(project, path)
+    if scripts is not None and components:
+        raise errors.InvalidProject(
+            f"{path} has both [tool.flwr.app.components] and {app_scripts.TABLE}; remove one of them"
+        )
+    if needs_component and scripts is None and not {"serverapp", "clientapp"} & set(components):
         raise errors.NoComponents(
             f"{path} names no component; add serverapp or clientapp to [tool.flwr.app.components]"
         )
@@ -75,22 +85,63 @@ def load(directory: pathlib.Path, *, needs_component: bool = True) -> AppConfig:
         raise errors.InvalidProject(f"{path}: {error}") from error
     about = _table(project, path, "project")
     listed = about.get("dependencies")
+    server_app, client_app = (_reference(components, path, key) for key in ("serverapp", "clientapp"))
+    if scripts is not None:
+        server_app, client_app = app_scripts.SERVER_APP if scripts.server else None, app_scripts.CLIENT_APP
     return AppConfig(
-        server_app=_reference(components, path, "serverapp"),
-        client_app=_reference(components, path, "clientapp"),
+        server_app=server_app,
+        client_app=client_app,
         defaults=defaults,
         name=str(about.get("name", "")),
         version=str(about.get("version", "")),
         dependencies=tuple(map(str, listed)) if isinstance(listed, list) else (),
+        scripts=scripts,
+        data_at=read_data_at(project, path),
     )
+
+
+def read_scripts(project: Mapping[str, Any], path: pathlib.Path) -> app_scripts.Scripts | None:
+    """Return the scripts of a parsed `pyproject.toml`; None if it has none. Raises: InvalidProject."""
+    own = _table(project, path, "tool").get("hanse")
+    if not isinstance(own, dict) or "scripts" not in own:
+        return None
+    table = _table(own, path, "scripts")
+    try:
+        return app_scripts.parse(table)
+    except errors.InvalidProject as error:
+        raise errors.InvalidProject(f"{path}: {error}") from error
+
+
+def read_data_at(project: Mapping[str, Any], path: pathlib.Path) -> str:
+    """Return `data-at` of a parsed `pyproject.toml`; empty if it has none. Raises: InvalidProject."""
+    own = _table(project, path, "tool").get("hanse")
+    if not isinstance(own, dict) or "data-at" not in own:
+        return ""
+    return app_scripts.parse_path(own["data-at"], f"{data_links.SETTING} of {path}")
+
+
+def source_root(directory: pathlib.Path, reference: str) -> pathlib.Path:
+    """Return the directory from which `module:attribute` is imported: the app's, or its `src`."""
+    package = reference.partition(":")[0].partition(".")[0]
+    for root in (directory, directory / "src"):
+        if (root / f"{package}.py").is_file() or any((root / package).rglob("*.py")):
+            return root
+    return directory
 
 
 def read_project(path: pathlib.Path) -> dict[str, Any]:
     """Parse an untrusted `pyproject.toml`. Raises: InvalidProject."""
-    if path.stat().st_size > MAXIMUM_PROJECT_BYTES:
+    with path.open("rb") as file:
+        return parse_project(file.read(MAXIMUM_PROJECT_BYTES + 1), path)
+
+
+def parse_project(content: bytes, path: pathlib.Path) -> dict[str, Any]:
+    """Parse the bytes of an untrusted `pyproject.toml`. path: for messages. Raises: InvalidProject."""
+    if len(content) > MAXIMUM_PROJECT_BYTES:
         raise errors.InvalidProject(f"{path} has more than {MAXIMUM_PROJECT_BYTES // 1024} KiB")
     try:
-        text = path.read_text(encoding="utf-8-sig")  # some editors write a byte order mark
+        text = content.decode("utf-8-sig")  # some editors write a byte order mark
+        text = text.replace("\r\n", "\n").replace("\r", "\n")
         if any(line.count(".") > MAXIMUM_DOTS for line in text.split("\n")):  # TOML has no other line ends
             raise errors.InvalidProject(f"{path} has a line with more than {MAXIMUM_DOTS} dots")
         return copy.deepcopy(_parsed(text))

@@ -99,6 +99,14 @@ class AppCode:
         return filename
 
 
+def describe_argparse(exit_call: SystemExit) -> str:
+    """Return the complaint of argparse, to follow the exit code; empty if other code has ended the app."""
+    for frame, _ in traceback.walk_tb(exit_call.__traceback__):
+        if (frame.f_globals.get("__name__"), frame.f_code.co_name) == ("argparse", "error"):
+            return f" in argparse ({frame.f_locals.get('message')})"
+    return ""
+
+
 def _statement(filename: str, line: int) -> str:
     """Return the whole statement around a line as one line, without comments; empty if it cannot be read."""
     source, tokens = iter(linecache.getlines(filename)), list[tokenize.TokenInfo]()

@@ -8,13 +8,14 @@ Telemetry is disabled before flwr is imported; see federation/flower/__init__.py
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import gc
 import os
 import pathlib
 import random
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 import numpy as np
@@ -30,7 +31,10 @@ from flwr.supercore.object_ref import load_app
 from flwr.supercore.run import Run as Run
 from flwr.supercore.task_identity import TaskIdentity
 
-from federation.flower import serialising
+from federation.apps import config as app_config
+from federation.apps import errors, tracebacks
+from federation.apps import scripts as app_scripts
+from federation.flower import scripts, serialising
 
 SERVER_NODE_ID: Final = 1
 """The node id of a ServerApp, as for the SuperLink. Flower's legacy start_grid accepts no other."""
@@ -50,7 +54,10 @@ class AppNotLoadable(Exception):
         """Store the reference, the module at fault (a missing one or the app's), and the last line of the
         traceback.
         """
-        super().__init__(f"app {reference!r} cannot be loaded from module {module!r}: {last_line}")
+        problem = f"app {reference!r} cannot be loaded from module {module!r}"
+        if reference == app_scripts.CLIENT_APP:
+            problem = "the client's script did not hand over a client"
+        super().__init__(f"{problem}: {last_line}")
         self.reference, self.module, self.last_line = reference, module, last_line
 
 
@@ -99,17 +106,26 @@ def load_server_app(reference: str, directory: pathlib.Path | None) -> ServerApp
 
     Raises: AppNotLoadable(reference, module, last_line).
     """
+    if directory is not None and (commands := _read_scripts(reference, directory)):
+        return scripts.ServerScript(directory, commands)
     app = _load(reference, directory)
     if not isinstance(app, ServerApp):
         raise AppNotLoadable(reference, _module(reference), f"it is a {type(app).__name__}, not a ServerApp")
     return app
 
 
-def load_client_app(reference: str, directory: pathlib.Path | None) -> ClientApp:
+def load_client_app(
+    reference: str, directory: pathlib.Path | None, context: Context | None = None
+) -> ClientApp:
     """Load `module:attribute` from an app's directory, or from the installed packages if it is None.
+
+    context: has the values for the command line of a script.
 
     Raises: AppNotLoadable(reference, module, last_line).
     """
+    if directory is not None and (commands := _read_scripts(reference, directory)):
+        with _loading(reference):
+            return scripts.ClientScript(directory, commands, context or make_context(0, 0, {}, {}))
     app = _load(reference, directory)
     if not isinstance(app, ClientApp):
         raise AppNotLoadable(reference, _module(reference), f"it is a {type(app).__name__}, not a ClientApp")
@@ -120,14 +136,32 @@ def _module(reference: str) -> str:
     return reference.partition(":")[0]
 
 
+def _read_scripts(reference: str, directory: pathlib.Path) -> app_scripts.Scripts | None:
+    is_script = reference in (app_scripts.SERVER_APP, app_scripts.CLIENT_APP)
+    return app_config.load(directory).scripts if is_script else None
+
+
 def _load(reference: str, directory: pathlib.Path | None) -> object:
+    sys.argv = sys.argv[:1]  # an app that calls parse_args gets its defaults, and not Hanse's arguments
+    with _loading(reference):
+        root = directory and app_config.source_root(directory, reference)
+        return load_app(reference, _InvalidReference, root)
+
+
+@contextlib.contextmanager
+def _loading(reference: str) -> Iterator[None]:
+    """Raise AppNotLoadable for all that the app's code does in this block, including sys.exit."""
     try:
-        # Importing an app may do anything, including sys.exit. Any error is the app's fault.
-        app = load_app(reference, _InvalidReference, directory)
+        yield
     except (KeyboardInterrupt, GeneratorExit):
         raise
     except _InvalidReference as error:
         raise AppNotLoadable(reference, _module(reference), str(error).strip().splitlines()[0]) from error
+    except (errors.NoResult, errors.AppError) as error:
+        raise AppNotLoadable(reference, _module(reference), str(error)) from error
+    except SystemExit as error:
+        last_line = f"SystemExit: {error.code}{tracebacks.describe_argparse(error)}"
+        raise AppNotLoadable(reference, _module(reference), last_line) from error
     except BaseException as error:
         module = error.name if isinstance(error, ModuleNotFoundError) and error.name else _module(reference)
         last_line = f"{type(error).__name__}: {error}".splitlines()[0]
@@ -135,7 +169,6 @@ def _load(reference: str, directory: pathlib.Path | None) -> object:
     # QFedAvg and Bulyan run the garbage collector for each reply. Without this it would scan all loaded
     # objects, which takes 50 ms.
     gc.freeze()
-    return app
 
 
 def make_context(

@@ -102,10 +102,10 @@ class _DigestPickler(pickle.Pickler):
         return f"{kind} {id(obj)}"
 
 
-def _fingerprint(
+def fingerprint(
     name: str, value: object, is_saved: Callable[[object], bool] = lambda _: False
 ) -> Fingerprint:
-    """Raises: Unsafe, with the name of the variable."""
+    """Return the digest of a variable's value, or raise Unsafe with the name of the variable."""
     file = _Hashing()
     pickler = _DigestPickler(file, is_saved)
     try:
@@ -128,7 +128,7 @@ class OutsideState:
         """directory: the app's working directory, which is lost with the process. Raises: Unsafe."""
         self._origins, self._directory, self._is_of_app = origins, directory, origins.is_of_app
         self._opaque = {
-            path: _fingerprint(path, value)
+            path: fingerprint(path, value)
             for path, value in origins.objects.items()
             if object_state.kind_of(value) == "opaque"
         }
@@ -136,7 +136,7 @@ class OutsideState:
             value if isinstance(value, object_state.CODE) else type(value)
             for value in origins.objects.values()
         ]
-        called += [code for fingerprint in self._opaque.values() for code in fingerprint.code]
+        called += [code for at_start in self._opaque.values() for code in at_start.code]
         self._first = [code for code in called if self._is_own(code)]
         self._files = self._list_files()
         self._before = self._fingerprints(lambda value: origins.path_of(value) is not None)
@@ -146,9 +146,9 @@ class OutsideState:
 
         is_saved: whether the snapshot refers to an object.
         """
-        for path, fingerprint in self._opaque.items():
+        for path, at_start in self._opaque.items():
             value = self._origins.objects[path]
-            if is_saved(value) and _fingerprint(path, value) != fingerprint:
+            if is_saved(value) and fingerprint(path, value) != at_start:
                 return f"{path}, a {type(value).__name__}, has changed and cannot be saved"
         files = self._list_files()
         for path in files.keys() | self._files.keys():
@@ -185,7 +185,7 @@ class OutsideState:
                 continue
             visited[id(code)] = code
             for name, value in _variables(code, is_saved):
-                fingerprints[name] = _fingerprint(name, value, is_saved)
+                fingerprints[name] = fingerprint(name, value, is_saved)
                 waiting.extend(
                     referenced for referenced in fingerprints[name].code if self._is_own(referenced)
                 )

@@ -238,7 +238,7 @@ def load(directory: pathlib.Path | None, arrays: Mapping[str, npt.NDArray[Any]],
     """
     if directory is not None:
         name = name or reference(directory)
-        sys.path.insert(0, str(directory.resolve()))
+        sys.path.insert(0, str(config.source_root(directory.resolve(), name)))
         importlib.invalidate_caches()
     elif not name:
         raise NoPredictor("the app is not stored with the model; name its function, module:function")

@@ -21,6 +21,7 @@ import sys
 import traceback
 from collections.abc import Mapping, Sequence
 
+from federation.apps import config, tracebacks
 from federation.apps import environment as app_environment
 from federation.system import durable, forks, interpreter, scratch
 from hanse.session import event_loop
@@ -154,10 +155,12 @@ def main(arguments: Sequence[str]) -> int:
     app_environment.activate_or_exit()
     app_environment.link_files(pathlib.Path(directory))
     sys.path.insert(0, directory)
+    sys.argv = sys.argv[:1]  # as in `host`
     for loaded, argument in enumerate(references):
         reference, _, kind = argument.partition("=")
         _write(answer, {"loaded": loaded})
         module, _, attributes = reference.partition(":")
+        sys.path.insert(0, str(config.source_root(pathlib.Path(directory), reference)))
         try:
             value = importlib.import_module(module)
             for attribute in attributes.split("."):
@@ -171,7 +174,8 @@ def main(arguments: Sequence[str]) -> int:
                 _write(answer, {**_failure(reference, reason), "imported": True})
                 return 1
         except SystemExit as error:
-            _write(answer, _failure(reference, f"it calls exit({error.code!r}) while importing"))
+            reason = f"it calls exit({error.code!r}){tracebacks.describe_argparse(error)} while importing"
+            _write(answer, {**_failure(reference, reason), **_at_fault(error, pathlib.Path(directory))})
             return 1
         except BaseException as error:  # a user's module may raise anything
             missing = (error.name or "") if isinstance(error, ModuleNotFoundError) else ""

@@ -19,7 +19,7 @@ from packaging.utils import canonicalize_name
 from federation.api import sentences
 from federation.apps import bundle, config
 from federation.apps import lock as locks
-from hanse.apps import locking, on_clusters, public_data, resolver, stock_images
+from hanse.apps import locking, on_clusters, public_data, resolver, script_checks, stock_images
 from hanse.session.errors import Error, Refused
 from hanse.session.session import Session
 
@@ -59,7 +59,9 @@ def check(session: Session, app: Path, spec: Mapping[str, Any], *, is_pinned: bo
     try:
         packed = bundle.pack(app)
         files, lock = bundle.read(packed.data), locks.of_bundle(packed.data)
+        script_checks.check_files(app)
         warnings = [
+            *script_checks.notes(app, for_real_sites=True),
             *_unpacked_files(packed, files, spec),
             *(_undeclared_imports(app, files, lock) if place else ()),
             *(locking.remarks(lock, app) if lock else ()),

@@ -7,17 +7,20 @@ import dataclasses
 import difflib
 import io
 import itertools
+import pathlib
 import tokenize
 from collections.abc import Iterator, Mapping
 
 from federation.api import approvals, sentences
-from federation.apps import bundle, errors, lock
+from federation.apps import bundle, config, errors, lock
 from federation.kube import client
 from hanse.edge.hidden_text import visible
 from hanse.session import kube_api
 
 MAXIMUM_COMPARED_LINES = 5000
 """Of one file. The time of a comparison can grow with the square of this number."""
+
+_PROJECT = pathlib.Path(config.PROJECT_FILE)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -30,6 +33,23 @@ class App:
     def in_other_encodings(self) -> list[str]:
         """Return the Python files that are not read as UTF-8. In UTF-7, a comment can contain code."""
         return [path for path, code in self.files.items() if path.endswith(".py") and not _is_utf_8(code)]
+
+    def describe_start(self) -> list[str]:
+        """Return sentences about the command line of a script, and about the path of the data."""
+        try:
+            project = config.parse_project(self.files.get(config.PROJECT_FILE, b""), _PROJECT)
+            scripts, data_at = config.read_scripts(project, _PROJECT), config.read_data_at(project, _PROJECT)
+        except errors.AppError as error:
+            return [f"The app cannot start: {error}."]
+        lines = [f"Your data appear in the app's directory at {data_at}."] if data_at else []
+        if scripts is not None:
+            lines.insert(
+                0,
+                f"Your edge runs the command line `{scripts.client.text}` with Python. Values in braces "
+                "come from your data set's nodeConfig, or else from the run config."
+                + (f" The hub runs `{scripts.server.text}`." if scripts.server else ""),
+            )
+        return lines
 
     def packages(self) -> list[str]:
         """Return what the app's lock brings to the edge: packages, files and models."""

@@ -58,10 +58,11 @@ class Review:
         """Return the plain sentences with which a review begins."""
         if self.request is None:
             return []
+        answer = [*self.request.answer, *(self.app.describe_start() if self.app else ())]
         if self.template is None or self.app is None:
-            return list(self.request.answer)
+            return answer
         has_other_code = bool(self.request.terms.image or self.app.packages())
-        return [*self.request.answer, *self.template.describe(has_other_code=has_other_code)]
+        return [*answer, *self.template.describe(has_other_code=has_other_code)]
 
     def template_difference(self) -> list[str]:
         """Return a unified diff from the template to the app."""

@@ -78,6 +78,9 @@ class Outcome:
     and those `withoutPrivacy`.
     """
 
+    advice: str = ""
+    """What Hanse itself has done that may have caused the app's errors, with the next step."""
+
     @property
     def succeeded(self) -> bool:
         return self.state == "Completed"

@@ -14,10 +14,12 @@ from pathlib import Path
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from hanse.apps import local_wheels, public_data
+from hanse.apps.adoption import proposal as proposals
 from hanse.session import bundled
 from hanse.session.errors import Refused
 from hanse.session.reporter import Reporter
 from hanse.simulation import example_images, private_template, study_template, templates
+from hanse.simulation.local import scenario
 from hanse.simulation.partitions import image_parts, schemes, table_parts
 
 STARTER = bundled.SIMULATIONS / "starter"
@@ -26,7 +28,11 @@ NAME = "starter"
 """The example's name. It is replaced by that of the new directory."""
 
 EDGES = ("north", "south")
-"""The edges for an own app."""
+"""The edges for an own app that does not say how many clients it wants."""
+
+_SHARED_DATA = "data"
+"""The directory for the data that came with a project. All its edges read them."""
+_SHARED_PATH = f"path: ../../{_SHARED_DATA}"
 
 _NOT_COPIED = shutil.ignore_patterns(
     ".*", "__pycache__", "*.pyc", "venv", "env", "build", "dist", "hanse-runs"
@@ -90,6 +96,10 @@ class Created:
     name: str
     template: templates.Template | None
     partition: table_parts.Partition | image_parts.Partition | None
+    edges: Sequence[str] = ()
+    """Those of an own app."""
+    about_data: str = ""
+    """How the edges of an own app get their data."""
 
 
 def create(
@@ -117,7 +127,7 @@ def create(
             "--private creates a reviewed trainer, and needs --template torch; any other app trains with "
             "privacy through `hanse simulate --private`"
         )
-    if table is None and scheme != schemes.Scheme():
+    if table is None and scheme != schemes.Scheme(edges=scheme.edges if app else None):
         raise Refused(
             "--edges, --by, --dirichlet, --label, --person and --seed divide a table; add --partition TABLE"
         )
@@ -131,11 +141,12 @@ def create(
         template = template or templates.Template.SKLEARN  # the example knows only its own columns
     target = directory.resolve()  # `missing/..` does not exist, but leads to a directory that does
     name = re.sub(r"[^a-z0-9]+", "-", target.name.lower())[:63].strip("-") or NAME
+    edges, about_data = list[str](), ""
     try:
         if target.exists() and (not target.is_dir() or any(target.iterdir())):
             raise Refused(f"{directory} exists already; choose a new directory")
         if has_images:
-            return Created(name, template, _create_for_images(directory, name, app, table, scheme))
+            return Created(name, template, _create_for_images(directory, name, app, table, scheme, reporter))
         predicts = template is not None and not is_study
         partition = table_parts.Partition(table, scheme, reporter, for_template=predicts) if table else None
         with _removed_on_failure(target):
@@ -148,12 +159,15 @@ def create(
             elif app is None:
                 _copy_example(directory, name)
             else:
-                _make_for(app, directory, name, list(partition.rows) if partition else EDGES)
+                proposal = proposals.make(app, name)
+                edges = list(partition.rows) if partition else _name_edges(scheme.edges, proposal.edges)
                 for note in (
-                    *local_wheels.follow(app, directory / "app"),
+                    *_make_for(proposal, directory, name, edges, has_parts=partition is not None),
+                    *local_wheels.follow(proposal.directory, directory / "app"),
                     *public_data.notes(directory / "app"),
                 ):
                     reporter.note(note)
+                about_data = _describe_data(directory)
             if partition:
                 partition.write([directory / "edges" / edge / "data" for edge in partition.rows])
                 if is_private:
@@ -166,7 +180,7 @@ def create(
                 f"{directory} was not created: {error.strerror}; make room, or choose another disk"
             ) from error
         raise Refused(f"{error.filename or directory}: {error.strerror or error}") from error
-    return Created(name, template, partition)
+    return Created(name, template, partition, edges, about_data)
 
 
 @contextlib.contextmanager
@@ -177,7 +191,7 @@ def _removed_on_failure(directory: Path) -> Iterator[None]:
         yield
     except BaseException:
         with contextlib.suppress(OSError):
-            for name in ("app", "edges"):
+            for name in ("app", "edges", _SHARED_DATA):
                 shutil.rmtree(directory / name, ignore_errors=True)
             for name in ("README.md", "training.yaml"):
                 (directory / name).unlink(missing_ok=True)
@@ -196,11 +210,66 @@ def _copy_example(directory: Path, name: str) -> None:
     )
 
 
-def _make_for(app: Path, directory: Path, name: str, edges: Sequence[str]) -> None:
-    """Copy an app, and write a training and edges for it. Raises: AppError, OSError."""
-    app_config.client_app(app_config.load(app))
-    _copy(app, directory / "app", frozenset({directory.resolve()}))
-    _write_manifests(directory, _TRAINING.format(name=name, run_config=_NO_OVERRIDES), _plain_sites(edges))
+def _name_edges(chosen: int | None, wanted: int | None) -> list[str]:
+    """Return the edges of an own app. chosen: by --edges. wanted: by the app."""
+    if chosen is not None and not 1 <= chosen <= scenario.MAXIMUM_EDGES:
+        raise Refused(f"--edges {chosen}: between 1 and {scenario.MAXIMUM_EDGES} edges can be simulated")
+    count = chosen or min(wanted or len(EDGES), scenario.MAXIMUM_EDGES)
+    digits = len(str(count - 1))
+    return list(EDGES) if count == len(EDGES) else [f"edge-{number:0{digits}}" for number in range(count)]
+
+
+def _make_for(
+    proposal: proposals.Proposal, directory: Path, name: str, edges: Sequence[str], *, has_parts: bool
+) -> list[str]:
+    """Copy an app, write a training and edges for it, and return notes. Raises: AppError, OSError.
+
+    has_parts: each edge gets its own data afterwards.
+    """
+    _copy(proposal.directory, directory / "app", frozenset({directory.resolve()}))
+    proposal.write(directory / "app")
+    training, sites = _TRAINING.format(name=name, run_config=_NO_OVERRIDES), _plain_sites(edges)
+    notes = list(proposal.notes)
+    if proposal.edges not in (None, len(edges)):
+        notes.append(f"the app asks for {proposal.edges} clients, and gets {len(edges)} edges")
+    if proposal.edges is not None or len(edges) == 1:
+        training = training.replace("minimum: 2", f"minimum: {len(edges)}")
+    if proposal.data_at and _move_data(directory / "app" / proposal.data_at, directory / _SHARED_DATA):
+        readers = [] if has_parts else ["all edges"]
+        if not has_parts:
+            sites = {edge: site.replace("path: data", _SHARED_PATH) for edge, site in sites.items()}
+        if proposal.server_reads_data:
+            training += (
+                f"  server:\n    data:\n      path: {_SHARED_DATA}  # `hanse apply` sends these to the hub\n"
+            )
+            readers.append("the server")
+        notes.append(
+            f"the project's {proposal.data_at} is no part of the app: it is in {directory / _SHARED_DATA}"
+            + (f", for {' and '.join(readers)}" if readers else "")
+        )
+    _write_manifests(directory, training, sites)
+    return notes
+
+
+def _describe_data(directory: Path) -> str:
+    app, folder = app_config.load(directory / "app"), f"{directory / 'edges'}/EDGE/data"
+    if (directory / _SHARED_DATA).exists():
+        return f"to give an edge its own data, change hostPath in {directory / 'edges'}/EDGE/site.yaml"
+    if app.data_at:
+        return f"put data into {folder}; the app finds them at {app.data_at} (data-at in its pyproject.toml)"
+    if app.scripts:
+        return f"put data into {folder}; pass {{data}} to the script, or set data-at in [tool.hanse]"
+    return f'put data into {folder}; the ClientApp finds them by context.node_config["data"]'
+
+
+def _move_data(source: Path, target: Path) -> bool:
+    """Move a file, or all files of a directory but its modules. Return whether there were any."""
+    root = source if source.is_dir() else source.parent
+    files = [path for path in (source, *source.rglob("*")) if path.is_file() and path.suffix != ".py"]
+    for file in files:
+        (target / file.relative_to(root)).parent.mkdir(parents=True, exist_ok=True)
+        file.rename(target / file.relative_to(root))
+    return bool(files)
 
 
 def _make_from(
@@ -242,7 +311,12 @@ def _make_study(
 
 
 def _create_for_images(
-    directory: Path, name: str, app: Path | None, folder: Path | None, scheme: schemes.Scheme
+    directory: Path,
+    name: str,
+    app: Path | None,
+    folder: Path | None,
+    scheme: schemes.Scheme,
+    reporter: Reporter,
 ) -> image_parts.Partition | None:
     if folder is not None and not folder.is_dir():
         raise Refused(f"--partition {folder}: want a folder with one folder of images for each class")
@@ -255,7 +329,8 @@ def _create_for_images(
             training = _TRAINING.format(name=name, run_config=templates.IMAGES_RUN_CONFIG)
             _write_manifests(directory, training, _plain_sites(edges))
         else:
-            _make_for(app, directory, name, edges)
+            for note in _make_for(proposals.make(app, name), directory, name, edges, has_parts=True):
+                reporter.note(note)
         places = [directory / "edges" / edge / "data" for edge in edges]
         if partition:
             partition.write(places)
@@ -287,7 +362,7 @@ def _write_manifests(directory: Path, training: str, sites: Mapping[str, str]) -
     (directory / "training.yaml").write_text(training, "utf-8")
     for edge, manifests in sites.items():
         data = directory / "edges" / edge / "data"
-        data.mkdir(parents=True)
+        (data if _SHARED_PATH not in manifests else data.parent).mkdir(parents=True)
         (data.parent / "site.yaml").write_text(manifests, "utf-8")
 
 

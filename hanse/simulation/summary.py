@@ -117,6 +117,8 @@ def problems(outcome: outcomes.Outcome) -> Iterator[str]:
         if app.is_relative_to(Path.cwd()):
             app = app.relative_to(Path.cwd())
         yield from failure_report.lines(causes, str(app))
+        if outcome.advice:
+            yield f"{outcome.advice}."
         if next_step := failure_report.next_step(outcome.state, causes, is_simulation=True):
             yield next_step
 

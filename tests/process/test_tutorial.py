@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 import pytest
+from safetensors.numpy import load_file
 
 from tests.fakes import tutorials
 
@@ -36,6 +37,12 @@ def test_the_tutorial_for_a_table_prints_what_its_page_shows(tmp_path: Path) -> 
     assert answer in " ".join(without_decimals(printed))
     (report,) = tmp_path.glob("hanse-runs/*/report.html")
     assert "confusion, zurich" in report.read_text("utf-8")
+
+
+@pytest.mark.promise("The tutorial for Flower scripts works as written")
+def test_the_tutorial_for_scripts_prints_what_its_page_shows(tmp_path: Path) -> None:
+    follow("guide/flower-scripts.md", tmp_path)
+    assert load_file(tmp_path / "run/model.safetensors")["0"] == pytest.approx([2 - 2 * (1 - 0.48) ** 8])
 
 
 @pytest.mark.torch

@@ -61,6 +61,7 @@ class App:
     run_config: Mapping[str, Any] = dataclasses.field(default_factory=dict, compare=False)
     packages: app_packages.Summary | None = None
     package_store: training_api.PackageStoreStatus | None = None
+    has_scripts_or_data_at: bool = False
 
     @property
     def bundled(self) -> bool:

@@ -268,7 +268,11 @@ class Apps:
             return snapshot.Problem(Reason.INVALID_SPEC, _NOT_ATTESTED)
         resolved = _one_server_app(
             snapshot.App(
-                packed.digest, server_app=app.server_app or "", run_config=run_config, packages=packages
+                packed.digest,
+                server_app=app.server_app or "",
+                run_config=run_config,
+                packages=packages,
+                has_scripts_or_data_at=bool(app.scripts or app.data_at),
             ),
             spec,
         )

@@ -27,7 +27,9 @@ def new(
     app: Annotated[
         Path | None,
         typer.Option(
-            "--app", metavar="APP", help="Copy this Flower app, the directory with its pyproject.toml."
+            "--app",
+            metavar="APP",
+            help="Copy this Flower app, or these scripts that call start_client or start_simulation.",
         ),
     ] = None,
     template: Annotated[
@@ -62,7 +64,8 @@ def new(
         typer.Option(
             "--edges",
             "--sites",
-            help=f"The number of parts, up to {schemes.MAX_EDGES:,} (default: {schemes.DEFAULT_EDGES}).",
+            help=f"The number of parts, up to {schemes.MAX_EDGES:,} (default: {schemes.DEFAULT_EDGES}). "
+            "For --app without --partition, the number of edges (default: as the app asks, or 2).",
         ),
     ] = None,
     by: Annotated[
@@ -105,7 +108,7 @@ def new(
 ) -> None:
     """Create a small Flower app with its training and three edges, ready to run.
 
-    With --app, the training is for your own app, and two edges have an empty directory for data.
+    With --app, the training is for your own app or scripts, and each edge has a directory for data.
 
     Examples: `hanse new prices`, `hanse new study --template sklearn`, `hanse new mine --app ../my-app`
     """
@@ -164,10 +167,9 @@ def new(
         ]
     else:
         lines = [
-            f"{directory} has a copy of {app}, a training and {len(projects.EDGES)} edges",
+            f"{directory} has a copy of {app}, a training and {len(created.edges)} edges",
             run,
-            f"next      put data into {directory / 'edges'}/EDGE/data; the ClientApp finds them by "
-            'context.node_config["data"]',
+            f"next      {created.about_data}",
         ]
     if template is not None and template.missing_package:
         lines.insert(2, f"packages  the first run fetches {template.missing_package} and locks its version")

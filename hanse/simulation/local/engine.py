@@ -45,6 +45,7 @@ from hanse.simulation.local import (
     missing_files,
     monitor,
     original_files,
+    own_causes,
     owning,
     pools,
     private,
@@ -246,11 +247,16 @@ class Simulation:
                 fingerprints.record_data(self._plan, self._options.results)
             if outcome.succeeded and self._options.resumed:
                 self._options.resumed.remove()
+            outcome.advice = own_causes.find(self._plan, outcome)
+            is_script = restarts.is_script(self._plan)
+            losses = restarts.losses(logs, of_script=is_script)
+            if losses and is_script and outcome.succeeded:
+                outcome.message += f" {restarts.NOT_EXACT}"
             files = self._options.results / outcomes.FILES
             for sentence in (
                 *outcomes.take_files(self._app_of_server(state), packed, files),
                 *outcomes.removed_at_edges(self._options.results),
-                *restarts.losses(logs),
+                *losses,
                 *self._incidents.new(),
             ):
                 self._view.note(sentence)

@@ -28,7 +28,7 @@ from federation.apps import errors as app_errors
 from federation.apps import lock as locks
 from federation.system import scratch
 from federation.trust import identity as identities
-from hanse.apps import needs, probe, signature_files
+from hanse.apps import needs, probe, script_checks, signature_files
 from hanse.session.errors import SimulationError
 from hanse.simulation.local import child_variables, missing_files, reviewed_apps, shared_folders
 from hanse.simulation.local.scenario import EDGES, Scenario
@@ -162,7 +162,8 @@ def _about_tracking(scenario: Scenario, on_clusters: bool) -> list[str]:
 def _about_app(directory: Path) -> list[str]:
     packed = bundle.pack(directory)
     outdated = signature_files.attach({}, signature_files.of_app(directory), packed.digest)
-    return [note for note in (bundle.about_left_out(packed), *outdated) if note]
+    about_scripts = script_checks.notes(directory, for_real_sites=False)
+    return [note for note in (bundle.about_left_out(packed), *outdated, *about_scripts) if note]
 
 
 def _without_namespace(scenario: Scenario) -> list[str]:
@@ -239,6 +240,8 @@ def _check_app(scenario: Scenario, on_clusters: bool, imports_app: bool, fork_se
             kinds = {app_config.client_app(described): "ClientApp"}
             if described.server_app:
                 kinds[described.server_app] = "ServerApp"
+            script_checks.check_files(directory)
+            imports_app = imports_app and not described.scripts  # a script starts only beside its data
         _check_server_app(scenario, "ServerApp" in kinds.values())
         further = child_variables.further_environment() if spec.server.env_from else {}
         variables = {
@@ -293,7 +296,8 @@ def _import(
 
 def _is_own(directory: Path | None, module: str) -> bool:
     """Whether the app's directory has this module's package."""
-    return directory is not None and os.path.lexists(directory / module.partition(".")[0])
+    package = module.partition(".")[0]
+    return directory is not None and os.path.lexists(app_config.source_root(directory, package) / package)
 
 
 def _unlocked(directory: Path) -> str:

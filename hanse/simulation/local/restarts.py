@@ -8,14 +8,25 @@ from pathlib import Path
 
 from edge_agent.client import config as client_config
 from federation.api import sentences, untrusted_text
+from federation.apps import config as app_config
+from federation.apps import errors
+from hanse.simulation.local import scenario
 
 WHAT_RESUMES = (
     "each ClientApp continues with its context.state, its files and the random generators of Python, numpy "
-    "and PyTorch; its other variables start again from its import"
+    "and PyTorch; its other variables start again from its import, except the numbers and arrays of a script"
 )
 
+NOT_EXACT = "A client restarted without a part of its state, so the model may differ from an unbroken run's."
 
-def losses(logs: Path) -> list[str]:
+
+def is_script(plan: scenario.Scenario) -> bool:
+    with contextlib.suppress(errors.AppError, OSError):  # the user may have changed the app during the run
+        return plan.app_directory is not None and app_config.load(plan.app_directory).scripts is not None
+    return False
+
+
+def losses(logs: Path, *, of_script: bool = False) -> list[str]:
     """Return one sentence with all that the clients' logs name as not restored; none if they name nothing."""
     names_by_edge = {
         log.name.removesuffix(".client.log"): names
@@ -25,10 +36,11 @@ def losses(logs: Path) -> list[str]:
     if not names_by_edge:
         return []
     all_names = sorted(set().union(*names_by_edge.values()))
+    advice = "" if of_script else ", so keep such values in context.state"  # a script has no context
     return [
         f"{sentences.listed(list(names_by_edge))}: a restart of the ClientApp has reset "
         f"{untrusted_text.text(sentences.listed(all_names))}; unless that is only a cache, the model "
-        "may differ from that of an unbroken run, so keep such values in context.state"
+        f"may differ from that of an unbroken run{advice}"
     ]
 
 

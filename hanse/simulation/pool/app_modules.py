@@ -3,7 +3,7 @@
 An app often keeps its edge's data in a variable of a module. With shared modules, all edges would silently
 train on the data of the first. The same holds for the user's code outside the app's directory, on PYTHONPATH
 or in an editable installation. So that counts as the app's too, unless it has compiled parts, which a process
-can load only once.
+can load only once. A script also has its own `__main__` and `sys.argv`.
 """
 
 from __future__ import annotations
@@ -22,12 +22,13 @@ from edge_agent.client.module_variables import imported_except, libraries
 from federation.apps import config as app_config
 
 _HANSE = frozenset({*app_config.HANSE_PACKAGES, "hanse"})
+_MAIN = "__main__"
 _COMPILED = tuple(machinery.EXTENSION_SUFFIXES)
 
 
 def share_imported() -> None:
     """Take all modules that are imported now for libraries. Call it before the first app is imported."""
-    libraries.update(sys.modules)
+    libraries.update(sys.modules.keys() - {_MAIN})
 
 
 class AppModules:
@@ -39,8 +40,11 @@ class AppModules:
         self._modules: dict[str, types.ModuleType] = {}
         self._import_path: list[tuple[int, str]] = []
         self._count = 0
+        self._program = self._shared_program = sys.modules[_MAIN], sys.argv
 
     def enter(self) -> None:
+        self._shared_program = sys.modules[_MAIN], sys.argv
+        sys.modules[_MAIN], sys.argv = self._program
         sys.modules.update(self._modules)
         self._count = len(sys.modules)
         for position, entry in self._import_path:
@@ -48,9 +52,11 @@ class AppModules:
         sys.path_hooks.insert(0, self._finder)
 
     def leave(self) -> None:
+        self._program = sys.modules[_MAIN], sys.argv
+        sys.modules[_MAIN], sys.argv = self._shared_program
         names = list(self._modules)
         if len(sys.modules) != self._count:
-            imported = set(imported_except(libraries))
+            imported = set(imported_except(libraries)) - {_MAIN}
             names += filter(self.is_own, imported)
             libraries.update(imported.difference(names))
         self._modules = {name: sys.modules.pop(name) for name in names if name in sys.modules}
@@ -66,6 +72,8 @@ class AppModules:
 
     def is_own(self, name: str) -> bool:
         """Whether an imported module is this client's. Call it in the client's turn."""
+        if name == _MAIN:
+            return sys.modules[_MAIN] is not self._shared_program[0]
         if name in libraries:
             return False
         package = name.partition(".")[0]

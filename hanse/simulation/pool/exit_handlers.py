@@ -23,7 +23,7 @@ class ExitHandlers:
     def __init__(self, is_own: Callable[[str], bool]) -> None:
         """is_own: whether the module with this name is the client's."""
         self.is_own = is_own
-        self.calls: list[functools.partial[object]] = []
+        self.calls: list[functools.partial[Any]] = []
 
     @contextlib.contextmanager
     def in_force(self) -> Iterator[None]:

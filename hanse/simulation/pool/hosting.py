@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import enum
+import functools
 import gc
 import mmap
 import os
@@ -215,6 +216,8 @@ class Host:
                 hosted.needs_process = "the app cannot be imported twice in one process"
             hosted.exchange.refuse(error.reason, str(error))
             return
+        if hosted.client.is_script:
+            state.exit_handlers.calls.append(functools.partial(hosted.client.finish))
         self._has_imported = True
 
     # -- the event loop --------------------------------------------------------------------------

@@ -56,7 +56,7 @@ class Federation:
         app_config.check_server_app(of_app=bool(described.server_app), of_strategy=bool(spec.strategy))
         self._run_config = app_config.merge(described.defaults, spec.app.run_config)
         host.prepare_process(grid.RUN_ID, host.SERVER_NODE_ID, home=scratch)
-        self._instances = instances.Instances(app_config.client_app(described), directory)
+        self._instances = instances.Instances(described, directory, self._server_config)
         self._rounds = (
             spec.strategy.rounds if spec.strategy else int(self._run_config.get("num-server-rounds", 0))
         )

@@ -64,7 +64,7 @@ def test_nothing_asked() -> None:
 def test_failures(app: pathlib.Path, reference: str, want_reason: str, want_missing: str) -> None:
     """Each way to fail comes back as one line with the module at fault."""
     want = probe.ImportFailure(reference, reference.split(":")[0], want_reason, want_missing)
-    if want.module in ("raises", "absent", "syntax"):
+    if want.module in ("raises", "absent", "syntax", "exits"):
         want = dataclasses.replace(want, place=f"{want.module}.py:1")
     assert probe.check(app, ["threads:app", reference], limit_seconds=LIMIT_SECONDS) == want
     assert str(want) == f"{reference} does not import: {want_reason}"

@@ -1,0 +1,191 @@
+"""Keeps what a Flower script stores in `self` and in its variables, so that a restarted client has it.
+
+A script has no `context.state`. So after each message, the variables that differ from the script's start are
+written there, by the rules of `object_state`. A restarted client runs the script's start again, and then
+sets those variables. Variables that never change, such as the data, are not written.
+
+A *holder* is an object whose attributes count as variables: the client, a module or class of the app, an
+instance of such a class, an estimator of scikit-learn, or the cell of a closure.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+import types
+from collections.abc import Callable, Iterator
+from typing import Any, Final
+
+from flwr.app import Array, ConfigRecord, Context, Message
+
+from edge_agent.client import module_variables, shutdown
+from federation.flower import object_state, outside_state
+from federation.telemetry import logs
+
+log = logs.get_logger(__name__)
+
+RECORD: Final = "hanse.dev/script"
+_STATE, _REMOVED = "state", "removed"
+
+
+class ScriptState:
+    """Create it when the script has handed over its client, and use it on the thread that runs the app."""
+
+    def __init__(self, client: object, is_of_app: Callable[[str], bool]) -> None:
+        """is_of_app: whether the module with this name is the app's own."""
+        self._is_of_app = is_of_app
+        self._modules = module_variables.Modules(is_of_app, skipped=module_variables.libraries)
+        self._holders: dict[str, Any] = {}
+        self._holder_ids: set[int] = set()
+        self._add_holders("self", client)
+        for name in self._modules.names():
+            self._add_holder(name, sys.modules[name])
+        variables = self._read_variables()
+        self._at_start = {name: self._fingerprint(value) for name, value in variables.items()}
+        comparable = {name: variables[name] for name, first in self._at_start.items() if first is not None}
+        try:
+            self._origins = object_state.Origins(comparable, is_of_app)
+        except object_state.Unsafe:  # without origins, only plain values, containers and arrays are kept
+            self._origins = object_state.Origins({}, is_of_app)
+        self._opaque = [
+            (value, self._fingerprint(value))
+            for value in self._origins.objects.values()
+            if object_state.kind_of(value) == "opaque"
+        ]
+        self._changed: set[str] = set()
+        self._lost = self._at_start.keys() - comparable.keys()
+        self._has_answered = False
+
+    def lost(self) -> list[str]:
+        """Return the variables that a restart would reset, and those that cannot be compared."""
+        return sorted(name.removeprefix("__main__.").removesuffix(".cell_contents") for name in self._lost)
+
+    def around(self, app: shutdown.App) -> shutdown.App:
+        """Return the app with its variables in `context.state`."""
+
+        def call(message: Message, context: Context) -> object:
+            record = context.state.get(RECORD)
+            if not self._has_answered and record is not None:
+                self._restore(record)
+            elif self._changed and record is None:  # the training has begun again, and this process has not
+                _report(sorted(self._changed))
+            self._has_answered = True
+            try:
+                return app(message, context)
+            finally:
+                self._save(context)
+
+        return call
+
+    def _add_holders(self, name: str, value: Any) -> None:
+        kind = type(value)  # `isinstance` would ask a lazy proxy for its class
+        if kind is types.MethodType:
+            self._add_holders(name, value.__self__)
+        elif kind is types.FunctionType:
+            cells = object_state.cells_of(value) if self._is_of_app(str(value.__module__)) else {}
+            for variable, cell in cells.items():
+                self._add_holder(f"{name}.{variable}", cell)
+        elif issubclass(kind, type):
+            if self._is_of_app(value.__module__):
+                self._add_holder(name, value)
+        elif self._is_of_app(kind.__module__) or kind.__module__.startswith("sklearn.") or name == "self":
+            if hasattr(value, "__dict__") and not issubclass(kind, dict | list | set):
+                self._add_holder(name, value)
+            self._add_holders(f"type({name})", kind)
+
+    def _add_holder(self, name: str, holder: object) -> None:
+        if id(holder) not in self._holder_ids:
+            self._holder_ids.add(id(holder))
+            self._holders[name] = holder
+            for attribute, value in _attributes(holder):
+                self._add_holders(f"{name}.{attribute}", value)
+
+    def _read_variables(self) -> dict[str, Any]:
+        return {
+            f"{name}.{attribute}": value
+            for name, holder in self._holders.items()
+            for attribute, value in _attributes(holder)
+        }
+
+    def _fingerprint(self, value: object) -> outside_state.Fingerprint | None:
+        """Return None for a value that is too large, or that pickle cannot read."""
+        with contextlib.suppress(object_state.Unsafe):
+            return outside_state.fingerprint("", value, lambda part: id(part) in self._holder_ids)
+        return None
+
+    def _save(self, context: Context) -> None:
+        variables = self._read_variables()
+        for name in (variables.keys() | self._at_start.keys()) - self._changed - self._lost:
+            now = self._fingerprint(variables[name]) if name in variables else None
+            if now is None or now != self._at_start.get(name):
+                self._changed.add(name)
+        changed = {name: variables[name] for name in sorted(self._changed & variables.keys())}
+        written = self._write(changed)
+        if written is None:
+            self._lost |= {name for name, value in changed.items() if self._write({name: value}) is None}
+            written = self._write({name: value for name, value in changed.items() if name not in self._lost})
+        if written is None:  # two variables share their memory
+            self._lost |= changed.keys()
+        self._changed -= self._lost
+        context.state.pop(RECORD, None)
+        if written is not None and self._changed:
+            blobs = {str(number): _read_bytes(blob) for number, blob in enumerate(written.blobs)}
+            removed = sorted(self._changed - variables.keys())
+            context.state[RECORD] = ConfigRecord({_STATE: written.state, _REMOVED: removed, **blobs})
+
+    def _write(self, variables: dict[str, Any]) -> object_state.Written | None:
+        """Return None unless a restart would give exactly these values."""
+        try:
+            written = object_state.write(variables, self._origins)
+        except object_state.Unsafe:
+            return None
+        for value, at_start in self._opaque:
+            if written.has(value) and (at_start is None or self._fingerprint(value) != at_start):
+                return None
+        return written
+
+    def _restore(self, record: Any) -> None:
+        def make_array(number: int, dtype: str, shape: tuple[int, ...], serialization: str) -> Array:
+            return Array(dtype, shape, serialization, record[str(number)])
+
+        try:
+            variables = object_state.read(record[_STATE], self._origins, make_array)
+        except (object_state.Mismatch, object_state.Unreadable):
+            _report(["the script's variables"])
+            return
+        for name in (*variables, *record[_REMOVED]):
+            holder_name, _, attribute = name.rpartition(".")
+            try:
+                if name in variables:
+                    setattr(self._holders[holder_name], attribute, variables[name])
+                elif name in self._at_start:
+                    delattr(self._holders[holder_name], attribute)
+            except (KeyError, AttributeError):  # this start has made other objects, or frozen ones
+                _report([name])
+            else:
+                self._changed.add(name)
+
+
+def _attributes(holder: Any) -> Iterator[tuple[str, Any]]:
+    if type(holder) is types.CellType:
+        with contextlib.suppress(ValueError):  # the variable has no value now
+            yield "cell_contents", holder.cell_contents
+        return
+    for name, value in list(vars(holder).items()):
+        is_pythons = name.startswith("__") or name == "_abc_impl"
+        if type(value) in (staticmethod, classmethod):
+            yield name, value.__func__
+        elif (not is_pythons or type(value) is types.FunctionType) and type(value) not in _WITHOUT_STATE:
+            yield name, value
+
+
+_WITHOUT_STATE: Final = (types.ModuleType, property, types.MemberDescriptorType)
+
+
+def _read_bytes(blob: object_state.Blob) -> bytes:
+    data = blob.data
+    return bytes(data) if isinstance(data, bytes | bytearray | memoryview) else data.read(0, len(data))
+
+
+def _report(names: list[str]) -> None:
+    log.warning("not restored after the restart", name=", ".join(names))

@@ -1,0 +1,213 @@
+"""Runs unchanged Flower scripts as a ServerApp and a ClientApp.
+
+A script runs as `__main__`, with Flower's four start functions replaced. `start_server` trains over Hanse's
+Grid and returns the History. `start_client` hands its client over, and returns when the training ends.
+`start_simulation` does the first on the hub, and the second at each edge.
+
+A client's script waits in a greenlet, which is a second stack of the same thread. So the script has the main
+thread, as it expects, and a pool of simulated edges has no further thread to keep apart.
+"""
+
+from __future__ import annotations
+
+import contextvars
+import importlib
+import importlib.util
+import inspect
+import logging
+import os
+import pathlib
+import sys
+import types
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+import greenlet
+from flwr.app import Context
+from flwr.clientapp import ClientApp
+from flwr.server import History
+from flwr.server.compat import start_grid
+from flwr.serverapp import Grid, ServerApp
+
+from federation.apps import errors
+from federation.apps import scripts as app_scripts
+
+_START_FUNCTIONS: Final = {
+    "flwr.server": ("start_server",),
+    "flwr.compat.server.app": ("start_server",),
+    "flwr.client": ("start_client", "start_numpy_client"),
+}
+_SLOW: Final = {
+    "flwr.compat.client.app": ("start_client", "start_numpy_client"),
+    "flwr.simulation": ("start_simulation",),
+}
+"""Importing one of these takes half a second. So that happens only if the app has its second word."""
+
+_FOR_GRID: Final = ("server", "config", "strategy", "client_manager")
+_PARTITION_KEYS: Final = ("partition-id", "num-partitions")
+
+
+class _Script(greenlet.greenlet):  # type: ignore[misc]  # it has no types
+    """One run of a command line. on_start: receives the name and the arguments of a start function."""
+
+    def __init__(
+        self,
+        directory: pathlib.Path,
+        command: app_scripts.Command,
+        on_start: Callable[[str, dict[str, Any]], object],
+    ) -> None:
+        super().__init__()
+        self.gr_context = contextvars.copy_context()
+        self.directory, self.command, self.on_start, self.pid = directory, command, on_start, os.getpid()
+
+    def run(self) -> None:
+        """Do what `python` does. `runpy` would take `__main__` back, in which pickle looks for classes."""
+        command, directory = self.command, self.directory
+        modules = {path.relative_to(directory).as_posix(): path for path in directory.rglob("*.py")}
+        name = command.find_file(modules)
+        file, main = modules[name], types.ModuleType("__main__")
+        code = b"".join(path.read_bytes() for path in modules.values())
+        _replace(
+            _START_FUNCTIONS
+            | {key: names for key, names in _SLOW.items() if key.split(".")[1].encode() in code}
+        )
+        os.environ.update(command.variables)
+        main.__file__, sys.modules["__main__"] = str(file), main
+        sys.argv = [str(file) if command.is_module else name, *command.arguments]
+        sys.path.insert(0, str(directory if command.is_module else file.parent))
+        try:
+            if command.is_module:
+                module_name = name.removesuffix(".py").replace("/", ".")
+                main.__spec__ = importlib.util.spec_from_file_location(module_name, file)
+                main.__package__ = module_name.rpartition(".")[0]
+                if main.__package__:
+                    importlib.import_module(main.__package__)
+            exec(compile(file.read_bytes(), file, "exec", dont_inherit=True), vars(main))  # noqa: S102
+        except SystemExit as exit_call:
+            if exit_call.code:
+                raise
+
+
+def _replace(functions: Mapping[str, tuple[str, ...]]) -> None:
+    for module, names in functions.items():
+        for name in names:
+            setattr(importlib.import_module(module), name, _make_start_function(name))
+
+
+def _make_start_function(name: str) -> Callable[..., object]:
+    def start(*positional: object, **arguments: Any) -> object:
+        script = greenlet.getcurrent()
+        if not isinstance(script, _Script) or script.pid != os.getpid():
+            raise errors.NoResult(
+                f"The script calls {name} in another thread or process. Hanse starts one client at each "
+                f"edge, so {app_scripts.TABLE} must name a script that calls {name} itself."
+            )
+        if positional:
+            raise TypeError(f"{name}() takes only keyword arguments since Flower 1.0")
+        return script.on_start(name, arguments)
+
+    return start
+
+
+def _prepare(
+    directory: pathlib.Path, scripts: app_scripts.Scripts, command: app_scripts.Command, context: Context
+) -> app_scripts.Command:
+    for name in scripts.directories:
+        (directory / name).mkdir(parents=True, exist_ok=True)
+    return command.fill({**context.run_config, **context.node_config})
+
+
+class ServerScript(ServerApp):
+    """Runs the server's script. It has no `main`, so that `host.is_legacy` holds for it."""
+
+    def __init__(self, directory: pathlib.Path, scripts: app_scripts.Scripts) -> None:
+        super().__init__()
+        self._directory, self._scripts = directory, scripts
+
+    def __call__(self, grid: Grid, context: Context) -> None:
+        """Run the script to its end. Raises: NoResult, InvalidProject, and all that the script raises."""
+        assert self._scripts.server is not None
+        command = _prepare(self._directory, self._scripts, self._scripts.server, context)
+        calls: list[str] = []
+
+        def train(name: str, arguments: dict[str, Any]) -> History:
+            if name not in ("start_server", "start_simulation"):
+                raise errors.NoResult(f"The server's `{command.text}` calls {name}; {_CORRECT_THE_COMMAND}.")
+            if calls:
+                raise errors.NoResult(
+                    f"`{command.text}` calls {name} a second time, and the edges serve only the first call. "
+                    "Choose one experiment by an argument, and run a training for each."
+                )
+            calls.append(name)
+            if name == "start_simulation":
+                _check_edges(arguments.get("num_clients"), len(list(grid.get_node_ids())))
+            if ignored := sorted(arguments.keys() - {*_FOR_GRID, "client_fn", "num_clients"}):
+                logging.getLogger("flwr").info("Hanse ignores these arguments of %s: %s", name, ignored)
+            return start_grid(grid=grid, **{key: arguments.get(key) for key in _FOR_GRID})
+
+        _Script(self._directory, command, train).switch()
+        if not calls:
+            raise errors.NoResult(f"`{command.text}` ended without start_server; {_CORRECT_THE_COMMAND}.")
+
+
+_CORRECT_THE_COMMAND: Final = f"correct its command line in {app_scripts.TABLE}"
+
+
+def _check_edges(wanted: object, edges: int) -> None:
+    if wanted != edges:
+        raise errors.NoResult(
+            f"The script asks start_simulation for {wanted} clients, and the training has {edges} edges. "
+            f"Simulate with `--edges {wanted} --set spec.clusters.minimum={wanted}`, or change num_clients."
+        )
+
+
+class ClientScript(ClientApp):
+    """Runs the client's script up to its start function, and answers with the client that it gets there.
+
+    client: what the script has handed over: a Client, a NumPyClient or a `client_fn`.
+    """
+
+    def __init__(self, directory: pathlib.Path, scripts: app_scripts.Scripts, context: Context) -> None:
+        """Start the script. Raises: NoResult, InvalidProject, and all that the script raises."""
+        command = _prepare(directory, scripts, scripts.client, context)
+        self._script = _Script(directory, command, _hand_over)
+        call = self._script.switch()
+        if self._script.dead:
+            raise errors.NoResult(f"`{command.text}` ended without start_client; {_CORRECT_THE_COMMAND}")
+        name, arguments = call
+        if name == "start_server":
+            raise errors.NoResult(f"the client's `{command.text}` calls {name}; {_CORRECT_THE_COMMAND}")
+        self._is_simulation = name == "start_simulation"
+        self._may_continue = not self._is_simulation  # the rest of a simulation's script needs the History
+        self._client_fn, client = arguments.get("client_fn"), arguments.get("client")
+        if (client is None) == (self._client_fn is None):
+            raise errors.NoResult(f"{name} needs either client or client_fn")
+        self.client = self._client_fn or getattr(client, "numpy_client", client)
+        super().__init__(client_fn=self._make_client)
+
+    def _make_client(self, context: Context) -> Any:
+        if self._client_fn is None:
+            return self.client.to_client()
+        node_config = dict(context.node_config)
+        if self._is_simulation:  # Flower's simulation gives these as texts
+            node_config |= {key: str(node_config[key]) for key in _PARTITION_KEYS if key in node_config}
+        first = next(iter(inspect.signature(self._client_fn).parameters.values()))
+        if first.name == "cid" or first.annotation in (str, "str"):
+            return self._client_fn(str(node_config.get("partition-id", context.node_id))).to_client()
+        own = Context(context.run_id, context.node_id, node_config, context.state, context.run_config)
+        return self._client_fn(own).to_client()
+
+    def finish(self) -> None:
+        """Run the code after `start_client`, once. It ends at a further call, as in a loop that reconnects.
+
+        Raises: all that the script raises.
+        """
+        if self._may_continue:
+            self._may_continue = False
+            self._script.switch(None)
+
+
+def _hand_over(name: str, arguments: dict[str, Any]) -> object:
+    loader = greenlet.getcurrent().parent
+    assert loader is not None
+    return loader.switch((name, arguments))

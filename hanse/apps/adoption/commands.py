@@ -1,0 +1,183 @@
+"""Finds the scripts of server and client, and proposes their command lines. All of it is a guess by names."""
+
+from __future__ import annotations
+
+import ast
+import dataclasses
+import re
+import shlex
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from federation.apps import config
+from hanse.apps.adoption import sources as project_sources
+from hanse.apps.adoption.sources import Source, read_keywords, read_literal
+
+SERVER = r"flwr\..*start_server"
+CLIENT = r"flwr\..*start(_numpy)?_client"
+SIMULATION = r"flwr\..*start_simulation"
+
+_PARTY = "(partition|client|node|site|hospital|bank|device|user|worker|shard)"
+_ID = re.compile(rf"{_PARTY}(-?(id|idx|index|num|number|no))?|[cp]?id|idx|index|rank")
+_COUNT = re.compile(rf"((num|n|nb|number-of|total|min|min-available)-?)?{_PARTY}s")
+_ROUNDS = re.compile(r"((num|n|nb|total)-?)?((server|fl)-)?rounds")
+_DATA = re.compile(r"data(set)?(-(dir|path|root|folder))?")
+
+
+@dataclasses.dataclass(frozen=True)
+class _Input:
+    """An argument or a variable that a script reads. form: how it is written, with {} for its value."""
+
+    name: str
+    form: str
+    is_required: bool
+    example: config.Value | None = None
+
+    @property
+    def key(self) -> str:
+        return re.sub(r"\W+|_", "-", self.name).strip("-").lower()
+
+
+@dataclasses.dataclass
+class Proposal:
+    """A command line. run_config: the values that it names. unknown: those for which nothing was found."""
+
+    text: str = ""
+    run_config: config.RunConfig = dataclasses.field(default_factory=dict)
+    unknown: list[str] = dataclasses.field(default_factory=list)
+
+
+def find_scripts(start_function: str, sources: Sequence[Source]) -> list[Source]:
+    """Return the scripts that reach a call of the function, the most likely first."""
+    callers = [source for source in sources if source.find_calls(start_function)]
+    scripts = [source for source in callers if _is_script(source)] or [
+        source
+        for source in sources
+        if _is_script(source)
+        and any(caller in project_sources.follow_imports([source], sources) for caller in callers)
+    ]
+    usual = ("server", "client", "main")
+    return sorted(scripts, key=lambda script: (Path(script.path).stem not in usual, len(script.path)))
+
+
+def _is_script(source: Source) -> bool:
+    """Whether running the file does more than define names."""
+    return any(
+        isinstance(statement, ast.If | ast.Try | ast.With | ast.While | ast.For)
+        or (isinstance(statement, ast.Expr) and isinstance(statement.value, ast.Call))
+        or (isinstance(statement, ast.Assign) and "start_" in ast.unparse(statement))
+        for statement in source.tree.body
+    )
+
+
+def propose(script: Source, *, is_client: bool) -> Proposal:
+    proposal, variables, arguments = Proposal(), list[str](), list[str]()
+    for needed in _find_inputs(script):
+        if is_client and (_ID.fullmatch(needed.key) or needed.name == "argument-1"):
+            name = "partition-id+1" if needed.example == 1 else "partition-id"
+        elif is_client and _COUNT.fullmatch(needed.key):
+            name = "num-partitions"
+        elif is_client and needed.is_required and _DATA.fullmatch(needed.key):
+            name = "data"
+        elif needed.is_required or (not is_client and _is_setting(needed)):
+            name = "num-server-rounds" if _ROUNDS.fullmatch(needed.key) else needed.key
+            proposal.run_config[name] = "" if needed.example is None else needed.example
+            proposal.unknown += [name] if needed.example is None else []
+        else:
+            continue
+        (variables if needed.form.endswith("={}") else arguments).append(needed.form.format(f"{{{name}}}"))
+    top = script.path.partition("/")[0]
+    is_module = "/" in script.path and any(
+        full.partition(".")[0] in ("", top) for _, full, _ in script.imports
+    )
+    program = f"-m {script.module}" if is_module else shlex.quote(script.path)
+    proposal.text = " ".join([*variables, program, *arguments])
+    return proposal
+
+
+def _is_setting(optional: _Input) -> bool:
+    return optional.example is not None and any(each.fullmatch(optional.key) for each in (_ROUNDS, _COUNT))
+
+
+def _find_inputs(script: Source) -> list[_Input]:
+    return list(
+        {needed.name: needed for needed in (*_find_arguments(script), *_find_others(script))}.values()
+    )
+
+
+def _find_arguments(script: Source) -> Iterator[_Input]:
+    for call in script.find_calls(r".*\.add_argument"):
+        names = [name for name in map(read_literal, call.args) if isinstance(name, str)]
+        options = {name: read_literal(value) for name, value in read_keywords(call).items()}
+        if not names or "action" in options:
+            continue
+        name, choices = max(names, key=len), options.get("choices")
+        example = options.get("default")
+        if example is None and isinstance(choices, list | tuple) and choices:
+            example = choices[0]
+        is_option = name.startswith("-")
+        is_required = bool(options.get("required")) if is_option else options.get("nargs") not in ("?", "*")
+        example = example if isinstance(example, int | float | str) else None
+        yield _Input(name, f"{name} {{}}" if is_option else "{}", is_required, example)
+
+
+def _find_others(script: Source) -> Iterator[_Input]:
+    """Yield the environment variables, and the items of `sys.argv`."""
+    for call in script.find_calls(r"os\.(getenv|environ\.get)"):
+        name, default, *_ = (*map(read_literal, call.args), None, None)
+        if isinstance(name, str) and name.isidentifier():
+            yield _Input(name, f"{name}={{}}", is_required=False, example=_read_integer(default))
+    positions = 0
+    for node in script.nodes:
+        if isinstance(node, ast.Subscript) and isinstance(node.ctx, ast.Load):
+            container, key = script.resolve(node.value), read_literal(node.slice)
+            if container == "os.environ" and isinstance(key, str) and key.isidentifier():
+                yield _Input(key, f"{key}={{}}", is_required=True)
+            elif container == "sys.argv" and isinstance(key, int):
+                positions = max(positions, min(key, 20))
+    yield from (_Input(f"argument-{number + 1}", "{}", is_required=True) for number in range(positions))
+
+
+def _read_integer(value: object) -> int | None:
+    return int(str(value)) if re.fullmatch(r"[0-9]{1,9}", str(value)) else None
+
+
+def count_clients(used: Sequence[Source], directory: Path) -> int | None:
+    """Return how many clients the server's files ask for; None if they do not say it plainly."""
+    numbers = _find_numbers(used, directory)
+    for function, keywords in (
+        (SIMULATION, ["num_clients"]),
+        (".*", ["min_available_clients", "min_fit_clients"]),
+    ):
+        values = [
+            value
+            for source in used
+            for call in source.find_calls(function)
+            for keyword, value in read_keywords(call).items()
+            if keyword in keywords
+        ]
+        # `args.clients`, `cfg["clients"]` and `CLIENTS` are looked up by their last word.
+        words = (
+            re.findall(r"\w+", ast.unparse(value)) for value in values if not isinstance(value, ast.BinOp)
+        )
+        counts = [_read_integer(parts[-1]) or numbers.get(parts[-1]) for parts in words if parts]
+        if values:
+            return max(filter(None, counts), default=None)
+    return None
+
+
+def _find_numbers(used: Sequence[Source], directory: Path) -> dict[str, int]:
+    """Return the integers that arguments, assignments and YAML files give to names. The first one counts."""
+    pairs: list[tuple[str, object]] = []
+    for source in used:
+        pairs += [
+            (needed.name.lstrip("-").replace("-", "_"), needed.example) for needed in _find_inputs(source)
+        ]
+        for node in source.nodes:
+            if isinstance(node, ast.Assign | ast.AnnAssign):
+                target = node.targets[0] if isinstance(node, ast.Assign) else node.target
+                pairs.append((ast.unparse(target), read_literal(node.value)))
+    for path in project_sources.walk(directory):
+        if path.suffix in (".yaml", ".yml"):
+            pairs += re.findall(r"(?m)^ *(\w+): *(\d+) *(?:#|$)", path.read_text("utf-8", "replace"))
+    return {name: number for name, value in reversed(pairs) if (number := _read_integer(value))}

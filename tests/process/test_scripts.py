@@ -1,0 +1,187 @@
+"""Flower scripts train unchanged: alone, in a pool, through a crash, and on a machine behind a release."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pytest
+from safetensors.numpy import load_file
+
+from hanse.session.reporter import Reporter
+from hanse.simulation import projects
+from hanse.simulation.partitions import schemes
+from tests.process import federations
+from tests.process import machines as sites
+from tests.process.conftest import Starter
+
+pytestmark = [pytest.mark.process, pytest.mark.slow]
+
+SERVER = """
+import json
+import flwr as fl
+import numpy as np
+
+strategy = fl.server.strategy.FedAvg(
+    min_fit_clients=EDGES, min_evaluate_clients=EDGES, min_available_clients=EDGES
+)
+history = fl.server.start_server(server_address="[::]:1", config=fl.server.ServerConfig(3), strategy=strategy)
+with open("losses.json", "w") as file:
+    json.dump(history.losses_distributed, file)
+"""
+
+CLIENT = """
+import decimal, os, pathlib, pickle, sys
+import numpy as np
+from flwr.client import NumPyClient, start_client
+
+site, target = int(sys.argv[1]), np.loadtxt("data/target.csv")
+calls = []
+
+class Mark:
+    pass
+
+class Client(NumPyClient):
+    def __init__(self):
+        self.velocity, self.rng = np.zeros(2), np.random.default_rng(site)
+
+    def get_parameters(self, config):
+        return [np.zeros(2)]
+
+    def fit(self, parameters, config):
+        assert type(pickle.loads(pickle.dumps(Mark()))) is Mark and sys.argv[1] == str(site)
+        calls.append(1)
+        if CRASHES and site == 1 and len(calls) == 3 and not os.path.exists("crashed"):
+            pathlib.Path("crashed").touch()
+            os._exit(9)
+        self.velocity = 0.5 * self.velocity + target - parameters[0] + self.rng.normal(size=2)
+        FURTHER
+        return [parameters[0] + self.velocity / len(calls)], 10, {}
+
+    def evaluate(self, parameters, config):
+        return float(len(calls)), 10, {}
+
+start_client(server_address="127.0.0.1:1", client=Client().to_client())
+pathlib.Path("calls.txt").write_text(str(len(calls)))
+"""
+
+
+def compute_model(edges: int) -> Any:
+    model, velocities = np.zeros(2), np.zeros((edges, 2))
+    generators = [np.random.default_rng(site) for site in range(edges)]
+    for number in (1, 2, 3):
+        for site, generator in enumerate(generators):
+            velocities[site] = 0.5 * velocities[site] + [site, 5] - model + generator.normal(size=2)
+        model = model + velocities.mean(axis=0) / number
+    return model
+
+
+def create(place: Path, files: dict[str, str]) -> Path:
+    (place / "project").mkdir()
+    for name, text in files.items():
+        (place / "project" / name).write_text(text)
+    projects.create(place / "mine", place / "project", None, None, schemes.Scheme(), reporter=Reporter())
+    return place / "mine"
+
+
+def create_with_data(place: Path, edges: int, *, crashes: bool = False, further: str = "pass") -> Path:
+    client = CLIENT.replace("CRASHES", str(crashes)).replace("FURTHER", further)
+    mine = create(place, {"server.py": SERVER.replace("EDGES", str(edges)), "client.py": client})
+    for site, edge in enumerate(sorted((mine / "edges").iterdir())):
+        (edge / "data" / "target.csv").write_text(f"{site}\n5\n")
+        (edge / "results").mkdir()
+        manifest = (edge / "site.yaml").read_text()
+        results = f"  results: {{hostPath: {{path: {edge / 'results'}}}}}\n  volume:"
+        (edge / "site.yaml").write_text(manifest.replace("  volume:", results))
+    return mine
+
+
+@pytest.mark.promise("Flower scripts run unchanged")
+def test_each_client_of_a_pool_has_its_own_script_and_data_and_runs_to_its_end(
+    tmp_path: Path, start: Starter
+) -> None:
+    mine = create_with_data(tmp_path, edges=5)
+    run = start("simulate", mine, "--pool", "--keep", tmp_path / "run", "-o", "json")
+    assert run.wait() == 0, run.diagnostics()
+    assert "leave the pool" not in run.stderr
+    assert load_file(tmp_path / "run/model.safetensors")["0"] == pytest.approx(compute_model(5), abs=1e-12)
+    assert json.loads((tmp_path / "run/files/losses.json").read_text()) == [[1, 1], [2, 2], [3, 3]]
+    assert [file.read_text() for file in mine.glob("edges/*/results/lab/mine/files/calls.txt")] == ["3"] * 5
+
+
+@pytest.mark.promise("A script's client keeps its state through a crash")
+def test_a_crash_keeps_the_variables_and_the_result_names_what_it_cannot(
+    tmp_path: Path, start: Starter
+) -> None:
+    mine = create_with_data(tmp_path, edges=2, crashes=True, further="self.price = decimal.Decimal(site)")
+    run = start("simulate", mine, "--keep", tmp_path / "run", "-o", "json")
+    assert run.wait() == 0, run.diagnostics()
+    assert load_file(tmp_path / "run/model.safetensors")["0"] == pytest.approx(compute_model(2), abs=1e-12)
+    assert "south: a restart of the ClientApp has reset self.price;" in run.stderr
+    assert "context.state" not in run.stderr
+    assert "may differ from an unbroken run" in run.report["message"]
+    assert [file.read_text() for file in mine.glob("edges/*/results/lab/mine/files/calls.txt")] == ["3"] * 2
+
+
+SIMULATION = """
+import flwr as fl
+import numpy as np
+
+CLIENTS = 3
+
+class Client(fl.client.NumPyClient):
+    def __init__(self, cid):
+        self.share = {"0": 1.0, "1": 2.0, "2": 6.0}[cid]
+
+    def fit(self, parameters, config):
+        return [parameters[0] + self.share], 1, {}
+
+first = fl.common.ndarrays_to_parameters([np.zeros(1)])
+fl.simulation.start_simulation(
+    client_fn=lambda cid: Client(cid),
+    num_clients=CLIENTS,
+    client_resources={"num_cpus": 1},
+    config=fl.server.ServerConfig(2),
+    strategy=fl.server.strategy.FedAvg(initial_parameters=first, fraction_evaluate=0),
+)
+"""
+
+
+def test_a_simulation_gets_its_edges_and_needs_no_ray(tmp_path: Path, start: Starter) -> None:
+    run = start("simulate", create(tmp_path, {"main.py": SIMULATION}), "--pool", "--keep", tmp_path / "run")
+    assert run.wait() == 0, run.diagnostics()
+    assert load_file(tmp_path / "run/model.safetensors")["0"] == pytest.approx([6.0])
+
+
+@pytest.mark.machine
+@pytest.mark.promise("Flower scripts train on a machine, behind a release")
+def test_a_machine_reviews_scripts_and_runs_them_behind_a_release(
+    tmp_path_factory: pytest.TempPathFactory,
+) -> None:
+    place = tmp_path_factory.mktemp("m")
+    mine = create_with_data(place, edges=1)
+    # A release does not answer get_parameters.
+    first = "initial_parameters=fl.common.ndarrays_to_parameters([np.zeros(2)])"
+    (mine / "app/server.py").write_text(SERVER.replace("EDGES", "1").replace("FedAvg(", f"FedAvg({first}, "))
+    training = (mine / "training.yaml").read_text().replace('"mine"', federations.NAME)
+    (mine / "training.yaml").write_text(
+        training.replace("lab", federations.NAMESPACE).replace("samples", "numbers")
+    )
+    rule = federations.allow_all() | {
+        "approval": "Manual",
+        "release": {"arrays": ["0"], "metricNames": ["loss"], "replyIntervalSeconds": 0},
+    }
+    with sites.federation(place, mine) as (hub, site):
+        site.join(hub.invitation())
+        node_config = {"data": "$(MOUNT_PATH)", "partition-id": 0}
+        site.declare("data", federations.dataset(mine / "edges/edge-0/data", node_config))
+        site.declare("policy", federations.policy([rule]))
+        site.until(lambda: sites.TRAINING in site.hanse("approve"))
+        review = site.hanse("approve", sites.TRAINING, "--yes")
+        assert "`client.py {partition-id}`" in review
+        assert "Your data appear in the app's directory at data." in review
+        site.until(lambda: hub.status()["phase"] in ("Completed", "Failed"))
+        assert hub.status()["phase"] == "Completed", hub.status()["conditions"]
+        assert load_file(hub.model())["0"] == pytest.approx(compute_model(1), abs=1e-12)

@@ -1,0 +1,136 @@
+"""What `hanse new --app` makes of code that is no app yet."""
+
+from pathlib import Path
+
+import pytest
+
+from federation.apps import config
+from hanse.apps import script_checks
+from hanse.session.errors import Refused
+from hanse.session.reporter import Reporter
+from hanse.simulation import projects
+from hanse.simulation.local import scenario
+from hanse.simulation.partitions import schemes
+
+SERVER = "import flwr as fl\nfl.server.start_server()\n"
+CLIENT = "from flwr.client import start_client as run\nrun(client=None)\n"
+COMPONENTS = '[tool.flwr.app.components]\nclientapp = "a:client"\n'
+
+
+class Notes(Reporter):
+    text = ""
+
+    def note(self, text: str) -> None:
+        self.text += f"{text}\n"
+
+
+def create(place: Path, files: dict[str, str | bytes]) -> tuple[config.AppConfig, scenario.Scenario, str]:
+    for name, content in files.items():
+        (place / "code" / name).parent.mkdir(parents=True, exist_ok=True)
+        (place / "code" / name).write_bytes(content.encode() if isinstance(content, str) else content)
+    notes = Notes()
+    projects.create(place / "mine", place / "code", None, None, schemes.Scheme(), reporter=notes)
+    return config.load(place / "mine/app"), scenario.read(place / "mine"), notes.text
+
+
+def test_arguments_and_variables_are_filled_by_their_names(tmp_path: Path) -> None:
+    server = (
+        "p.add_argument('-r', '--num_rounds', default=7)\np.add_argument('--sites', default=3)\n"
+        "p.add_argument('--lr', default=0.1)\nStrategy(min_available_clients=args.sites)\n"
+    )
+    client = (
+        "import os\nfrom . import task\np.add_argument('--hospital-id', choices=[1, 2, 3], required=True)\n"
+        "p.add_argument('data_dir')\np.add_argument('--model', required=True)\nos.getenv('NUM_CLIENTS')\n"
+    )
+    app, plan, notes = create(tmp_path, {"server.py": server + SERVER, "study/site.py": client + CLIENT})
+    assert app.scripts is not None and app.scripts.server is not None
+    assert app.scripts.server.text == "server.py --num_rounds {num-server-rounds} --sites {sites}"
+    assert app.scripts.client.text == (
+        "NUM_CLIENTS={num-partitions} -m study.site --hospital-id {partition-id+1} {data} --model {model}"
+    )
+    assert app.defaults == {"num-server-rounds": 7, "sites": 3, "model": ""}
+    assert (len(plan.edges), plan.training.spec.clusters.minimum) == (3, 3)
+    assert "give model a value" in notes
+    assert (tmp_path / "mine/app/server.py").read_text() == server + SERVER
+
+
+def test_the_projects_data_leave_the_app_and_reach_the_simulated_edges(tmp_path: Path) -> None:
+    client = f"open(f'./tables/site{{n}}.csv')\nopen('out/x', 'w')\n{CLIENT}"
+    files = {"server.py": SERVER, "client.py": client, "tables/site0.csv": "1", "out/.keep": ""}
+    app, plan, _ = create(tmp_path, dict(files))
+    assert app.scripts is not None and (app.data_at, app.scripts.directories) == ("tables", ("out",))
+    assert not (tmp_path / "mine/app/tables/site0.csv").exists()
+    volume = plan.edges[0].datasets[0].spec.volume.host_path
+    assert volume is not None and (Path(volume.path) / "site0.csv").read_text() == "1"
+    assert plan.data_directory is None
+
+
+def test_a_frozen_list_keeps_the_apps_packages_and_loses_those_of_an_older_flower(tmp_path: Path) -> None:
+    listed = "flwr[simulation]==1.5.0\r\ngrpcio==1.51.0\r\nnumpy==1.26.4  # used\r\nlifelines\r\n-e .\r\n"
+    files = {"server.py": SERVER, "client.py": f"import numpy\n{CLIENT}"}
+    app, _, notes = create(tmp_path, {**files, "requirements.txt": listed.encode("utf-16")})
+    assert app.dependencies == ("flwr", "numpy==1.26.4", "lifelines")
+    assert "grpcio==1.51.0" in notes and "name no package: -e ." in notes
+
+
+def test_a_simulation_of_poetry_and_hydra_gets_its_packages_its_edges_and_a_warning(tmp_path: Path) -> None:
+    files = {
+        "pyproject.toml": '[tool.poetry.dependencies]\npython = "^3.8"\nhydra-core = "^1.3.2"\n',
+        "main.py": "import flwr\nflwr.simulation.start_simulation(num_clients=cfg.pool)\n",
+        "conf/base.yaml": "pool: 11  # clients\n",
+    }
+    app, plan, _ = create(tmp_path, dict(files))
+    assert (app.dependencies, len(plan.edges)) == (("flwr", "hydra-core>=1.3.2,==1.*"), 11)
+    assert (tmp_path / "mine/app/pyproject.original.toml").read_text() == files["pyproject.toml"]
+    assert script_checks.notes(tmp_path / "mine/app", for_real_sites=False) == []
+    assert "load all partitions" in script_checks.notes(tmp_path / "mine/app", for_real_sites=True)[0]
+
+
+def test_a_client_with_torch_is_told_that_it_may_not_resume_exactly(tmp_path: Path) -> None:
+    create(tmp_path, {"server.py": SERVER, "client.py": f"import net\n{CLIENT}", "net.py": "import torch.nn"})
+    (note,) = script_checks.notes(tmp_path / "mine/app", for_real_sites=False)
+    assert "may not resume exactly" in note and "torch" in note
+
+
+def test_what_flower_has_removed_is_named_with_its_line_and_replacement(tmp_path: Path) -> None:
+    server = (
+        "import flwr as fl\nfrom flwr.common.parameter import ndarrays_to_parameters\n"
+        "def f(w: fl.common.Weights): ...\ns = fl.server.strategy.FedAvg(eval_fn=f)\n"
+        "fl.server.start_server(config={'num_rounds': 3})\n"
+    )
+    _, _, notes = create(tmp_path, {"server.py": server, "client.py": CLIENT})
+    advice = {line.split(":")[1]: line.partition("; ")[2] for line in notes.splitlines() if "removed" in line}
+    assert advice == {
+        "2": "use flwr.common.ndarrays_to_parameters",
+        "3": "use flwr.common.NDArrays",
+        "4": "use evaluate_fn, which takes (server_round, parameters, config)",
+        "5": "use config=flwr.server.ServerConfig(num_rounds=...)",
+    }
+
+
+def test_components_that_nothing_names_are_found_in_src(tmp_path: Path) -> None:
+    code = "import flwr\nhub = flwr.server.ServerApp()\nsite = flwr.client.ClientApp()\n"
+    app, _, _ = create(tmp_path, {"src/study/apps.py": code})
+    assert (app.server_app, app.client_app) == ("study.apps:hub", "study.apps:site")
+    assert config.source_root(tmp_path / "mine/app", "study.apps:hub") == tmp_path / "mine/app/src"
+
+
+def test_an_app_in_a_subdirectory_gets_the_supernodes_that_it_asks_for(tmp_path: Path) -> None:
+    federations = (
+        "[tool.flwr.federations]\ndefault = 'b'\na.options.num-supernodes = 9\nb.options.num-supernodes = 4"
+    )
+    app, plan, _ = create(tmp_path, {"fl/pyproject.toml": COMPONENTS + federations})
+    assert (app.client_app, len(plan.edges)) == ("a:client", 4)
+
+
+@pytest.mark.parametrize(
+    ("files", "words"),
+    [
+        ({"a/pyproject.toml": COMPONENTS, "b/pyproject.toml": COMPONENTS}, "several apps; name one"),
+        ({"server.py": SERVER}, "calls start_client or start_simulation"),
+    ],
+)
+def test_what_is_no_single_app_is_refused(tmp_path: Path, files: dict[str, str | bytes], words: str) -> None:
+    with pytest.raises(Refused, match=words):
+        create(tmp_path, files)
+    assert not (tmp_path / "mine").exists()
