@@ -101,6 +101,25 @@ def _refuse_replaced_modules(app: pathlib.Path, packages: pathlib.Path) -> None:
                 )
 
 
+def _link_datasets(app: pathlib.Path, files: pathlib.Path) -> set[pathlib.Path]:
+    """Link the directory of each declared data set, and return these directories.
+
+    `datasets` before 3.3 does not count a link as a file, but follows one to the data set's directory.
+    """
+    from federation.apps import lock  # not before `activate`, which may replace what it imports
+
+    locked, linked = lock.of_directory(app) if files.is_dir() else None, set()
+    for name in (dataset.name for dataset in locked.datasets) if locked else ():
+        link = app / name
+        if link.is_symlink():  # of an earlier start
+            link.unlink()
+        if (files / name).is_dir() and not link.exists():
+            link.parent.mkdir(exist_ok=True)
+            link.symlink_to(files / name)
+            linked.add(files / name)
+    return linked
+
+
 def link_files(app: pathlib.Path) -> None:
     """Give an unpacked app its declared files, as links into the current environment.
 
@@ -117,7 +136,9 @@ def link_files(app: pathlib.Path) -> None:
         link.parent.mkdir(exist_ok=True)
         if not os.path.lexists(link):
             link.symlink_to(snapshot)
-    for parent, _, names in os.walk(directory / FILES):
+    linked_whole = _link_datasets(app, directory / FILES)
+    for parent, directories, names in os.walk(directory / FILES):
+        directories[:] = [name for name in directories if pathlib.Path(parent, name) not in linked_whole]
         for name in names:
             file = pathlib.Path(parent, name)
             link = app / file.relative_to(directory / FILES)

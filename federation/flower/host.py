@@ -31,10 +31,13 @@ from flwr.supercore.object_ref import load_app
 from flwr.supercore.run import Run as Run
 from flwr.supercore.task_identity import TaskIdentity
 
+from federation.api import sentences
 from federation.apps import config as app_config
 from federation.apps import errors, tracebacks
 from federation.apps import scripts as app_scripts
 from federation.flower import scripts, serialising
+
+_ERROR_CHARACTERS: Final = 400
 
 SERVER_NODE_ID: Final = 1
 """The node id of a ServerApp, as for the SuperLink. Flower's legacy start_grid accepts no other."""
@@ -164,7 +167,8 @@ def _loading(reference: str) -> Iterator[None]:
         raise AppNotLoadable(reference, _module(reference), last_line) from error
     except BaseException as error:
         module = error.name if isinstance(error, ModuleNotFoundError) and error.name else _module(reference)
-        last_line = f"{type(error).__name__}: {error}".splitlines()[0]
+        # Some of Flower's sentences begin on their second line, or go on there.
+        last_line = sentences.bounded(" ".join(f"{type(error).__name__}: {error}".split()), _ERROR_CHARACTERS)
         raise AppNotLoadable(reference, module, last_line) from error
     # QFedAvg and Bulyan run the garbage collector for each reply. Without this it would scan all loaded
     # objects, which takes 50 ms.

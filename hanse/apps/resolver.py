@@ -148,14 +148,19 @@ class Resolver:
         also = [*also, *map(str, self.needs.of_extras)]
         return self._wheels(also, lists, preferred, config.PROJECT_FILE, *self._target(machine))
 
-    def find(self, machine: str, requirements: Iterable[str]) -> list[Wheel]:
+    def find(self, machine: str, pins: Sequence[str]) -> list[Wheel]:
         """Return the wheels of these packages without their dependencies, also from the app's index for CPUs.
+
+        pins: as NAME==VERSION.
 
         Raises: Unresolvable, Failed.
         """
         index = ("--index", self.needs.cpu_index) if self.needs.cpu_index else ()
-        options = ("--no-deps", *index, "--index-strategy", "unsafe-best-match", *self._target(machine))
-        return self._wheels(requirements, {}, (), *options)
+        options = ["--no-deps", *index, "--index-strategy", "unsafe-best-match", *self._target(machine)]
+        # exclude-newer has chosen these versions already, and would hide all files of an index without dates.
+        builds = (pin.partition("==")[0] for pin in pins if pin.endswith("+cpu"))
+        options += [f"--exclude-newer-package={name}=false" for name in builds]
+        return self._wheels(pins, {}, (), *options)
 
     def for_image(self, machine: str, offered: Sequence[Wheel]) -> list[Wheel]:
         """Return the wheel of each package that a lock takes. Raises: Unresolvable."""

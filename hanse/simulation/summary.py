@@ -24,9 +24,12 @@ _MOST_PRINTED_LINES = 40
 _MOST_SENTENCES = 8
 
 
-def curves(outcome: outcomes.Outcome) -> dict[str, list[tuple[int, float]]]:
-    """Return the metrics that were measured on data, by name, as (round, value) in round order."""
-    phase = _drawn_phase(outcome)
+def curves(outcome: outcomes.Outcome, phase: str = "") -> dict[str, list[tuple[int, float]]]:
+    """Return the metrics that were measured on data, by name, as (round, value) in round order.
+
+    phase: by default the one that says most about the model.
+    """
+    phase = phase or _drawn_phase(outcome)
     series: dict[str, list[tuple[int, float]]] = {}
     for entry in sorted(outcome.metrics, key=lambda entry: entry["round"]):
         if entry["phase"] == phase:
@@ -143,9 +146,11 @@ def _absences(outcome: outcomes.Outcome) -> Iterator[str]:
 def _lines(
     outcome: outcomes.Outcome, series: dict[str, list[tuple[int, float]]]
 ) -> Iterator[tuple[str, str]]:
-    if series:
-        values = "  ".join(f"{name} {sentences.number(points[-1][1])}" for name, points in series.items())
-        yield "last round", values + ("  (with noise, as the hub sees it)" if outcome.privacy else "")
+    at_edges = curves(outcome, "Evaluate") if _drawn_phase(outcome) == "ServerEvaluate" else {}
+    for label, shown in (("last round", series), ("at the edges", at_edges)):
+        if shown:
+            values = "  ".join(f"{name} {sentences.number(points[-1][1])}" for name, points in shown.items())
+            yield label, values + ("  (with noise, as the hub sees it)" if outcome.privacy else "")
     kept_round = (outcome.model or {}).get("round")
     if kept_values := [
         f"{name} {sentences.number(value)}"

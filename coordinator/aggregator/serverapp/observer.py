@@ -72,6 +72,8 @@ class Watcher:
         """Raises TrainingOver for a strategy's arrays that this training cannot use."""
         self.context: Context | None = None
         self._aggregates = False
+        self._has_no_examples = False
+        """Whether all clients of the older API have reported 0 examples in this round."""
 
     @property
     def kept(self) -> tuple[ArrayRecord | None, int]:
@@ -213,11 +215,12 @@ class Watcher:
         """Restore the arrays of an earlier process's strategy."""
         self.arrays, self.round, self._aggregates = arrays, server_round, True
 
-    def fit_collected(self, server_round: int, results: Sequence[object], failures: Sequence[object]) -> None:
+    def fit_collected(self, server_round: int, results: Sequence[Any], failures: Sequence[object]) -> None:
         """A round of the older API has its replies. An exception here would look like a failed client."""
         for failure in failures:
             if isinstance(failure, driver.TrainingOver):
                 raise driver.TrainingOver(failure.reason, failure.message)
+        self._has_no_examples = {getattr(result[1], "num_examples", 1) for result in results} == {0}
         if not self._is_replaying():
             self._driver.check_round(
                 self.numbering.through(server_round), len(results), map(_failure, failures)
@@ -306,10 +309,12 @@ class Watcher:
     def _take(self, arrays: ArrayRecord, number: int, which: str) -> None:
         self.check_model(arrays)
         if (broken := model_files.not_finite(arrays)) is not None:
+            why = "although every update was; lower the learning rate, or use spec.updateChecks.maximumNorm"
+            if self._has_no_examples:
+                why = "because all clients reported 0 examples; check their data, and what fit returns"
             raise driver.TrainingOver(
                 reasons.TrainingReason.AGGREGATE_NOT_FINITE,
-                f"round {number}: array {broken} {which} is not finite, although every update was; lower the "
-                "learning rate, or use spec.updateChecks.maximumNorm",
+                f"round {number}: array {broken} {which} is not finite, {why}",
             )
         self.arrays, self.round, self._aggregates = arrays, number, True
         self._evaluations.clear()

@@ -18,10 +18,14 @@ CLIENT = r"flwr\..*start(_numpy)?_client"
 SIMULATION = r"flwr\..*start_simulation"
 
 _PARTY = "(partition|client|node|site|hospital|bank|device|user|worker|shard)"
-_ID = re.compile(rf"{_PARTY}(-?(id|idx|index|num|number|no))?|[cp]?id|idx|index|rank")
+_ID = re.compile(
+    rf"{_PARTY}-?(id|idx|index|num|number|no)|partition|client|site|hospital|[cp]?id|idx|index|rank"
+)
 _COUNT = re.compile(rf"((num|n|nb|number-of|total|min|min-available)-?)?{_PARTY}s")
 _ROUNDS = re.compile(r"((num|n|nb|total)-?)?((server|fl)-)?rounds")
 _DATA = re.compile(r"data(set)?(-(dir|path|root|folder))?")
+_SETUP = ("logging", "warnings", "sys", "os")
+"""Calls of these modules at the top of a file do not make it a script."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -64,7 +68,11 @@ def _is_script(source: Source) -> bool:
     """Whether running the file does more than define names."""
     return any(
         isinstance(statement, ast.If | ast.Try | ast.With | ast.While | ast.For)
-        or (isinstance(statement, ast.Expr) and isinstance(statement.value, ast.Call))
+        or (
+            isinstance(statement, ast.Expr)
+            and isinstance(statement.value, ast.Call)
+            and source.resolve(statement.value.func).partition(".")[0] not in _SETUP
+        )
         or (isinstance(statement, ast.Assign) and "start_" in ast.unparse(statement))
         for statement in source.tree.body
     )

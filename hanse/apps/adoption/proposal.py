@@ -21,7 +21,9 @@ from hanse.apps.adoption.sources import Source
 ORIGINAL_PROJECT = "pyproject.original.toml"
 """The new name of a `pyproject.toml` that describes no app."""
 
-_DATA_FILE = re.compile(r".+\.(csv|tsv|parquet|xlsx?|np[yz]|h5|mat|arff|data|gz|png|jpe?g)", re.IGNORECASE)
+_DATA_FILE = re.compile(
+    r".+\.(csv|tsv|parquet|xlsx?|np[yz]|h5|mat|arff|data|png|jpe?g)(\.gz)?", re.IGNORECASE
+)
 _DATA_DIRECTORY = re.compile(r"data(sets?)?", re.IGNORECASE)
 
 _HEADER = "# `hanse new` wrote this file, and guessed its values. The other files are unchanged.\n"
@@ -102,7 +104,9 @@ def _of_code(directory: Path, name: str) -> Proposal | None:
     if not entry_points:
         return None
     used = project_sources.follow_imports(entry_points, sources)
-    dependencies, notes = requirements.find(directory, project_sources.find_packages(used, sources))
+    beside = directory / entry_points[0].path
+    listing = beside.parent if beside.with_name(requirements.FILE).is_file() else directory
+    dependencies, notes = requirements.find(listing, project_sources.find_packages(used, sources))
     about = {"name": name, "version": "1.0.0", "dependencies": dependencies}
     proposal.project = {"project": about, **proposal.project}
     proposal.notes += [*notes, *removed_api.find(used)]

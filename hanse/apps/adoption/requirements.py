@@ -37,7 +37,7 @@ def find(directory: Path, modules: Set[str]) -> tuple[list[str], list[str]]:
     }
     lines = _read_lines(directory)
     if not lines:
-        note = f"there is no {FILE}, so `dependencies` is a guess from the imports; check these names"
+        note = f"no {FILE} lists packages, so `dependencies` is a guess from the imports; check these names"
         return sorted(imported), [f"{note} before the first run: {', '.join(sorted(imported))}"]
     dependencies, unread, replaced = list[str](), list[str](), list[str]()
     for line in lines:

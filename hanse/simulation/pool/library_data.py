@@ -15,6 +15,7 @@ message of each type. After other turns, only the variables that have changed ar
 from __future__ import annotations
 
 import collections
+import functools
 import gc
 import logging
 import sys
@@ -44,6 +45,8 @@ _KEYED_BY_ARGUMENTS: Final = frozenset(
 are not searched: those of `cuda` alone would take longer than a small training's turn.
 """
 
+_PURE_CACHES: Final = sys.stdlib_module_names | _KEYED_BY_ARGUMENTS
+_CACHE: Final[Any] = type(functools.lru_cache(len))
 _ARRAY_PROTOCOLS: Final = ("__array__", "__arrow_c_stream__", "toarray")
 _OPAQUE: Final = (type, types.ModuleType, types.FrameType, logging.Logger, np.generic, *generators.KINDS)
 
@@ -53,7 +56,7 @@ class LibraryData:
 
     def __init__(self) -> None:
         self._unwatched = {name.partition(".")[0] for name in sys.modules}
-        self._unwatched |= sys.stdlib_module_names | _KEYED_BY_ARGUMENTS
+        self._unwatched |= _PURE_CACHES
         self._modules = module_variables.Modules(lambda name: name.partition(".")[0] not in self._unwatched)
         self._markers: dict[str, module_variables.Markers] = {}
         self._constants: set[int] = set()
@@ -103,9 +106,18 @@ def _reachable(root: object, visited: set[int]) -> Iterator[object]:
 def _parts(item: Any) -> list[object]:
     if type(item) is types.FunctionType:  # a decorator's cache is in the closure
         return [*(item.__closure__ or ()), *(item.__defaults__ or ()), *vars(item).values()]
+    if type(item) is _CACHE and _is_pure_cache(item):
+        return []
     if issubclass(type(item), _OPAQUE) or _is_namespace(item):
         return []
     return gc.get_referents(item)
+
+
+def _is_pure_cache(function: Any) -> bool:
+    """Whether Python itself caches this function, as `urlsplit`, and a library has only imported its name."""
+    module = str(getattr(function, "__module__", ""))
+    is_original = module_variables.namespace(module).get(getattr(function, "__name__", "")) is function
+    return is_original and module.partition(".")[0] in _PURE_CACHES
 
 
 def _is_namespace(item: Any) -> bool:

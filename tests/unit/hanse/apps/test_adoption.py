@@ -40,6 +40,7 @@ def test_arguments_and_variables_are_filled_by_their_names(tmp_path: Path) -> No
     )
     client = (
         "import os\nfrom . import task\np.add_argument('--hospital-id', choices=[1, 2, 3], required=True)\n"
+        "p.add_argument('--device', default='cpu')\n"
         "p.add_argument('data_dir')\np.add_argument('--model', required=True)\nos.getenv('NUM_CLIENTS')\n"
     )
     app, plan, notes = create(tmp_path, {"server.py": server + SERVER, "study/site.py": client + CLIENT})

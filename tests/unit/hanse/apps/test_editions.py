@@ -11,7 +11,7 @@ import tomli_w
 
 from federation.apps import contents, errors, lock_summary
 from federation.apps import lock as locks
-from hanse.apps import blobs, cache, locking
+from hanse.apps import blobs, cache, locking, needs, resolver
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 from tests.fakes import package_index
@@ -58,6 +58,15 @@ def test_an_edge_without_a_gpu_takes_the_builds_for_cpus(
     del document["tool"]["hanse"]["variants"]
     assert summary is not None and "xgboost-cpu" in summary.names
     assert summary.without_variants == lock_summary.of(locks.parse(tomli_w.dumps(document).encode()))
+
+
+def test_exclude_newer_does_not_hide_the_builds_of_an_index_without_dates(
+    tmp_path: Path, index: package_index.Index
+) -> None:
+    index.add("torch", "2.1+cpu")
+    app = write_app(tmp_path, "torch", more='[tool.uv]\nexclude-newer = "2020-01-01T00:00:00Z"')
+    (wheel,) = resolver.Resolver(app, needs.read(app)).find("x86_64", ["torch==2.1+cpu"])
+    assert wheel.version == "2.1+cpu"
 
 
 def test_a_library_for_gpus_stays_if_another_package_needs_it(

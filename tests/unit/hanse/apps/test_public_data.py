@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from federation.apps import environment, errors
+from federation.apps import bundle, environment, errors
 from federation.apps import lock as locks
 from federation.system import library_settings
 from hanse.apps import cache, environments, hugging_face, locking, offline, public_data, readiness
@@ -73,8 +73,10 @@ def test_a_declared_data_set_lies_in_the_working_directory_without_its_code(
     monkeypatch.delenv(environment.OFFLINE_VARIABLE)
     with offline.for_apps(), environments.of_app(session, app) as directory:
         monkeypatch.setenv(environment.VARIABLE, str(directory))
-        (tmp_path / "unpacked").mkdir()
-        environment.link_files(tmp_path / "unpacked")
+        bundle.unpack(bundle.pack(app).data, tmp_path / "unpacked")
+        for _ in range(2):  # a restart links again
+            environment.link_files(tmp_path / "unpacked")
+        assert not (tmp_path / "unpacked/org/rows/train.csv").is_symlink()  # `datasets` 3.1 counts no links
         assert (tmp_path / "unpacked/org/rows/train.csv").read_text() == "train.csv"
     with pytest.raises(errors.InvalidLock, match="is a module"):
         locks.parse(locks.dump(lock).replace(b"train.csv", b"train.py"))

@@ -78,3 +78,12 @@ def test_results_come_in_node_order(watched: observer.Watcher) -> None:
         assert parameters is not None
         averages.add(parameters.tensors[0])
     assert len(averages) == 1
+
+
+@pytest.mark.filterwarnings("ignore:invalid value")
+def test_an_average_over_no_examples_names_the_examples(watched: observer.Watcher) -> None:
+    results = [fit(fakes.node(name), 1) for name in ("kiel", "riga")]
+    for _, result in results:
+        result.num_examples = 0
+    with pytest.raises(driver.TrainingOver, match="because all clients reported 0 examples"):
+        strategies.FedAvg(inplace=False).aggregate_fit(1, results, [])

@@ -65,6 +65,18 @@ def test_data_in_a_library_is_named(imported: Importer, source: str, variable: s
     assert watcher.find("train", is_own) == f"shelf.{variable} keeps data between messages"
 
 
+def test_a_cache_of_python_itself_is_no_data_of_the_library_that_fills_it(imported: Importer) -> None:
+    watcher = library_data.LibraryData()
+    shelf = imported("shelf", "from urllib.parse import urlsplit")
+    shelf.urlsplit.cache_clear()
+    assert watcher.find(None, is_own) == ""
+
+    for number in range(library_data.MANY_ITEMS):
+        shelf.urlsplit(f"file:///{number}")
+
+    assert watcher.find("train", is_own) == ""
+
+
 def test_data_that_is_kept_in_a_later_round_is_named(imported: Importer) -> None:
     watcher = library_data.LibraryData()
     shelf = imported("shelf", TABLES)
