@@ -60,6 +60,7 @@ nav:
       - edge/join.md
       - edge/datasets.md
       - edge/policies.md
+      - edge/gpus.md
       - edge/page.md
       - edge/gate.md
       - edge/privacy.md

@@ -68,6 +68,7 @@ class _Machine:
             version=version.VERSION, python=sys.executable, started_at=time.time()
         )
         self._leaving = asyncio.Event()
+        self._trying = asyncio.Lock()  # all trials have one directory
         self._stored: dict[pathlib.Path, bytes] = {}
         self._writing = threading.Lock()  # the thread of a cancelled task goes on
 
@@ -127,7 +128,8 @@ class _Machine:
         if problem and not backend.disk_problem:
             _log.error("no client runs", error=problem)
         elif backend.disk_problem and not problem and backend.abilities.sandbox_problem:
-            await self._try_sandbox()  # it may have failed only for lack of space
+            async with self._trying:
+                await self._try_sandbox()  # it may have failed only for lack of space
         backend.disk_problem = problem
 
     async def _until_left(self) -> None:
@@ -147,17 +149,21 @@ class _Machine:
         problem = problem or await sandboxes.problem(at.state / "trial", self._settings)
         if problem and problem != self._backend.abilities.sandbox_problem:
             _log.error("no client can start", error=problem)
+        gpus = len(self._settings.gpus())
+        gpu_problem = "" if problem else await sandboxes.gpu_problem(at.state / "trial", self._settings)
+        if gpu_problem and gpu_problem != self._backend.abilities.gpu_problem:
+            _log.warning("trainings with a GPU are refused", error=gpu_problem)
         self._backend.abilities = self._situation.abilities = abilities.Abilities(
-            sandbox_problem=problem, limits_problem=self._limits_problem, gpus=len(self._settings.gpus())
+            sandbox_problem=problem, limits_problem=self._limits_problem, gpus=gpus, gpu_problem=gpu_problem
         )
 
     async def _keep_trying_sandbox(self) -> None:
         while True:
             await asyncio.sleep(TRIAL_SECONDS)
-            if self._backend.abilities.sandbox_problem or self._backend.abilities.gpus != len(
-                self._settings.gpus()
-            ):
-                await self._try_sandbox()
+            tried = self._backend.abilities
+            if tried.sandbox_problem or tried.gpu_problem or tried.gpus != len(self._settings.gpus()):
+                async with self._trying:
+                    await self._try_sandbox()
 
     def _read_budgets(self) -> None:
         file = self._at.witnessed_budgets

@@ -42,7 +42,7 @@ from federation.apps import errors as app_errors
 from federation.flower import arrays as flower_arrays
 from federation.flower import host, node_ids, older_clients, randomness, scripts
 from federation.flower import messages as flower_messages
-from federation.runtime import port
+from federation.runtime import gpu_check, port
 from federation.system import durable, failpoints
 from federation.telemetry import logs
 from federation.trust import credentials, tls
@@ -94,6 +94,9 @@ def _run(config: client_config.ClientConfig, generators: randomness.Randomness) 
         on_withdrawn=withdrawn.add,
         rng=random.Random(),  # noqa: S311  (spreads retries, not used for security)
     )
+    if problem := gpu_check.problem(port.granted_gpus(os.environ), with_torch=True):
+        log.error("gpu not usable", detail=problem)
+        return _refuse(exchange, reasons.ClusterReason.GPU_NOT_USABLE, problem)
     try:
         client = Client(config, generators, exchange, saved, withdrawn, process.interruptible)
     except CannotWork as error:

@@ -2,6 +2,7 @@
 
 The client's own check does not suffice for an app that nobody has read: a training can name an image without
 it, and an app can leave code in its home directory that Python runs at the next start.
+It also checks the driver of a granted GPU: under a release, the hub does not learn why a client has failed.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from collections.abc import Sequence
 
 from edge_agent.client import network
 from federation.api import reasons
-from federation.runtime import port
+from federation.runtime import gpu_check, port
 from federation.telemetry import logs
 
 
@@ -32,6 +33,10 @@ def main(argv: Sequence[str]) -> int:
     except network.NotRestricted as error:
         reason = reasons.ClusterReason.NETWORK_NOT_RESTRICTED
         arguments.termination_log.write_text(port.termination_message(reason, str(error)))
+        return 1
+    if problem := gpu_check.problem(port.granted_gpus(os.environ), with_torch=False):
+        reason = reasons.ClusterReason.GPU_NOT_USABLE
+        arguments.termination_log.write_text(port.termination_message(reason, problem))
         return 1
     return 0
 

@@ -381,6 +381,11 @@ class ClusterReason(Documented):
         "OutOfMemory",
         "The client exceeded its memory limit and was killed. Raise spec.client.resources.limits.memory.",
     )
+    GPU_NOT_USABLE = (
+        "GpuNotUsable",
+        "The client was granted a GPU, and cannot use it. The message names the cause: the edge's driver, or "
+        "the app's torch.",
+    )
     EVICTED = (
         "Evicted",
         "The edge's node evicted the client: it wrote too much, the node ran out of memory or disk, or the "

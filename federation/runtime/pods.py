@@ -506,7 +506,7 @@ def _pod_spec(workload: port.Workload, platform: Platform) -> Object:
     if workload.pod.check is not None:
         _add_preparation(spec, workload.name, workload.pod.check)
         host_ip = {"name": "HOST_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}}
-        spec["initContainers"][0] |= {"name": pod_states.CHECK, "env": [host_ip]}
+        spec["initContainers"][0] |= {"name": pod_states.CHECK, "env": [host_ip, *_granted_gpus(workload)]}
     if workload.pod.preparation is not None:
         _add_preparation(spec, workload.name, workload.pod.preparation)
     if workload.pod.environment_from:
@@ -594,7 +594,17 @@ def _environment(workload: port.Workload) -> list[Object]:
     values = {"HOME": "/tmp", "USER": "hanse", **offline, **workload.environment}  # noqa: S108  (a volume of this pod)
     # Kubernetes expands $(NAME); $$ is an escaped dollar sign.
     variables += [{"name": name, "value": value.replace("$(", "$$(")} for name, value in values.items()]
-    return variables
+    return variables + _granted_gpus(workload)
+
+
+def _granted_gpus(workload: port.Workload) -> list[Object]:
+    """Return the variable for `gpu_check`. Several slices of a GPU (MIG, shared) may be one device."""
+    count = 0
+    for name, amount in workload.resources.limits.items():
+        with contextlib.suppress(ValueError):  # the API server rejects an invalid quantity
+            if name.startswith("nvidia.com/") and (asked := int(meta.quantity(amount))):
+                count = max(count, asked if name == port.GPU else 1)
+    return [{"name": port.GPUS_VARIABLE, "value": str(count)}] if count else []
 
 
 def _host_aliases(names: Mapping[str, str]) -> list[Object]:

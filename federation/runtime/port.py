@@ -28,6 +28,10 @@ PREPARATION_FILES = pathlib.PurePosixPath("/hanse/preparation")
 SMALL_REQUESTS: Mapping[str, str] = {"cpu": "100m", "memory": "128Mi"}
 """The requests of a workload without its own: enough to start, and small enough for a busy node."""
 
+GPU = "nvidia.com/gpu"
+GPUS_VARIABLE = "HANSE_GPUS"
+"""How many NVIDIA GPUs a pod or a sandbox was granted. A local process is granted none."""
+
 KEPT_LOG_LINES = 500
 """How many last lines of a log outlive the workload, if its cluster is asked to keep them."""
 
@@ -43,6 +47,10 @@ def termination_message(reason: str, message: str) -> str:
     values.
     """
     return json.dumps({"reason": reason, "message": message})
+
+
+def granted_gpus(environment: Mapping[str, str]) -> int:
+    return int(environment.get(GPUS_VARIABLE) or 0)
 
 
 class RuntimeFailure(Exception):

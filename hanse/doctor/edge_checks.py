@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from federation.api import conditions, reasons
+from federation.runtime import port
 from hanse.doctor import common_checks, findings, probes, recovery_checks
 from hanse.doctor.common_checks import Findings
 from hanse.doctor.installations import Installation
@@ -65,6 +66,18 @@ async def _gate(edge: Installation) -> Findings:
     yield findings.ok("it accepts connections, and its audit log is on a volume with room")
 
 
+async def _gpus(edge: Installation) -> Findings:
+    nodes = (await edge.api.list("Node")).items
+    amounts = ((node.get("status") or {}).get("allocatable") or {} for node in nodes)
+    if all(amount.get(port.GPU, "0") == "0" for amount in amounts):
+        yield findings.ok(f"no node offers {port.GPU}")
+        return
+    if problem := (await probes.gpu_trial(edge))["problem"]:
+        fault, _, next_step = problem.partition("; ")
+        yield findings.warning(f"{fault}, so clients with a GPU fail", next_step)
+    yield findings.ok("NVIDIA's driver finds a GPU in a trial pod")
+
+
 async def _offers(edge: Installation) -> Findings:
     for resource in edge.side.resources:
         kind = resource.INFO.kind
@@ -99,6 +112,7 @@ CHECKS: dict[str, common_checks.Check] = {
     "guard": recovery_checks.guard,
     "images": common_checks.images,
     "network policies": common_checks.network_policies,
+    "GPUs": _gpus,
     "queues": lambda edge: common_checks.queues(edge, [edge.namespace]),
     "offers": _offers,
 }

@@ -71,6 +71,16 @@ def _sandbox(edge: _Edge) -> Iterator[Finding]:
     yield ok(f"the agent has started one; GPUs: {abilities.gpus}")
 
 
+def _gpus(edge: _Edge) -> Iterator[Finding]:
+    abilities = _running(edge).abilities
+    if abilities.gpus and abilities.sandbox_problem:
+        raise findings.NotChecked("no sandbox starts")
+    if abilities.gpu_problem:
+        fault, _, next_step = abilities.gpu_problem.partition("; ")
+        yield warning(f"{fault}, so trainings with a GPU are refused", next_step)
+    yield ok("NVIDIA's driver finds them in a sandbox" if abilities.gpus else "there is no /dev/nvidia0")
+
+
 def _limits(edge: _Edge) -> Iterator[Finding]:
     if problem := _running(edge).abilities.limits_problem:
         yield warning(problem, "until then, trainings with limits for memory or processors are refused")
@@ -137,6 +147,7 @@ _CHECKS: dict[str, Callable[[_Edge], Iterator[Finding]]] = {
     "hub": _hub,
     "certificate": _certificate,
     "sandbox": _sandbox,
+    "GPUs": _gpus,
     "limits": _limits,
     "gate": _gate,
     "file modes": _modes,

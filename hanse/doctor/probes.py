@@ -8,12 +8,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import importlib.resources
+import inspect
 import json
 import secrets
 import time
 from typing import Any
 
 from federation.kube import client, containers
+from federation.runtime import gpu_check, port
 from federation.runtime import pods as workload_pods
 from hanse.doctor import findings
 from hanse.doctor.installations import Installation
@@ -72,6 +74,22 @@ async def trial(installation: Installation) -> dict[str, Any]:
     return installation.pod_reports[TRIAL]
 
 
+async def gpu_trial(edge: Installation) -> dict[str, Any]:
+    """Start the driver in a pod that has one GPU and a client's place. Return `problem`."""
+    pod = await _trial_pod(edge, await _workload_image(edge))
+    spec = pod["spec"]
+    spec["containers"][0]["resources"]["limits"] = {"memory": "1Gi", port.GPU: "1"}
+    spec["nodeSelector"] = await edge.setting("node_selector", {})
+    spec["tolerations"] = await edge.setting("tolerations", [])
+    if runtime_class := await edge.setting("runtime_class"):
+        spec["runtimeClassName"] = runtime_class
+    try:
+        async with pods.temporary(edge.api, pod, edge.timeout_seconds, retries_pull=False) as name:
+            return await _run(edge, name, TRIAL, "1", source=inspect.getsource(gpu_check))
+    except Error as error:  # trainings may have all of them
+        raise findings.NotChecked(f"a trial pod with a GPU does not start: {error}") from error
+
+
 async def _workload_image(installation: Installation) -> str:
     setting, container = f"{installation.side.workload}_image", installation.pod_spec["containers"][0]
     variables = {variable["name"]: variable.get("value") for variable in container.get("env") or ()}
@@ -114,8 +132,10 @@ async def _trial_pod(installation: Installation, image: str) -> client.Object:
     }
 
 
-async def _run(installation: Installation, pod: str, container: str, *arguments: str) -> dict[str, Any]:
-    source = importlib.resources.files(__package__).joinpath("in_pod.py").read_text("utf-8")
+async def _run(
+    installation: Installation, pod: str, container: str, *arguments: str, source: str = ""
+) -> dict[str, Any]:
+    source = source or importlib.resources.files(__package__).joinpath("in_pod.py").read_text("utf-8")
     command, text = ("python3", "-c", source, *arguments), b""
     blocks = containers.output_of(installation.api, installation.namespace, pod, command, container=container)
     try:

@@ -39,6 +39,8 @@ StartLimitIntervalSec=0
 
 [Service]
 User={user}
+# After a boot, the devices of GPUs often exist only once root has used them. A sandbox cannot create them.
+ExecStartPre=-+/bin/sh -c 'exec >/dev/null 2>&1; timeout 30 nvidia-smi -L; nvidia-modprobe -u -c 0; :'
 ExecStart={environment}/bin/python -P -m edge_agent --config {config}
 Restart=always
 RestartSec=2

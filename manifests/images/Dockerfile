@@ -66,11 +66,13 @@ RUN PYTHONPATH=/source:/packages python -B -m hanse.lab.images.source /hanse /ou
         -s /hanse -p /usr/local/lib/python${PYTHON}/site-packages /hanse
 
 # Python, its packages and nobody to log in. The root file system is read-only in the manifests.
+# GKE mounts a GPU's driver at /usr/local/nvidia/lib64, and does not tell the linker.
 FROM ${BASE} AS runtime
 ARG PYTHON
 ENV PATH=/usr/local/bin:/usr/bin:/bin \
     HOME=/tmp \
     LANG=C.UTF-8 \
+    LD_LIBRARY_PATH=/usr/local/nvidia/lib64 \
     SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt \
     PYTHONUNBUFFERED=1 \
     PYTHONDONTWRITEBYTECODE=1 \

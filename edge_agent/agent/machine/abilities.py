@@ -19,6 +19,7 @@ class Abilities(pydantic.BaseModel, frozen=True):
     sandbox_problem: str = ""
     limits_problem: str = ""
     gpus: int = 0
+    gpu_problem: str = ""
 
     def restrict(
         self, assignment: assignments.Assignment, decided: decision.Decision, eventual: decision.Decision
@@ -62,4 +63,6 @@ class Abilities(pydantic.BaseModel, frozen=True):
             return _Reason.CLIENT_START_FAILED, (
                 "this machine cannot set up a sandbox; its owner finds the cause with `hanse doctor`"
             )
+        if gpus and self.gpu_problem:
+            return _Reason.GPU_NOT_USABLE, self.gpu_problem
         return None

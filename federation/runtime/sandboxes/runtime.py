@@ -18,15 +18,16 @@ import sys
 from collections.abc import Mapping, Sequence
 
 from federation.api import meta, reasons
-from federation.runtime import port, processes
+from federation.runtime import gpu_check, port, processes
 from federation.runtime.sandboxes import bubblewrap, cgroups, system_calls
 from federation.system import operating_system
 
-GPU = "nvidia.com/gpu"
+GPU = port.GPU
 MAXIMUM_LOG_BYTES = 8 * 2**20
 """A log of this size is renamed to NAME.log.1, and replaces the one before."""
 
 _GPU_CONTROLS = ("nvidiactl", "nvidia-uvm", "nvidia-uvm-tools")
+_GPU_TRIAL_SECONDS = 60
 _ENTER_CGROUP = ("/bin/sh", "-c", 'echo 0 > "$0" && exec "$@"')
 _SIGNALS = range(129, 129 + signal.NSIG - 1)
 """The exit codes with which bwrap reports that a signal has ended the program."""
@@ -89,6 +90,7 @@ class Sandboxes(processes.Processes):
         settings = self._settings
         controls = [path for name in _GPU_CONTROLS if (path := settings.device_directory / name).exists()]
         options = bubblewrap.options(workload, gpus and [*gpus, *controls])
+        granted = {port.GPUS_VARIABLE: str(len(gpus))} if gpus else {}
         with contextlib.ExitStack() as passed, contextlib.ExitStack() as on_error:
             descriptors = []
 
@@ -120,7 +122,7 @@ class Sandboxes(processes.Processes):
                 stderr=stdout,
                 pass_fds=[*descriptors, status_end],
                 cwd="/",
-                env=bubblewrap.environment(workload, os.environ),
+                env=bubblewrap.environment(workload, os.environ) | granted,
                 start_new_session=True,
             )
             on_error.pop_all()
@@ -206,17 +208,38 @@ async def problem(directory: pathlib.Path, settings: Settings) -> str:
     """Start Python in a sandbox. Return why that fails, as a sentence for the machine's owner; or nothing."""
     if lacking := await asyncio.to_thread(bubblewrap.lacking):
         return lacking
-    trial = port.Workload("trial", (sys.executable, "-I", "-S", "-c", ""), directory)
-    runtime = Sandboxes(directory, settings)
     try:
-        await runtime.start(trial)
-        ended = await runtime.next_exit()
+        ended = await _run_once(
+            port.Workload("trial", (sys.executable, "-I", "-S", "-c", ""), directory), settings
+        )
     except port.RuntimeFailure as error:
         return f"no sandbox starts: {error}"
-    finally:
-        await runtime.close(0)
-        await asyncio.to_thread(processes.remove_tree, directory)
     if ended.succeeded:
         return ""
     last_line = " ".join(ended.log_tail[-1:])
     return f"no sandbox starts ({last_line}): {bubblewrap.advice(last_line)}"
+
+
+async def gpu_problem(directory: pathlib.Path, settings: Settings) -> str:
+    """Start the driver in a sandbox with all GPUs. Return why that fails, as a sentence; or nothing."""
+    if not (count := len(settings.gpus())):
+        return ""
+    resources = port.Resources(limits={GPU: str(count)})
+    trial = port.Workload("trial", gpu_check.command(count), directory, resources=resources)
+    try:
+        async with asyncio.timeout(_GPU_TRIAL_SECONDS):
+            return gpu_check.problem_in((await _run_once(trial, settings)).log_tail)
+    except (TimeoutError, port.RuntimeFailure):
+        return gpu_check.problem_in(())
+
+
+async def _run_once(trial: port.Workload, settings: Settings) -> port.Exited:
+    """Run a workload to its end, and remove its directory. Raises: port.RuntimeFailure."""
+    directory = pathlib.Path(trial.directory)
+    runtime = Sandboxes(directory, settings)
+    try:
+        await runtime.start(trial)
+        return await runtime.next_exit()
+    finally:
+        await runtime.close(0)
+        await asyncio.to_thread(processes.remove_tree, directory)

@@ -34,6 +34,7 @@ ENVIRONMENT: Mapping[str, str] = {
     "PATH": "/usr/local/bin:/usr/bin:/bin",
     "HOME": HOME,
     "LANG": "C.UTF-8",
+    "LD_LIBRARY_PATH": "/usr/local/nvidia/lib64",  # GKE mounts a GPU's driver there
     "SSL_CERT_FILE": "/etc/ssl/certs/ca-certificates.crt",
     "PYTHONUNBUFFERED": "1",  # otherwise the last output of a pod may stay in a buffer
     "PYTHONDONTWRITEBYTECODE": "1",

@@ -185,6 +185,19 @@ def test_under_a_release_an_open_network_stops_the_pod_before_the_trainings_imag
     assert state.reason == "NetworkNotRestricted" and hub in state.message
 
 
+def test_the_same_container_names_a_driver_that_does_not_load(
+    tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "libcuda.so.1").write_text("no library")
+    monkeypatch.setenv("LD_LIBRARY_PATH", str(tmp_path))
+    with listener() as (_, gate):
+        arguments = ["--gate", gate, "--termination-log", str(tmp_path / "words")]
+        assert network_check.main(arguments) == 0
+        monkeypatch.setenv(port.GPUS_VARIABLE, "1")
+        assert network_check.main(arguments) == 1
+    assert "GpuNotUsable" in (tmp_path / "words").read_text()
+
+
 def packed(tmp_path: pathlib.Path) -> bytes:
     source = tmp_path / "source"
     source.mkdir()

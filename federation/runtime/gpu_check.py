@@ -1,0 +1,163 @@
+"""Checks inside a pod or a sandbox that its NVIDIA GPUs work, so that no app uses processors instead.
+
+A runtime that grants GPUs puts their number in `port.GPUS_VARIABLE`. The check has its own process, because
+a process that has started CUDA cannot fork workers that use it. `hanse doctor` sends this file's text to
+images of any version, so it imports only the standard library.
+
+    python -m federation.runtime.gpu_check COUNT [--torch]
+"""
+
+from __future__ import annotations
+
+import ctypes
+import dataclasses
+import importlib
+import importlib.util
+import json
+import re
+import subprocess
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+TIMEOUT_SECONDS = 300
+
+_LIBRARY = "libcuda.so.1"
+_ON_GKE = Path("/usr/local/nvidia/lib64")
+_MAJOR, _MINOR = 75, 76
+"""CU_DEVICE_ATTRIBUTE_COMPUTE_CAPABILITY_MAJOR and _MINOR."""
+_OTHER_FRAMEWORKS = ("jax_plugins", "tensorflow", "xgboost", "cupy")
+"""With one of these, an app may use the GPU without its torch."""
+
+
+class Unusable(Exception):
+    """The text has the cause and the next step."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Driver:
+    """cuda: the newest version of CUDA that it runs. cards: the compute capability of each GPU."""
+
+    cuda: tuple[int, int]
+    cards: tuple[tuple[int, int], ...]
+
+
+def load_driver(granted: int) -> Driver:
+    """Start the driver, and count its GPUs. Raises: Unusable."""
+    try:
+        library = ctypes.CDLL(_LIBRARY)
+    except OSError as error:
+        if (_ON_GKE / _LIBRARY).exists():
+            next_step = f"the image must have {_ON_GKE} in LD_LIBRARY_PATH"
+        else:
+            next_step = "the edge's owner installs it, or on k3s sets kubernetes.runtime_class to nvidia"
+        raise Unusable(f"NVIDIA's driver does not load ({error}); {next_step}") from error
+
+    def call(function: str, *arguments: object) -> None:
+        if status := getattr(library, function)(*arguments):
+            name = ctypes.c_char_p()
+            library.cuGetErrorName(status, ctypes.byref(name))
+            cause = (name.value or b"error %d" % status).decode()
+            next_step = "the edge's owner checks it with `nvidia-smi`"
+            if not Path("/dev/nvidia-uvm").exists():
+                next_step = "/dev/nvidia-uvm is missing; the edge's owner runs `sudo nvidia-modprobe -u -c 0`"
+            raise Unusable(f"NVIDIA's driver does not start ({cause}); {next_step}")
+
+    def ask(function: str, *arguments: int) -> int:
+        answer = ctypes.c_int()
+        call(function, ctypes.byref(answer), *arguments)
+        return answer.value
+
+    call("cuInit", 0)
+    devices = [ask("cuDeviceGet", number) for number in range(ask("cuDeviceGetCount"))]
+    if len(devices) < granted:
+        raise Unusable(
+            f"NVIDIA's driver finds {len(devices)} of the {granted} GPUs that were granted; the edge's owner "
+            "checks them with `nvidia-smi`"
+        )
+    version = ask("cuDriverGetVersion")
+    cards = tuple(
+        (ask("cuDeviceGetAttribute", _MAJOR, device), ask("cuDeviceGetAttribute", _MINOR, device))
+        for device in devices
+    )
+    return Driver((version // 1000, version % 1000 // 10), cards)
+
+
+def check_torch(driver: Driver) -> None:
+    """Raise Unusable if the installed torch is the only user of these GPUs, and cannot use them."""
+    if any(map(importlib.util.find_spec, _OTHER_FRAMEWORKS)):
+        return
+    try:
+        torch = importlib.import_module("torch")
+        name, cuda = f"torch {torch.__version__}", torch.version.cuda
+    except Exception:  # there is none, or the app's own import reports the error
+        return
+    if cuda is None:
+        raise Unusable(f"{name} is a build for processors; give the app a build for CUDA, or ask for no GPU")
+    if int(cuda.split(".")[0]) > driver.cuda[0]:  # a newer minor version runs on an older driver
+        raise Unusable(
+            f"{name} needs CUDA {cuda}, and the edge's driver has {driver.cuda[0]}.{driver.cuda[1]}; "
+            "give the app an older torch, or ask the edge's owner for a newer driver"
+        )
+    if not torch.cuda.is_available():
+        raise Unusable(f"{name} finds no GPU, although the driver does; give the app another build of torch")
+    architectures = torch.cuda.get_arch_list()
+    for card in driver.cards:
+        if architectures and not any(runs_on(architecture, card) for architecture in architectures):
+            raise Unusable(
+                f"{name} is built for {', '.join(architectures)}, and the edge's GPU is "
+                f"sm_{card[0]}{card[1]}; give the app a version of torch that supports this GPU"
+            )
+
+
+def runs_on(architecture: str, card: tuple[int, int]) -> bool:
+    """Code for sm_80 runs on cards from 8.0 to 8.9. The driver compiles compute_80 for all later cards."""
+    parts = re.match(r"(sm|compute)_(\d+)(\d)", architecture)
+    if parts is None:
+        return True
+    built = int(parts[2]), int(parts[3])
+    return built <= card and (parts[1] == "compute" or built[0] == card[0])
+
+
+def command(granted: int, *, with_torch: bool = False) -> tuple[str, ...]:
+    return sys.executable, "-P", "-m", __name__, str(granted), *(["--torch"] if with_torch else [])
+
+
+def problem_in(lines: Sequence[str]) -> str:
+    """Return the sentence in the output of `command`; empty if the GPUs work."""
+    try:
+        return str(json.loads(lines[-1])["problem"])
+    except (IndexError, ValueError, KeyError, TypeError):
+        return "the check of NVIDIA's driver has crashed or hangs; the edge's owner runs `nvidia-smi`"
+
+
+def problem(granted: int, *, with_torch: bool) -> str:
+    """Return why this process cannot use the GPUs that it was granted; empty if it can, or has none."""
+    if not granted:
+        return ""
+    try:
+        done = subprocess.run(
+            command(granted, with_torch=with_torch),
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            text=True,
+            timeout=TIMEOUT_SECONDS,
+        )
+    except subprocess.TimeoutExpired:
+        return problem_in(())
+    return problem_in(done.stdout.splitlines())
+
+
+def main(arguments: Sequence[str]) -> None:
+    sentence = ""
+    try:
+        driver = load_driver(int(arguments[0]))
+        if "--torch" in arguments:
+            check_torch(driver)
+    except Unusable as error:
+        sentence = str(error)
+    sys.stdout.write(f"\n{json.dumps({'problem': sentence})}\n")
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])

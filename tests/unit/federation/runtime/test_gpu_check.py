@@ -1,0 +1,91 @@
+"""What a client learns about its GPU, from stand-ins for the driver and for torch."""
+
+from __future__ import annotations
+
+import inspect
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from federation.runtime import gpu_check, pods, port
+from tests.fakes import gpus
+
+
+@pytest.fixture(scope="module")
+def driver(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return gpus.build_driver(tmp_path_factory.mktemp("gpu") / "lib")
+
+
+@pytest.fixture
+def granted(driver: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The check finds two GPUs, and imports from tmp_path."""
+    monkeypatch.setenv("CUDA_STAND_IN_COUNT", "2")
+    monkeypatch.setenv("LD_LIBRARY_PATH", str(driver))
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+
+
+@pytest.mark.machine
+@pytest.mark.usefixtures("granted")
+@pytest.mark.parametrize(
+    ("reported", "cuda", "words"),
+    [
+        ({}, "13.2", ""),
+        ({"CARD": "120"}, "12.8", ""),
+        ({"COUNT": "0"}, "13.2", "does not start (CUDA_ERROR_NO_DEVICE)"),
+        ({"COUNT": "1"}, "13.2", "finds 1 of the 2 GPUs"),
+        ({"CRASHES": "1"}, "13.2", "has crashed"),
+        ({}, None, "torch 2.9.0 is a build for processors"),
+        ({"VERSION": "12040"}, "13.2", "needs CUDA 13.2, and the edge's driver has 12.4"),
+        ({"CARD": "70"}, "13.2", "the edge's GPU is sm_70"),
+        ({"CARD": "90"}, "13.2", "the edge's GPU is sm_90"),
+    ],
+)
+def test_the_cause_is_named(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, reported: dict[str, str], cuda: str | None, words: str
+) -> None:
+    gpus.write_torch(tmp_path, cuda)
+    for name, value in reported.items():
+        monkeypatch.setenv(f"CUDA_STAND_IN_{name}", value)
+    problem = gpu_check.problem(2, with_torch=True)
+    assert words in problem and bool(problem) == bool(words)
+
+
+@pytest.mark.machine
+@pytest.mark.usefixtures("granted")
+def test_torch_may_be_for_processors_beside_another_framework(tmp_path: Path) -> None:
+    gpus.write_torch(tmp_path, None)
+    assert gpu_check.problem(2, with_torch=False) == ""
+    (tmp_path / "jax_plugins").mkdir()
+    assert gpu_check.problem(2, with_torch=True) == ""
+
+
+def test_its_text_runs_without_hanse_and_finds_a_driver_that_does_not_load(tmp_path: Path) -> None:
+    """`hanse doctor` sends it so."""
+    (tmp_path / "libcuda.so.1").write_text("no library")
+    command = [sys.executable, "-I", "-S", "-c", inspect.getsource(gpu_check), "1"]
+    printed = subprocess.check_output(command, env={"LD_LIBRARY_PATH": str(tmp_path)})
+    assert "does not load" in json.loads(printed)["problem"]
+
+
+@pytest.mark.parametrize(
+    ("limits", "count"),
+    [
+        ({"nvidia.com/gpu": "2"}, ["2"]),
+        ({"nvidia.com/mig-1g.5gb": "2"}, ["1"]),
+        ({"nvidia.com/gpu": "0", "amd.com/gpu": "1"}, []),
+    ],
+)
+def test_a_pod_and_its_check_learn_what_was_granted(limits: dict[str, str], count: list[str]) -> None:
+    workload = port.Workload(
+        "client",
+        ("python3",),
+        Path("/hanse"),
+        resources=port.Resources(limits=limits),
+        pod=port.Pod(check=port.Preparation("agent", ("python3",))),
+    )
+    spec = pods.pod(workload)["spec"]
+    for container in (*spec["containers"], *spec["initContainers"]):
+        assert [entry["value"] for entry in container["env"] if entry["name"] == port.GPUS_VARIABLE] == count
