@@ -47,6 +47,10 @@ _FOR_GRID: Final = ("server", "config", "strategy", "client_manager")
 _PARTITION_KEYS: Final = ("partition-id", "num-partitions")
 
 
+class _Refused(BaseException):
+    """Ends the server's script with a sentence. The script's `except Exception` does not hide it."""
+
+
 class _Script(greenlet.greenlet):  # type: ignore[misc]  # it has no types
     """One run of a command line. on_start: receives the name and the arguments of a start function."""
 
@@ -71,6 +75,7 @@ class _Script(greenlet.greenlet):  # type: ignore[misc]  # it has no types
             _START_FUNCTIONS
             | {key: names for key, names in _SLOW.items() if key.split(".")[1].encode() in code}
         )
+        os.environ.setdefault("HYDRA_FULL_ERROR", "1")  # or Hydra turns each exception into exit(1)
         os.environ.update(command.variables)
         main.__file__, sys.modules["__main__"] = str(file), main
         sys.argv = [str(file) if command.is_module else name, *command.arguments]
@@ -132,9 +137,9 @@ class ServerScript(ServerApp):
 
         def train(name: str, arguments: dict[str, Any]) -> History:
             if name not in ("start_server", "start_simulation"):
-                raise errors.NoResult(f"The server's `{command.text}` calls {name}; {_CORRECT_THE_COMMAND}.")
+                raise _Refused(f"The server's `{command.text}` calls {name}; {_CORRECT_THE_COMMAND}.")
             if calls:
-                raise errors.NoResult(
+                raise _Refused(
                     f"`{command.text}` calls {name} a second time, and the edges serve only the first call. "
                     "Choose one experiment by an argument, and run a training for each."
                 )
@@ -145,7 +150,10 @@ class ServerScript(ServerApp):
                 logging.getLogger("flwr").info("Hanse ignores these arguments of %s: %s", name, ignored)
             return start_grid(grid=grid, **{key: arguments.get(key) for key in _FOR_GRID})
 
-        _Script(self._directory, command, train).switch()
+        try:
+            _Script(self._directory, command, train).switch()
+        except _Refused as refusal:
+            raise errors.NoResult(str(refusal)) from None
         if not calls:
             raise errors.NoResult(f"`{command.text}` ended without start_server; {_CORRECT_THE_COMMAND}.")
 
@@ -155,7 +163,7 @@ _CORRECT_THE_COMMAND: Final = f"correct its command line in {app_scripts.TABLE}"
 
 def _check_edges(wanted: object, edges: int) -> None:
     if wanted != edges:
-        raise errors.NoResult(
+        raise _Refused(
             f"The script asks start_simulation for {wanted} clients, and the training has {edges} edges. "
             f"Simulate with `--edges {wanted} --set spec.clusters.minimum={wanted}`, or change num_clients."
         )

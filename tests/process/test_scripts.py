@@ -149,6 +149,16 @@ fl.simulation.start_simulation(
 """
 
 
+def test_a_script_that_catches_all_errors_does_not_hide_that_edges_are_missing(
+    tmp_path: Path, start: Starter
+) -> None:
+    call = "flwr.simulation.start_simulation(client_fn=lambda cid: None, num_clients=3)"
+    mine = create(tmp_path, {"main.py": f"import flwr\ntry:\n    {call}\nexcept Exception:\n    pass\n"})
+    run = start("simulate", mine, "--edges", 1, "--set", "spec.clusters.minimum=1", "-o", "json")
+    assert run.wait() == 1, run.diagnostics()
+    assert "asks start_simulation for 3 clients" in run.report["message"]
+
+
 def test_a_simulation_gets_its_edges_and_needs_no_ray(tmp_path: Path, start: Starter) -> None:
     run = start("simulate", create(tmp_path, {"main.py": SIMULATION}), "--pool", "--keep", tmp_path / "run")
     assert run.wait() == 0, run.diagnostics()

@@ -27,6 +27,9 @@ _PACKAGES_OF_MODULES = {
     "sklearn": "scikit-learn",
     "yaml": "pyyaml",
 }
+_BOUNDED = {"hydra-core": "hydra-core>=1.3,<1.4"}
+"""A lock prefers versions whose dependencies all have wheels. For these, that would be a very old one,
+or a pre-release."""
 
 
 def find(directory: Path, modules: Set[str]) -> tuple[list[str], list[str]]:
@@ -38,7 +41,9 @@ def find(directory: Path, modules: Set[str]) -> tuple[list[str], list[str]]:
     lines = _read_lines(directory)
     if not lines:
         note = f"no {FILE} lists packages, so `dependencies` is a guess from the imports; check these names"
-        return sorted(imported), [f"{note} before the first run: {', '.join(sorted(imported))}"]
+        return [_BOUNDED.get(name, name) for name in sorted(imported)], [
+            f"{note} before the first run: {', '.join(sorted(imported))}"
+        ]
     dependencies, unread, replaced = list[str](), list[str](), list[str]()
     for line in lines:
         try:
@@ -50,7 +55,7 @@ def find(directory: Path, modules: Set[str]) -> tuple[list[str], list[str]]:
         if name == "flwr" or (name not in imported and name in (*stock_images.packages(), "ray")):
             replaced += [line] if line != name else []
         else:
-            dependencies.append(line)
+            dependencies.append(_BOUNDED.get(line, line))
     notes = (
         [f"Hanse brings its own Flower, and leaves out {sentences.listed(replaced, 3)}"] if replaced else []
     )

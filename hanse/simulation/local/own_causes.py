@@ -17,6 +17,8 @@ def find(plan: scenario.Scenario, outcome: outcomes.Outcome) -> str:
     errors_text = f"{at_edges}\n{outcome.message}"
     if plan.app_directory is None or not re.search(r"Error\b", errors_text):
         return ""
+    if missing := re.search(r"script did not .*No module named '([\w.]+)'", errors_text):
+        return f"Add the package with {missing[1]} to dependencies in the app's {config.PROJECT_FILE}"
     with contextlib.suppress(errors.AppError, OSError):
         return bundle.about_file_in(errors_text, plan.app_directory) or _about_place(
             plan.app_directory, errors_text, has_failed_at_edges="Error" in at_edges
@@ -30,7 +32,7 @@ def _about_place(app: Path, errors_text: str, *, has_failed_at_edges: bool) -> s
     described = config.load(app)
     if described.data_at and described.data_at in errors_text:
         whose = "each edge's data set" if has_failed_at_edges else "spec.server.data of the training"
-        return f"{described.data_at} shows {whose} (data-at in [tool.hanse]); put the file there"
+        return f"Hanse shows {whose} at `{described.data_at}` (data-at in [tool.hanse]); put the file there"
     if described.scripts:
         return (
             "The scripts run in a copy of the app's directory, without its data and its empty directories; "

@@ -1,0 +1,27 @@
+"""A failure names what Hanse itself has done to the app's files and packages."""
+
+from pathlib import Path
+
+import pytest
+
+from hanse.simulation.local import own_causes
+from tests.fakes.ended_runs import outcome
+from tests.unit.hanse.apps.test_adoption import CLIENT, SERVER, create
+
+
+@pytest.mark.parametrize(
+    ("error", "words"),
+    [
+        ("OSError: cannot open weights/first.bin", "weights/first.bin exists but is not packed"),
+        ("FileNotFoundError: data/rows.csv", "each edge's data set at `data`"),
+        ("FileNotFoundError: logs/run.txt", "directories in [tool.hanse.scripts]"),
+        ("the client's script did not start: ModuleNotFoundError: No module named 'ox'", "package with ox"),
+        ("KeyError: 'age'", None),
+    ],
+)
+def test_an_error_at_an_edge_gets_hanses_part_in_it(tmp_path: Path, error: str, words: str | None) -> None:
+    client = f"open('data/rows.csv')\n{CLIENT}"
+    _, plan, _ = create(tmp_path, {"server.py": SERVER, "client.py": client, "weights/first.bin": ""})
+    failed = {"name": "north", "state": "Failed", "reason": "ClientAppFailed", "message": error}
+    advice = own_causes.find(plan, outcome(clusters=[failed]))
+    assert words in advice if words else not advice
