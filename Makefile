@@ -72,6 +72,7 @@ lint:  ## check style, types, import rules and generated files
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
+	$(BIN)/python tools/type_templates.py
 	$(BIN)/lint-imports
 	$(BIN)/python tools/generate.py --check
 

@@ -79,9 +79,11 @@ nav:
       - Benchmark results: reference/benchmarks.md
       - changelog.md
   - Details:
+      - reference/details/app-imports.md
       - reference/details/attestation.md
       - reference/details/audit-log.md
       - reference/details/certificate-authority.md
+      - reference/details/disclosure.md
       - reference/details/faults.md
       - reference/details/flower-apps.md
       - reference/details/flower-scripts.md

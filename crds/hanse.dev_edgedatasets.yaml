@@ -240,6 +240,44 @@ spec:
                     x-kubernetes-preserve-unknown-fields: true
                   maxProperties: 256
                   type: object
+                columns:
+                  description: columns says who a person is, and which columns Hanse's templates and `hanse datasets
+                    compare` may use. The hub cannot override it. Other apps can read every column. No default.
+                    May change at any time; running clients are replaced.
+                  properties:
+                    person:
+                      description: person is the column that has the same value in all rows of a person. Without
+                        it, a repeating column such as patient_id counts, or else the training's person, or else
+                        each row. For images, any name means that each folder below that of a class is a person.
+                        No default. At most 100 characters. May change at any time; running clients are replaced.
+                      maxLength: 100
+                      minLength: 1
+                      type: string
+                      nullable: true
+                    allow:
+                      description: allow are the only columns that templates may use; without it, all. No default.
+                        At most 300 items. May change at any time; running clients are replaced.
+                      items:
+                        maxLength: 100
+                        minLength: 1
+                        type: string
+                      maxItems: 300
+                      type: array
+                      x-kubernetes-list-type: set
+                      nullable: true
+                    deny:
+                      description: deny are columns that templates may not use. No default. At most 300 items. May
+                        change at any time; running clients are replaced.
+                      items:
+                        maxLength: 100
+                        minLength: 1
+                        type: string
+                      maxItems: 300
+                      type: array
+                      x-kubernetes-list-type: set
+                      nullable: true
+                  type: object
+                  nullable: true
                 results:
                   description: 'results specifies where results stay at the edge: files that an app writes into
                     its working directory, and arrays that it keeps in context.state, such as personal layers. Each

@@ -239,6 +239,7 @@ class Agent:
                     protection=protection,
                     available=available,
                     dataset_bytes=offers.size_of(offer),
+                    node_config=offer.node_config,
                     mirror=self._backend.mirror,
                     installed=None
                     if assignment.packages is None

@@ -15,7 +15,7 @@ from typing import Any, Final
 from flwr.app import ConfigRecord, Context, Error, Message, RecordDict
 
 from edge_agent.client import shutdown
-from federation.apps import tracebacks
+from federation.apps import owner_settings, tracebacks
 from federation.flower import host
 from federation.telemetry import logs
 
@@ -97,7 +97,8 @@ class Worker:
         """
         context = self._context()
         try:
-            return self._answer(message, context)
+            with owner_settings.publish(self._initial_configs["node_config"]):
+                return self._answer(message, context)
         finally:
             self._save_changes(context)
 

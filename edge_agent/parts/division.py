@@ -18,7 +18,7 @@ import pydantic
 
 from edge_agent.parts import parquet_parts, person_lines, persons, table_parts, text_parts
 from federation.api import dataset_privacy, sentences
-from federation.apps.comparison.dataset_statistics import table_files
+from federation.tables import table_files
 
 MAXIMUM_TEXT_CHARACTERS = 900
 """A summary must fit into the termination message of a pod."""

@@ -19,7 +19,7 @@ from arro3 import core, io
 
 from edge_agent.parts import ordered_categories, persons, table_parts
 from federation.api import dataset_privacy
-from federation.apps.comparison.dataset_statistics import table_formats
+from federation.tables import table_formats
 
 _UNNAMED_INDEX = "__index_level_"
 _ALL_ROWS = 1 << 40

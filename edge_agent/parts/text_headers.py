@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from edge_agent.parts import persons, table_parts, text_records
 from edge_agent.parts.text_records import Record, TextFile
 from federation.api import dataset_privacy
-from federation.apps.comparison.dataset_statistics import notation
+from federation.tables import notation
 
 SAMPLED_ROWS = 1000
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from edge_agent.parts import persons, table_parts, text_headers, text_records
 from federation.api import dataset_privacy
-from federation.apps.comparison.dataset_statistics import notation
+from federation.tables import notation
 
 _TOTALS = frozenset(
     {"total", "totals", "grand total", "sum", "summe", "gesamt"}

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import datetime as dt
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from edge_agent.policy import answers, decision, private_data
 from edge_agent.policy.privacy import budget
-from federation.api import approvals, release_words, sentences
+from federation.api import approvals, dataset, release_words, sentences
 from federation.api import policy as api
-from federation.apps import signatures
+from federation.apps import owner_settings, signatures
 from federation.policy import members
 
 
@@ -43,6 +43,7 @@ def approval_request(
     dataset_bytes: int | None = None,
     mirror: approvals.Mirror | None = None,
     installed: approvals.Installed | None = None,
+    node_config: Mapping[str, object] | None = None,
 ) -> approvals.ApprovalRequest:
     """Describe a training that waits for the approval which `rule` asks for.
 
@@ -66,9 +67,29 @@ def approval_request(
         answer=_bounded(answer),
         mirror=mirror,
         installed=installed,
+        check=_describe_check(
+            node_config or {}, eventual if isinstance(eventual, decision.Allowed) else None
+        ),
         signatures=_bounded(signature.description for signature in rejections_first),
         leaves=_bounded(leaves),
         automatic_rule=automatic.rule if isinstance(automatic, decision.Allowed) else "",
+    )
+
+
+def _describe_check(
+    node_config: Mapping[str, object], allowed: decision.Allowed | None
+) -> approvals.CheckSettings:
+    """Report the keys as the client would get them. An owner may also have written one into nodeConfig."""
+    columns, minimum = (
+        node_config.get(owner_settings.COLUMNS),
+        node_config.get(owner_settings.MINIMUM_PERSONS),
+    )
+    demands_masks = bool(allowed and allowed.masks and allowed.masks.known_members)
+    return approvals.CheckSettings(
+        columns=None if columns is None else dataset.Columns.model_validate_json(str(columns)),
+        minimum_persons=None if minimum is None else approvals.bounded(str(minimum)),
+        masked=demands_masks or node_config.get(owner_settings.MASKED) is True,
+        private=bool(allowed and allowed.privacy) or node_config.get(owner_settings.PRIVATE) is True,
     )
 
 

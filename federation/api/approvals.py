@@ -22,7 +22,7 @@ from typing import Annotated
 import pydantic
 from pydantic import Field
 
-from federation.api import meta
+from federation.api import dataset, meta
 from federation.api.meta import Change, Doc, Model
 
 ANNOTATION = f"{meta.GROUP}/approvals"
@@ -109,6 +109,15 @@ class Installed(Model):
     ] = Field(default_factory=dict)
 
 
+class CheckSettings(Model):
+    """What the edge's check of disclosure would get for a training."""
+
+    columns: Annotated[dataset.Columns | None, Doc("is spec.columns of the data set.", _AGENT)] = None
+    minimum_persons: Annotated[_Text | None, Doc("is minimum-persons of its nodeConfig.", _AGENT)] = None
+    masked: Annotated[bool, Doc("is true if the rule demands masks among known members.", _AGENT)] = False
+    private: Annotated[bool, Doc("is true if the gate adds noise.", _AGENT)] = False
+
+
 class ApprovalRequest(Model):
     """A training that waits for the owner's approval."""
 
@@ -123,6 +132,9 @@ class ApprovalRequest(Model):
     ] = None
     installed: Annotated[
         Installed | None, Doc("says what the edge has itself, if the app brings packages.", _AGENT)
+    ] = None
+    check: Annotated[
+        CheckSettings | None, Doc("has the limits from which a review of a template follows.", _AGENT)
     ] = None
     signatures: Annotated[
         _Sentences, meta.atomic("are the signatures and reviews that the owner's keys confirm.", _AGENT)

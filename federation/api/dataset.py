@@ -139,6 +139,28 @@ class Declaration(Model):
     ] = None
 
 
+ColumnName = Annotated[str, Field(min_length=1, max_length=100)]
+ColumnNames = Annotated[tuple[ColumnName, ...], Field(max_length=300)]
+
+
+class Columns(Model):
+    """What Hanse's templates may do with the columns of the tables. Case does not matter."""
+
+    person: Annotated[
+        ColumnName | None,
+        Doc(
+            "is the column that has the same value in all rows of a person. Without it, a repeating column "
+            "such as patient_id counts, or else the training's person, or else each row. For images, any "
+            "name means that each folder below that of a class is a person.",
+            _NEXT,
+        ),
+    ] = None
+    allow: Annotated[
+        ColumnNames | None, meta.a_set("are the only columns that templates may use; without it, all.", _NEXT)
+    ] = None
+    deny: Annotated[ColumnNames, meta.a_set("are columns that templates may not use.", _NEXT)] = ()
+
+
 class EdgeDatasetSpec(Model):
     """The data set as its owner describes it."""
 
@@ -162,6 +184,14 @@ class EdgeDatasetSpec(Model):
             _NEXT,
         ),
     ] = Field(default_factory=dict)
+    columns: Annotated[
+        Columns | None,
+        Doc(
+            "says who a person is, and which columns Hanse's templates and `hanse datasets compare` may use. "
+            "The hub cannot override it. Other apps can read every column.",
+            _NEXT,
+        ),
+    ] = None
     results: Annotated[
         Results | None,
         Doc(
@@ -228,7 +258,7 @@ class EdgeDataset(meta.Resource):
             meta.Column("Epsilon-Left", ".status.privacy.leftEpsilon"),
         ),
     )
-    PROTECTIONS = ("privacy",)
+    PROTECTIONS = ("columns", "privacy")
 
     kind: Literal["EdgeDataset"] = "EdgeDataset"
     spec: Annotated[EdgeDatasetSpec, Doc("describes the data set.", Change.ANY_TIME)]

@@ -12,7 +12,6 @@ from typing import Final
 from federation.api import sentences
 from federation.apps.errors import NoResult
 from federation.tables import cells, disagreements, summaries, tasks
-from federation.tables.reading import MINIMUM_ROWS
 from federation.tables.schema import Schema
 from federation.tables.settings import Settings
 from federation.tables.summaries import ColumnSummary, Moments, Summary
@@ -68,18 +67,21 @@ def agree(by_edge: Mapping[str, Summary], settings: Settings) -> Agreement:
 def _with_task(label: str, by_edge: Mapping[str, Summary], settings: Settings) -> Agreement:
     classes = {edge: summary.classes for edge, summary in by_edge.items() if summary.classes is not None}
     targets = {edge: summary.target for edge, summary in by_edge.items() if summary.target is not None}
+    withholding = [edge for edge, summary in by_edge.items() if summary.has_rare_label]
     if len(classes) == len(by_edge):
         counts = Counter[str]()
         for own in classes.values():
-            counts.update({name: rows or 1 for name, rows in own.items()})
+            counts.update({name: rows or 1 for name, rows in own.items()})  # 0.4.0 sends 0 for a rare class
         rows = summaries.spellings(counts + Counter({name: 1 for name in settings.classes}))
         if 2 <= len(rows) <= tasks.MAXIMUM_CLASSES:
-            warnings = disagreements.about_classes(label, classes, list(rows), settings.classes)
+            warnings = disagreements.about_classes(label, classes, list(rows), settings.classes, withholding)
             shares = [round(count / sum(rows.values()), 4) for count in rows.values()]
             return Agreement(Schema(label=label, classes=list(rows), shares=shares), warnings=warnings)
         if len(rows) < 2 or len(targets) < len(by_edge):
+            rare = f", and others that too few persons have at {sentences.listed(withholding, 3)}"
             raise NoResult(
-                f"{label} has {len(rows)} classes, want 2 to {tasks.MAXIMUM_CLASSES}; set another label"
+                f"{label} has {len(rows)} classes{rare * bool(withholding)}, want 2 to "
+                f"{tasks.MAXIMUM_CLASSES}; set another label"
             )
     if len(targets) < len(by_edge):
         kinds = {edge: "numbers" if edge in targets else "text" for edge in by_edge}
@@ -87,7 +89,7 @@ def _with_task(label: str, by_edge: Mapping[str, Summary], settings: Settings) -
     if problem := disagreements.about_units(targets):
         raise NoResult(f"{label} {problem}")
     if not any(part.numbers for part in targets.values()):
-        raise NoResult(f"no edge has {MINIMUM_ROWS} rows to train on; add rows")
+        raise NoResult("no edge has enough persons to train on; add rows")
     units = {label: unit} if (unit := _unit(targets)) else {}
     schema = Schema(label=label, target=_scale(part.numbers for part in targets.values()), units=units)
     return Agreement(schema, warnings=disagreements.about_numbers(label, targets))
@@ -114,9 +116,11 @@ def _add_column(agreement: Agreement, name: str, parts: _Parts, settings: Settin
         return [f"it {problem}"]
     has_rare = any(part.has_rare for part in parts.values())
     if not kinds and has_rare:
-        return [f"no text occurs in {MINIMUM_ROWS} rows of one edge, as with ids and free text"]
+        return ["no edge has enough persons with the same text, as with ids and free text"]
+    keeping = sentences.listed([edge for edge, part in parts.items() if part.is_kept], 3)
+    kept = [f"the owner of {keeping} does not let templates use it"] * bool(keeping)
     if not kinds:
-        return [f"no edge has {MINIMUM_ROWS} values in it"]
+        return kept or ["no edge has values of enough persons in it"]
     remarks = {remark for part in parts.values() for remark in part.remarks}
     if "numbers" in kinds.values():
         schema.numbers[name] = _scale(part.numbers for part in parts.values())
@@ -134,8 +138,10 @@ def _add_column(agreement: Agreement, name: str, parts: _Parts, settings: Settin
         schema.texts[name] = sorted(common, key=cells.category)
         agreement.warnings += disagreements.about_categories(name, parts)
         remarks.update(["rare ones may count as gaps"] * (has_rare or len(counts) > len(common)))
-    lacking = sentences.listed([edge for edge, part in parts.items() if not part.has_values], 3)
-    return sorted(remarks) + [f"missing or nearly empty at {lacking}"] * bool(lacking)
+    lacking = sentences.listed(
+        [edge for edge, part in parts.items() if not part.has_values and not part.is_kept], 3
+    )
+    return sorted(remarks) + kept + [f"missing or nearly empty at {lacking}"] * bool(lacking)
 
 
 def _kind(part: ColumnSummary) -> str:

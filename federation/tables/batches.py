@@ -16,7 +16,7 @@ import numpy as np
 import numpy.typing as npt
 from arro3 import compute, core, io
 
-from federation.apps.comparison.dataset_statistics import table_formats, tables
+from federation.tables import row_reader, table_formats
 
 Batch = list[core.Array]
 """An array for each column. Its texts may have blanks around them."""
@@ -47,7 +47,7 @@ def by_rows(
     path: Path, how: table_formats.Layout, on_total: Callable[[list[str]], None] = lambda _: None
 ) -> Iterator[Batch]:
     """on_total: receives each row of sums or averages, which is left out. Raises: Unreadable, OSError."""
-    rows = itertools.chain.from_iterable(tables.chunks(path, how, on_total))
+    rows = itertools.chain.from_iterable(row_reader.chunks(path, how, on_total))
     while chunk := list(itertools.islice(rows, _batch_rows(how))):
         yield [core.Array([cell or None for cell in cells], TEXT) for cells in zip(*chunk, strict=True)]
 
@@ -104,7 +104,7 @@ def _check_end(columns: Batch) -> None:
     ends = (cells.slice(max(len(cells) - _LAST_ROWS, 0)).to_pylist() for cells in columns)
     rows = [[cell or "" for cell in row] for row in zip(*ends, strict=True)]
     last = next((row for row in reversed(rows) if "".join(row).strip()), None)
-    if last is None or "\n" in last[-1] or tables.may_be_summary([cell.strip() for cell in last]):
+    if last is None or "\n" in last[-1] or row_reader.may_be_summary([cell.strip() for cell in last]):
         raise Irregular
 
 

@@ -13,9 +13,11 @@ from typing import Any, Final
 import numpy as np
 import numpy.typing as npt
 
-from federation.apps.comparison.dataset_statistics import notation
+from federation.tables import notation
 
 Floats = npt.NDArray[np.float64]
+Flags = npt.NDArray[np.bool_]
+Indices = npt.NDArray[np.intp]
 Rows = npt.NDArray[Any]
 """Indices of rows, or a flag for each."""
 Value = float | str | None

@@ -40,9 +40,16 @@ def pooled(all_parts: Iterable[Moments]) -> Moments:
 
 
 def about_classes(
-    label: str, by_edge: Mapping[str, Mapping[str, int]], classes: Sequence[str], allowed: Sequence[str]
+    label: str,
+    by_edge: Mapping[str, Mapping[str, int]],
+    classes: Sequence[str],
+    allowed: Sequence[str],
+    withholding: Sequence[str] = (),
 ) -> list[str]:
-    """allowed: the classes of the settings. Raises: NoResult if an edge spells the label in another way."""
+    """Return warnings, or raise NoResult if an edge spells the label in another way.
+
+    allowed: the classes of the settings. withholding: the edges that have classes which they do not name.
+    """
     own = {edge: set(map(cells.category, names)) for edge, names in by_edge.items()}
     example = f'map them in training.yaml, as in values: "{label}: 1=yes, 0=no"'
     known = set(map(cells.category, allowed))
@@ -58,7 +65,9 @@ def about_classes(
         return [f"{label} has {by_value(spelled)}. The model tells all these classes apart. {_MAP_THEM}"]
     lacking: dict[str, list[str]] = {}
     for edge, names in own.items():
-        if absent := [name for name in classes if cells.category(name) not in names]:
+        if absent := [
+            name for name in classes if cells.category(name) not in names and edge not in withholding
+        ]:
             lacking.setdefault(_listed(absent), []).append(edge)
     return [f"No row of {_edges(edges)} has the {label} {absent}." for absent, edges in lacking.items()]
 

@@ -19,8 +19,7 @@ import numpy as np
 import numpy.typing as npt
 from arro3 import compute, core
 
-from federation.apps.comparison.dataset_statistics import notation, table_formats, tables
-from federation.tables import batches, cells
+from federation.tables import batches, cells, notation, row_reader, table_formats
 
 _SAMPLED_CELLS: Final = 500
 _KNOWN_TEXTS: Final = 100_000
@@ -43,7 +42,7 @@ class Content:
     is_plain: list[bool]
     is_regular: bool
     has_value: npt.NDArray[np.bool_]
-    reader: tables.NumberReader
+    reader: row_reader.NumberReader
 
     @property
     def rows(self) -> int:
@@ -70,7 +69,7 @@ def texts_of(path: Path, how: table_formats.Layout, content: Content) -> Iterato
             kept = core.Array.from_numpy(np.flatnonzero(has_value))
             yield batch if has_value.all() else [texts.take(kept) for texts in batch]
     if count != len(content.has_value):
-        raise tables.Unreadable(f"{how.title} changed meanwhile; try again")
+        raise row_reader.Unreadable(f"{how.title} changed meanwhile; try again")
 
 
 def _content(
@@ -91,7 +90,7 @@ def _content(
     has_value = np.concatenate(flags)
     for parser, *texts in zip(parsers, *totals or (), strict=True):
         parser.forms.update(texts)
-    reader = tables.NumberReader(path, how, [parser.forms for parser in parsers])
+    reader = row_reader.NumberReader(path, how, [parser.forms for parser in parsers])
     columns = []
     for place, parser in enumerate(parsers):
         column = parser.column(functools.partial(reader.read, position=place))
@@ -99,7 +98,7 @@ def _content(
     return Content(
         columns,
         [parser.signs for parser in parsers],
-        tables.left_out(how, totals or ()),
+        row_reader.left_out(how, totals or ()),
         [parser.is_plain for parser in parsers],
         is_regular,
         has_value,
@@ -167,7 +166,7 @@ class _Parser:
         if self._is_typed:
             return
         forms = {text.strip() for text in texts if text}
-        if len(self.forms) > tables.CHUNK_ROWS:  # from here on, only new ways to write a number count
+        if len(self.forms) > row_reader.CHUNK_ROWS:  # from here on, only new ways to write a number count
             forms = {form for form in notation.forms(forms) if not _LETTER.search(form)}
         self._evidence.add(forms - self.forms)
         self.forms |= forms

@@ -28,12 +28,13 @@ Hashes = npt.NDArray[np.uint64]
 class Split:
     """Indices of rows, in an order that does not depend on the order in the files.
 
-    persons: for each held-out row, the number of its person.
+    persons: for each held-out row, the number of its person. lots: of all rows.
     """
 
     training: npt.NDArray[np.intp]
     held_out: npt.NDArray[np.intp]
     persons: npt.NDArray[np.intp]
+    lots: Hashes
 
 
 def split(
@@ -54,7 +55,9 @@ def split(
         is_held_out[:] = False
     order = np.argsort(keys)
     held_out = order[is_held_out[order]]
-    return Split(order[~is_held_out[order]], held_out, np.unique(lots[held_out], return_inverse=True)[1])
+    return Split(
+        order[~is_held_out[order]], held_out, np.unique(lots[held_out], return_inverse=True)[1], lots
+    )
 
 
 def _digest(text: str) -> int:

@@ -12,7 +12,7 @@ import re
 from collections.abc import Collection, Iterable
 from typing import Final
 
-from federation.apps.comparison.dataset_statistics import notation
+from federation.tables import notation
 
 _DIGITS: Final = r"[-+\u2212]?[.,]?\d(?:[\d.,'\u2019 \u00a0\u202f]{0,30}\d)?"
 _UNIT: Final = r"(?:°|/|[^\W\d_])(?:[^\W\d_]|[/°·^ ]){0,14}[23]?\.?"

@@ -14,15 +14,15 @@ import numpy as np
 import numpy.typing as npt
 
 from federation.models import app_metrics
-from federation.tables.cells import Floats
-from federation.tables.reading import MINIMUM_ROWS
+from federation.tables.cells import Floats, Indices
+from federation.tables.disclosure.limits import MINIMUM_PERSONS
 from federation.tables.schema import Schema
 
 EXAMPLES: Final = "num-examples"
 
-_BINS: Final = 400
+BINS: Final = 400
 _FINEST_LOGIT: Final = 0.05
-_BOUNDS: Final = _FINEST_LOGIT * np.sinh(np.linspace(-6.5, 6.5, _BINS + 1))
+_BOUNDS: Final = _FINEST_LOGIT * np.sinh(np.linspace(-6.5, 6.5, BINS + 1))
 """Of the bins, in logits from that of the class's share. A weak model has all its scores near 0."""
 
 Metrics = dict[str, Any]
@@ -76,7 +76,7 @@ def of_classes(
 
 
 def pooled(
-    records: Sequence[Mapping[str, Any]], schema: Schema, fraction: float, positive: int = 1
+    records: Sequence[Mapping[str, Any]], schema: Schema, fraction: float, positive: int | None = 1
 ) -> Metrics:
     """Return the metrics of all rows together. An average of the edges' recalls or r2 would be another.
 
@@ -127,10 +127,16 @@ def has_counts(records: Sequence[Mapping[str, Any]], classes: Sequence[str]) -> 
 
 def histograms(probabilities: Floats, targets: Integers, schema: Schema) -> Integers:
     """Return 2 x bins: for each of two classes, how often the model gives the second one which score."""
+    return np.bincount(targets * BINS + bin_scores(probabilities, schema), minlength=2 * BINS).reshape(
+        2, BINS
+    )
+
+
+def bin_scores(probabilities: Floats, schema: Schema) -> Indices:
+    """Return the bin of each row's score in `histograms`."""
     chances = probabilities.astype(np.float64).clip(1e-300)
     logits = np.log(chances[:, 1]) - np.log(chances[:, 0]) - _usual_logit(schema)
-    bins = np.searchsorted(_BOUNDS[1:-1], logits)
-    return np.bincount(targets * _BINS + bins, minlength=2 * _BINS).reshape(2, _BINS)
+    return np.asarray(np.searchsorted(_BOUNDS[1:-1], logits))
 
 
 def of_histograms(counts: Integers, schema: Schema, positive: int) -> Metrics:
@@ -182,7 +188,7 @@ def _sums(losses: Mapping[str, Floats], others: Mapping[str, Floats] | None, per
     for name, values in {**losses, **differences}.items():
         # The powers of a few persons' errors would give each of them away.
         by_person = (
-            np.bincount(persons, values - values.mean()) if len(sizes) >= MINIMUM_ROWS else np.zeros(0)
+            np.bincount(persons, values - values.mean()) if len(sizes) >= MINIMUM_PERSONS else np.zeros(0)
         )
         sums[f"{app_metrics.SQUARES}{name}"] = float(np.sum(by_person**2))
         sums[f"{app_metrics.CUBES}{name}"] = float(np.sum(by_person**3))

@@ -3,30 +3,37 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Mapping
+import functools
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import numpy as np
 
-from federation.apps.comparison.dataset_statistics import notation, table_files, table_formats, tables
-from federation.tables import cells, files, measures
+from federation.tables import cells, files, measures, notation, table_files, table_formats
 from federation.tables import settings as table_settings
-
-MINIMUM_ROWS: Final = 5
-"""A category, an average or a count of fewer rows does not leave the edge."""
+from federation.tables.disclosure import columns as person_columns
+from federation.tables.disclosure import headers
+from federation.tables.disclosure.limits import Limits, Withheld
+from federation.tables.disclosure.persons import Persons
 
 _SAMPLED_TEXTS: Final = 2000
 
 
 @dataclasses.dataclass
 class Table:
-    """The rows of all files that have a label.
+    """The rows of all files that have a label, and who their persons are.
 
     used, unused: the files, each with what was left out of it, or with the reason why it is not used.
+    named: the files with enough persons for their names to leave.
     guesses, problems: by column, what was assumed about its cells, and why it cannot be read.
     units: by column, what its signs of a currency and the rows of units say.
     spellings: by column with dates or units, what the last file has shown about them.
+    person, person_keys: the column by which persons are counted, and each row's; None if each row is one.
+    kept: the columns that the owner does not let templates use. The table lacks their cells.
+    rewritten: by column, the rows whose cell a setting has replaced.
+    identifiers: the rewritten columns that named persons before.
     """
 
     label: str = ""
@@ -37,6 +44,13 @@ class Table:
     problems: dict[str, str] = dataclasses.field(default_factory=dict)
     units: dict[str, set[str]] = dataclasses.field(default_factory=dict)
     spellings: dict[str, measures.Spelling] = dataclasses.field(default_factory=dict)
+    named: set[Path] = dataclasses.field(default_factory=set)
+    limits: Limits = dataclasses.field(default_factory=Limits)
+    person: str = ""
+    person_keys: cells.Indices | None = None
+    kept: set[str] = dataclasses.field(default_factory=set)
+    rewritten: dict[str, cells.Flags] = dataclasses.field(default_factory=dict)
+    identifiers: set[str] = dataclasses.field(default_factory=set)
 
     def __len__(self) -> int:
         return len(next(iter(self.columns.values()), ()))
@@ -46,55 +60,184 @@ class Table:
         return self.columns[name] if name in self.columns else cells.Column.of_gaps(len(self))
 
     def rows(self, chosen: cells.Rows) -> Table:
-        columns = {name: column[chosen] for name, column in self.columns.items()}
-        return dataclasses.replace(self, columns=columns)
+        return dataclasses.replace(
+            self,
+            columns={name: column[chosen] for name, column in self.columns.items()},
+            person_keys=None if self.person_keys is None else self.person_keys[chosen],
+            rewritten={name: flags[chosen] for name, flags in self.rewritten.items()},
+        )
 
     def require(self, names: Iterable[str]) -> None:
-        """Raises: ValueError if one of these columns cannot be read."""
+        """Raise ValueError if one of these columns cannot be read."""
         for name in self.problems.keys() & set(names):
-            raise ValueError(f"column {name}: {self.problems[name]}")
+            raise table_formats.Unreadable(f"column {name}: {self.problems[name]}")
+
+    def describe_files(self) -> list[dict[str, Any]]:
+        return table_files.described(self.used, self.unused, self.named)
+
+    @functools.cached_property
+    def persons(self) -> Persons:
+        keys = np.arange(len(self)) if self.person_keys is None else self.person_keys
+        return Persons(keys, self.limits.minimum_persons)
+
+    def find_rewritten(self, name: str) -> cells.Flags:
+        return self.rewritten.get(name, np.zeros(len(self), np.bool_))
+
+    def names_persons(self, name: str) -> bool:
+        """Whether nearly each person has an own value in a column, which is then no class or category."""
+        if self.limits.vouches_for(name):
+            return False
+        return name in self.identifiers or person_columns.names_persons(self[name], self.persons)
+
+    def is_identifier(self, name: str) -> bool:
+        """Whether a column names persons, and is no measurement. An income is each person's own too."""
+        is_suspect = name == self.person or person_columns.may_be_person(name)
+        return is_suspect and self.names_persons(name)
+
+    def count_common(self, name: str) -> Counter[str]:
+        """Return the rows of each value that may leave as a text, under its commonest spelling that may."""
+        column = self[name]
+        if self.names_persons(name):
+            return Counter()
+        texts, places = column.categories()
+        rows = np.bincount(places, minlength=len(texts)) * ~self.persons.find_small(places, len(texts))
+        spellings = {cells.category(text): text for text, _ in reversed(column.text_counts.most_common())}
+        return Counter(
+            {
+                spellings.get(text, text): int(count)
+                for text, count in zip(texts, rows, strict=True)
+                if text and count
+            }
+        )
+
+    def check_label(self, *, is_class: bool) -> None:
+        """Raise Withheld if the label names persons."""
+        if self.names_persons(self.label) if is_class else self.is_identifier(self.label):
+            raise Withheld(
+                f"this edge refuses the label {self.label}, because nearly each person has an own value in "
+                "it; set label in training.yaml to another column"
+            )
+
+    def refuse(self, cause: str, step: str) -> Withheld:
+        """Return the error with which this edge stays out of a training."""
+        counted = f", counted by {self.person}" if self.person else ""
+        return Withheld(
+            f"this edge refuses, because {cause} (its limit is {self.limits.minimum_persons} persons"
+            f"{counted}); {step}, train without this edge, or ask its owner to lower minimum-persons"
+        )
 
 
-class NoLabel(ValueError):
+class NoLabel(table_formats.Unreadable):
     """No table has the label's column, or no row has a value in it."""
 
 
 def read(path: str | Path, settings: table_settings.Settings, *, keeps_all_rows: bool = False) -> Table:
     """Read a CSV, Parquet or Excel file, or all in a directory. Raises: ValueError, OSError.
 
-    keeps_all_rows: also those in which the label is a gap.
+    keeps_all_rows: also those in which the label is a gap, or is a column that the owner keeps.
     """
-    survey = table_files.survey({"data": path})
-    layouts = {file: tables.layout(file) for file in survey.tables}
-    first_header = layouts[survey.tables[0]].header
-    table = Table(settings.label or "".join(first_header[-1:]).casefold(), unused=survey.unused)
-    parts = []
+    survey, limits = table_files.survey({"data": path}), settings.limits
+    layouts = table_files.read_layouts(survey.tables, hides_names=limits.is_active)
+    table = _choose_files(layouts, settings, survey.unused)
+    originals, parts = [], []
+    for file in table.used:
+        content, layout = files.read(file, layouts[file]), layouts[file]
+        originals.append(
+            Table(columns=dict(zip(map(notation.key, layout.header), content.columns, strict=True)))
+        )
+        parts.append(Table(columns=columns_of(content, layout, settings, table)))
+        table.used[file] = "; ".join(content.left_out if content.rows else ["a header and no row"])
+    table.columns = _join(parts, dict.fromkeys(name for part in parts for name in part.columns))
+    _record_persons(table, originals, settings)
+    is_used = np.ones(len(table), np.bool_) if keeps_all_rows else ~table[table.label].is_gap
+    _record_files(table, [len(part) for part in parts], is_used)
+    if not is_used.any():
+        raise NoLabel(f"the data set has no row with a value in the column {table.label}; set another label")
+    table = table if is_used.all() else table.rows(is_used)
+    _remove_kept_columns(table, settings.person)
+    if table.label in table.kept and not keeps_all_rows:
+        raise Withheld(f"this edge's owner does not let templates use {table.label}; set another label")
+    return table
+
+
+def _choose_files(
+    layouts: Mapping[Path, table_formats.Layout], settings: table_settings.Settings, unused: dict[Path, str]
+) -> Table:
+    """Return an empty table that lists the files with a header and the label."""
+    confirmed = dict.fromkeys(headers.find_confirmed(layouts, settings.limits))
+    if not confirmed:
+        raise Withheld(f"{next(iter(layouts.values())).title}: {headers.UNCONFIRMED}; {headers.NEXT_STEP}")
+    first_header = layouts[next(iter(confirmed))].header
+    table = Table(
+        settings.label or "".join(first_header[-1:]).casefold(), unused=unused, limits=settings.limits
+    )
     for file, layout in layouts.items():
         if table.label not in map(str.casefold, layout.header):
             table.unused[file] = f"no column {table.label}"
-            continue
-        content = files.read(file, layout)
-        part, left_out = Table(columns=columns_of(content, layout, settings, table)), content.left_out
-        if (gaps := int(part[table.label].is_gap.sum())) and not keeps_all_rows:
-            part = part.rows(~part[table.label].is_gap)
-            left_out.append(f"{vague(gaps)} rows have no {table.label}, and are not used")
-        table.used[file] = "; ".join(left_out if content.rows else ["a header and no row"])
-        parts.append(part)
+        elif file not in confirmed:
+            table.unused[file] = headers.UNCONFIRMED
+        else:
+            table.used[file] = ""
     if not table.used:
         raise NoLabel(
             f"no table has the column {table.label}; set label in training.yaml to one of "
             f"{', '.join(first_header)}"
         )
-    if not any(parts):
-        raise NoLabel(f"{path} has no row with a value in the column {table.label}")
-    names = dict.fromkeys(name for part in parts for name in part.columns)
-    table.columns = {name: cells.Column.joined([part[name] for part in parts]) for name in names}
     return table
 
 
-def vague(count: int) -> str:
-    """Return a count as it may leave the edge."""
-    return f"{count:,}" if count >= MINIMUM_ROWS else f"fewer than {MINIMUM_ROWS}"
+def _join(parts: Sequence[Table], names: Iterable[str]) -> dict[str, cells.Column]:
+    return {name: cells.Column.joined([part[name] for part in parts]) for name in names}
+
+
+def _record_persons(table: Table, originals: Sequence[Table], settings: table_settings.Settings) -> None:
+    """Look at the cells as the files have them. With `gaps`, the hub could turn one person into several."""
+    targets = {column for column, _, _ in settings.replacements}
+    rewritten = [name for name in table.columns if {name, table_settings.ALL_COLUMNS} & targets]
+    named = {table.limits.person, settings.person}
+    candidates = _join(
+        originals, (name for name in table.columns if name in named or person_columns.may_be_person(name))
+    )
+    table.person = person_columns.choose_person(candidates, table.limits, settings.person)
+    if table.person:
+        table.person_keys = person_columns.to_persons(candidates[table.person], table.limits).keys
+    for name in rewritten:
+        (original,) = _join(originals, [name]).values()
+        matches = [
+            original.equals(old)
+            for column, old, _ in settings.replacements
+            if column in (name, table_settings.ALL_COLUMNS)
+        ]
+        if (is_rewritten := np.any(matches, axis=0)).any():
+            table.rewritten[name] = is_rewritten & ~table[name].is_gap
+            table.identifiers.update([name] * person_columns.names_persons(original, table.persons))
+
+
+def _record_files(table: Table, sizes: Sequence[int], is_used: cells.Flags) -> None:
+    """A file of few persons may have a person's name, and so may its sheet."""
+    for file, end, size in zip(table.used, np.cumsum(sizes).tolist(), sizes, strict=True):
+        rows, notes = np.arange(end - size, end), [table.used[file]]
+        if gaps := int((~is_used[rows]).sum()):
+            notes.append(f"{table.limits.format_count(gaps)} rows have no {table.label}, and are not used")
+        table.used[file] = "; ".join(filter(None, notes))
+        if table.persons[rows].are_enough:
+            table.named.add(file)
+        else:
+            table.used[file] = table_formats.without_sheet_name(table.used[file])
+
+
+def _remove_kept_columns(table: Table, named_by_hub: str) -> None:
+    """The owner's column of persons stays if the hub names it too, because it then groups the rows."""
+    table.kept = {name for name in table.columns if not table.limits.permits(name)}
+    if named_by_hub in table.kept - {table.limits.person}:
+        step = (
+            f"set person to {table.limits.person}" if table.limits.person else "ask for spec.columns.person"
+        )
+        raise Withheld(f"this edge's owner does not let templates use {named_by_hub}; {step}")
+    for name in table.kept - {named_by_hub}:
+        table.columns[name] = cells.Column.of_gaps(len(table))
+        for facts in (table.guesses, table.problems, table.units, table.spellings, table.rewritten):
+            facts.pop(name, None)
 
 
 def columns_of(
@@ -111,7 +254,7 @@ def columns_of(
             else:
                 table.guesses.setdefault(name, set()).update(spelling.guesses)
                 column = column.with_texts(spelling.plain)
-        if units := _units(content.signs[place], stated_units, place):
+        if units := _units(content.signs[place], stated_units.get(place, ""), settings.limits):
             table.units.setdefault(name, set()).update(units)
         columns[name] = column
     return columns
@@ -127,9 +270,9 @@ def _spelling_of(column: cells.Column, layout: table_formats.Layout) -> measures
     return spelling
 
 
-def _units(signs: set[str], stated_units: Mapping[int, str], place: int) -> set[str]:
-    stated = stated_units.get(place, "").strip("[]() ")
-    return signs if stated.lower() in notation.NOT_MEASURED else {stated[:30]}
+def _units(signs: set[str], stated: str, limits: Limits) -> set[str]:
+    stated = stated.strip("[]() ")
+    return signs if stated.lower() in notation.NOT_MEASURED else {headers.release_unit(stated[:30], limits)}
 
 
 def _replaced(column: cells.Column, name: str, settings: table_settings.Settings) -> cells.Column:

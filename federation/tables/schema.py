@@ -137,8 +137,8 @@ class Schema(pydantic.BaseModel):
             return targets
         if ((places := table[self.label].indices_in(self.classes)) < 0).any():
             raise ValueError(
-                f"{self.label} has other classes than {', '.join(self.classes)}; map them with values in "
-                "training.yaml"
+                f"{self.label} has other classes than {', '.join(self.classes)}, perhaps too rare to be "
+                "named; map them with values in training.yaml"
             )
         return places.astype(np.int64)
 

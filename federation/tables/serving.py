@@ -9,8 +9,7 @@ from typing import Any, Final
 
 import numpy as np
 
-from federation.apps.comparison.dataset_statistics import notation
-from federation.tables import cells, reading
+from federation.tables import cells, notation, reading
 from federation.tables.schema import DAY_ZERO, Schema, day
 
 FAR_DEVIATIONS: Final = 4

@@ -10,13 +10,18 @@ from __future__ import annotations
 import csv
 import dataclasses
 import io
+import re
 from collections.abc import Iterable, Mapping
 
-from federation.apps.comparison.dataset_statistics import notation
+from federation.apps import owner_settings
 from federation.apps.errors import NoResult
-from federation.tables import tasks
+from federation.tables import notation, tasks
+from federation.tables.disclosure.limits import Limits
 
 ALL_COLUMNS = ""
+
+_NO_NAMES = re.compile(r""""[^"]*"|'[^']*'|[\w.]+\s*(?=\(|=)|(?<![\w.])[\d.]+(?:e\d+)?(?![\w.])""")
+_NAME = re.compile(r"`([^`]+)`|([\w.]+)")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -27,6 +32,8 @@ class Settings:
     categories, numbers: columns that the model uses in this way, whatever they look like.
     classes: those that the label may have. positive: of two classes, the one that is looked for.
     replacements: column, old value and new value. An empty new value is a gap.
+    study_columns: for a study, those of its formula. The owner's review lists the same.
+    limits: those of the data set's owner.
     """
 
     label: str = ""
@@ -39,10 +46,12 @@ class Settings:
     positive: str = ""
     replacements: tuple[tuple[str, str, str], ...] = ()
     validation_fraction: float = 0.2
+    study_columns: frozenset[str] = frozenset()
+    limits: Limits = dataclasses.field(default_factory=Limits)
 
     @classmethod
-    def of(cls, config: Mapping[str, object]) -> Settings:
-        """Raises: NoResult."""
+    def of(cls, config: Mapping[str, object], node_config: Mapping[str, object] | None = None) -> Settings:
+        """Read a run config, or raise NoResult. node_config: by default that of the client which calls."""
 
         def text(key: str) -> str:
             return str(config.get(key, "")).strip()
@@ -53,8 +62,11 @@ class Settings:
         if (task := text("task").lower()) not in ("", tasks.CLASSIFICATION, tasks.REGRESSION):
             raise NoResult(f"task is {task}; want {tasks.CLASSIFICATION} or {tasks.REGRESSION}")
         ignore, categories, numbers = (
-            tuple(map(name, _items(text(key)))) for key in ("ignore", "categories", "numbers")
+            tuple(map(name, split_list(text(key)))) for key in ("ignore", "categories", "numbers")
         )
+        limits = Limits.parse(owner_settings.get_published() if node_config is None else node_config)
+        if text("leave-out"):  # those sites add zeros, so a masked sum can be that of this site alone
+            limits = dataclasses.replace(limits, is_masked=False)
         return cls(
             label=name(text("label")),
             task=task,
@@ -62,10 +74,12 @@ class Settings:
             ignore=ignore,
             categories=categories,
             numbers=numbers,
-            classes=tuple(_items(text("classes"))),
+            classes=tuple(split_list(text("classes"))),
             positive=text("positive"),
             replacements=(*_gaps(text("gaps")), *_values(text("values"))),
             validation_fraction=fraction,
+            study_columns=frozenset(map(name, find_columns(text("formula")))),
+            limits=limits,
         )
 
     @property
@@ -78,7 +92,14 @@ class Settings:
 
 
 def name(text: str) -> str:
-    return notation.name(text).casefold()
+    return notation.key(text)
+
+
+def find_columns(formula: str) -> list[str]:
+    """Return the columns that a study's formula names, as they are typed."""
+    pieces = re.split(r"(`[^`]+`)", formula)
+    text = "".join(piece if piece.startswith("`") else _NO_NAMES.sub(" ", piece) for piece in pieces)
+    return [quoted or plain for quoted, plain in _NAME.findall(text)]
 
 
 def listed(names: Iterable[str]) -> str:
@@ -88,14 +109,14 @@ def listed(names: Iterable[str]) -> str:
     return text.getvalue()
 
 
-def _items(text: str) -> list[str]:
+def split_list(text: str) -> list[str]:
     return [item.strip() for row in csv.reader([text], skipinitialspace=True) for item in row if item.strip()]
 
 
 def _by_column(text: str) -> Iterable[tuple[str, str]]:
     for part in text.split(";"):
         column, _, items = part.partition(":") if ":" in part else (ALL_COLUMNS, "", part)
-        yield from ((name(column), item) for item in _items(items.strip()))
+        yield from ((name(column), item) for item in split_list(items.strip()))
 
 
 def _gaps(text: str) -> Iterable[tuple[str, str, str]]:

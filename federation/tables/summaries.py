@@ -13,12 +13,15 @@ from collections import Counter
 from typing import Any, Final
 
 import numpy as np
+import numpy.typing as npt
 import pydantic
 
-from federation.apps.comparison.dataset_statistics import table_files
 from federation.tables import cells, measures, reading, schema, tasks
 from federation.tables import settings as table_settings
-from federation.tables.reading import MINIMUM_ROWS
+from federation.tables.disclosure import limits, training
+
+MINIMUM_ROWS: Final = limits.MINIMUM_PERSONS
+"""The study of 0.4.0 reads this name."""
 
 MAXIMUM_CATEGORIES: Final = 100
 """Of one column. The rarest count as gaps."""
@@ -43,7 +46,7 @@ class Moments:
 
 @dataclasses.dataclass
 class ColumnSummary:
-    """Each figure covers at least MINIMUM_ROWS rows.
+    """Each figure has passed the check of disclosure.
 
     categories: the rows of the common values. has_rare: there are others.
     repeats: for numbers with a unit, whether most are common categories too, as the doses 5 mg and 10 mg are.
@@ -52,6 +55,7 @@ class ColumnSummary:
         whether all are the same text around different digits, such as P17.
     gap_code: a value such as -999 that is common, and far from the other numbers.
     has_words: some cells among the numbers are texts.
+    is_kept: the owner does not let templates use the column.
     """
 
     numbers: Moments | None = None
@@ -69,6 +73,7 @@ class ColumnSummary:
     has_words: bool = False
     remarks: list[str] = dataclasses.field(default_factory=list)
     problem: str = ""
+    is_kept: bool = False
 
     @property
     def has_values(self) -> bool:
@@ -77,9 +82,10 @@ class ColumnSummary:
 
 @dataclasses.dataclass
 class Summary:
-    """classes: the rows of each, or 0 for fewer than MINIMUM_ROWS. target: the label, if it has numbers.
+    """classes: the rows of each that enough persons have. target: the label, if it has numbers.
 
     repeated_ids: ignored columns that may name a person. Only their names leave the edge.
+    has_rare_label: some rows are left out, because too few persons have their label.
     """
 
     label: str
@@ -89,6 +95,7 @@ class Summary:
     columns: dict[str, ColumnSummary]
     files: list[dict[str, Any]]
     repeated_ids: list[str] = dataclasses.field(default_factory=list)
+    has_rare_label: bool = False
 
 
 JSON: Final = pydantic.TypeAdapter(Summary)
@@ -96,16 +103,23 @@ COLUMN_JSON: Final = pydantic.TypeAdapter(ColumnSummary)
 
 
 def summarize(table: reading.Table, settings: table_settings.Settings) -> Summary:
-    """Raises: ValueError if the label fits no task."""
+    """Describe the rows whose label may leave, or raise ValueError if the label fits no task."""
+    task = tasks.CLASSIFICATION if settings.classes else settings.task
+    labels, rows = labels_of(table[table.label]), len(table)
+    table, is_class = _keep_usable_labels(table, labels, task)
     hidden = {table.label, settings.person, *settings.ignore}
     columns = {
         name: of_column(table, name, as_categories=name in settings.categories)
         for name in table.columns
         if name not in hidden
     }
-    classes, target = _label(table, tasks.CLASSIFICATION if settings.classes else settings.task)
-    files = table_files.described(table.used, table.unused)
-    return Summary(table.label, classes, target, list(table.columns), columns, files)
+    classes, target = spellings(table.count_common(table.label)) if is_class else None, None
+    if task != tasks.CLASSIFICATION and not labels.why_no_numbers(table.label):
+        # With both, the other edges show whether it is a number.
+        target = _numbers(table, table.label)
+        target.stated_units = sorted(table.units.get(table.label, ()))
+    names, files = list(table.columns), table.describe_files()
+    return Summary(table.label, classes, target, names, columns, files, has_rare_label=len(table) < rows)
 
 
 def spellings(counts: Counter[str]) -> dict[str, int]:
@@ -126,67 +140,70 @@ def labels_of(column: cells.Column) -> tasks.Labels:
     return labels
 
 
-def _label(table: reading.Table, task: str) -> tuple[dict[str, int] | None, ColumnSummary | None]:
-    """Return the label's classes or its sums, and both if other edges may show that it is a number."""
-    name, column = table.label, table[table.label]
-    labels, classes = labels_of(column), None
-    if (task or labels.task) == tasks.CLASSIFICATION:
-        if problem := labels.why_no_classes(name):
-            raise ValueError(f"{problem}; set label in training.yaml to another column")
-        numbers = Counter(column.numbers[~np.isnan(column.numbers)].tolist())
-        counts = column.text_counts + Counter(
-            {cells.category(value): rows for value, rows in numbers.items()}
-        )
-        classes = {name: rows * (rows >= MINIMUM_ROWS) for name, rows in spellings(counts).items()}
-    elif problem := table.problems.get(name) or labels.why_no_numbers(name):
-        raise ValueError(f"{problem}; correct it, or set another label or task in training.yaml")
-    if task == tasks.CLASSIFICATION or labels.why_no_numbers(name):
-        return classes, None
-    return classes, dataclasses.replace(_numbers(column), stated_units=sorted(table.units.get(name, ())))
+def _keep_usable_labels(table: reading.Table, labels: tasks.Labels, task: str) -> tuple[reading.Table, bool]:
+    """Return the rows whose label may leave, and whether it has classes. Raises: ValueError."""
+    name = table.label
+    values: npt.NDArray[Any] = table[name].categories()[1]
+    is_class = (task or labels.task) == tasks.CLASSIFICATION
+    if is_class and not task and not labels.why_no_numbers(name):  # few persons may share each number
+        is_class = 2 * table.persons.find_rare(values).sum() < len(table)
+    if is_class and (problem := labels.why_no_classes(name)):
+        raise ValueError(f"{problem}; set label in training.yaml to another column")
+    if not is_class:
+        if problem := table.problems.get(name) or labels.why_no_numbers(name):
+            raise ValueError(f"{problem}; correct it, or set another label or task in training.yaml")
+        values = _with_quantities(table[name])
+    table.check_label(is_class=is_class)
+    return table.rows(training.find_usable_labels(table, values)), is_class
 
 
 def of_column(table: reading.Table, name: str, *, as_categories: bool = False) -> ColumnSummary:
+    if name in table.kept:
+        return ColumnSummary(is_kept=True)
     if name in table.problems and not as_categories:
         return ColumnSummary(problem=table.problems[name])
-    summary = _categories(table[name]) if as_categories else _by_content(table[name])
+    summary = _categories(table, name) if as_categories else _by_content(table, name)
     summary.remarks = sorted({*summary.remarks, *table.guesses.get(name, ())})
     summary.stated_units = sorted(table.units.get(name, ()))
     return summary
 
 
-def _by_content(column: cells.Column) -> ColumnSummary:
+def _by_content(table: reading.Table, name: str) -> ColumnSummary:
     """Return sums of numbers or of dates, or the common categories."""
+    column = table[name]
     texts, plain = column.text_counts, int((~np.isnan(column.numbers)).sum())
     filled = plain + texts.total()
     if 2 * plain > filled:
-        return _numbers(column)
+        return _numbers(table, name)
     sample = sorted(texts)[:: len(texts) // _SAMPLED_TEXTS + 1]
     rows_each = texts.total() / max(sum(texts[text] for text in sample), 1)
     if 2 * rows_each * sum(texts[text] for text in sample if measures.date(text)) > filled:
         days = column.by_text(schema.day, np.nan)
-        days = days[~np.isnan(days)]
-        remarks = ["cells that are no date count as gaps"] * (len(days) < filled)
-        return ColumnSummary(dates=_moments(days), remarks=remarks)
-    summary = _categories(column)
+        remarks = ["cells that are no date count as gaps"] * bool((~np.isnan(days)).sum() < filled)
+        return ColumnSummary(dates=_moments(table, name, days), remarks=remarks)
+    summary = _categories(table, name)
     if 2 * (plain + rows_each * sum(texts[text] for text in sample if measures.quantity(text))) <= filled:
         return summary
     # Numbers with units may also be categories, such as the doses 5 mg and 10 mg, or the rooms 3a and 3b.
     is_common = column.indices_in(list(summary.categories or ())) >= 0
-    is_hidden = filled - is_common.sum() >= MINIMUM_ROWS  # else sums less categories reveal the rare rows
+    # The sums, less those of the categories, are the sums of the rare rows.
+    is_rare, values = ~is_common & ~column.is_gap, np.nan_to_num(_with_quantities(column))
+    rare = table.persons[is_rare]
+    is_shown = rare.are_few or rare.find_dominant(values[is_rare]).any()
     return dataclasses.replace(
-        _numbers(column if is_hidden else column[is_common]),
+        _numbers(table, name, ~is_rare if is_shown and is_common.any() else None),
         categories=summary.categories,
         has_rare=summary.has_rare,
         repeats=bool(2 * is_common.sum() > filled),
     )
 
 
-def _categories(column: cells.Column) -> ColumnSummary:
-    counts = column.category_counts()
-    by_rows = sorted((-rows, text) for text, rows in counts.items() if rows >= MINIMUM_ROWS)
+def _categories(table: reading.Table, name: str) -> ColumnSummary:
+    counts = table[name].category_counts()
+    by_rows = sorted((-rows, cells.category(text)) for text, rows in table.count_common(name).items())
     common = {text: -rows for rows, text in by_rows[:MAXIMUM_CATEGORIES]}
     summary = ColumnSummary(categories=common, has_rare=len(common) < len(counts))
-    if counts.total() >= MINIMUM_ROWS:
+    if table.persons[~table[name].is_gap].are_enough:
         sample = sorted(counts)[:: len(counts) // _SAMPLED_TEXTS + 1]
         summary.filled, summary.values = counts.total(), len(counts)
         summary.is_coded = (
@@ -195,45 +212,54 @@ def _categories(column: cells.Column) -> ColumnSummary:
     return summary
 
 
-def _numbers(column: cells.Column) -> ColumnSummary:
-    plain, quantities = column.numbers[~np.isnan(column.numbers)], {}
-    units, has_words = Counter[str](), False
-    for text, rows in column.text_counts.items():
-        if quantity := measures.quantity(text):
-            quantities[text] = quantity[0]
-            units[quantity[1]] += rows
-        else:
-            has_words |= text.lower() != "none"
-    if units.total() < MINIMUM_ROWS and len(plain) > units.total():  # 3a among numbers is a mistake
-        return _of_values(plain, has_words=has_words or bool(units))
-    if len(set(map(measures.unit_key, units))) > 1:
-        examples = sorted(unit for unit, count in units.most_common(3) if count >= MINIMUM_ROWS)
-        listed = f" ({', '.join(examples)})" if examples else ""
+def _numbers(table: reading.Table, name: str, rows: cells.Flags | None = None) -> ColumnSummary:
+    """rows: the others count as gaps."""
+    column = table[name] if rows is None else table[name].with_value(~rows, None)
+    quantities = {text: quantity for text in column.text_counts if (quantity := measures.quantity(text))}
+    has_words = any(text not in quantities and text.lower() != "none" for text in column.text_counts)
+    units = column.with_texts(lambda text: quantities[text][1] if text in quantities else None)
+    has_unit, plain = units.codes != cells.NO_TEXT, int((~np.isnan(column.numbers)).sum())
+    if not has_unit.any() or (table.persons[has_unit].are_few and plain > has_unit.sum()):
+        # 3a among numbers is a mistake.
+        return _of_values(table, name, column.numbers, has_words=has_words or bool(quantities))
+    keys = units.with_texts(measures.unit_key)
+    is_common = has_unit & ~table.persons.find_rare(keys.codes)
+    common = units[is_common].text_counts
+    if len(keys.text_counts) > 1:
+        listed = f" ({', '.join(sorted(unit for unit, _ in common.most_common(3)))})" if common else ""
         return ColumnSummary(problem=f"it has several units{listed}; convert it to one")
-    measured = column.by_text(lambda text: quantities.get(text, np.nan), np.nan)
-    summary = _of_values(np.concatenate([plain, measured[~np.isnan(measured)]]), has_words=has_words)
-    if summary.numbers and units:
-        summary.unit, summary.remarks = max(units), [WITHOUT_UNIT] * bool(len(plain))
+    summary = _of_values(table, name, _with_quantities(column), has_words=has_words)
+    if summary.numbers and common:
+        summary.unit, summary.remarks = max(common), [WITHOUT_UNIT] * bool(plain)
     return summary
 
 
-def _of_values(values: cells.Floats, *, has_words: bool) -> ColumnSummary:
-    summary = ColumnSummary(numbers=_moments(values), has_words=has_words)
+def _with_quantities(column: cells.Column) -> cells.Floats:
+    """Return each row's number, also if it has a unit."""
+    quantities = column.by_text(lambda text: (measures.quantity(text) or [np.nan])[0], np.nan)
+    return np.where(np.isnan(column.numbers), quantities, column.numbers)
+
+
+def _of_values(table: reading.Table, name: str, numbers: cells.Floats, *, has_words: bool) -> ColumnSummary:
+    """numbers: NaN for a gap."""
+    summary = ColumnSummary(numbers=_moments(table, name, numbers), has_words=has_words)
     if summary.numbers is None:
         return summary
+    values = numbers[~np.isnan(numbers)]
     summary.is_whole = bool((values == np.rint(values)).all())
     if summary.is_whole:
         summary.filled, summary.values = len(values), len(np.unique(values))
     for code in {values.min(), values.max()}.intersection(_GAP_CODES):
         others = values[values != code]
-        is_common = len(values) - len(others) >= MINIMUM_ROWS and len(np.unique(others)) > tasks.FEW_CLASSES
+        is_common = table.persons[numbers == code].are_enough and len(np.unique(others)) > tasks.FEW_CLASSES
         if is_common and np.abs(others - code).min() > 3 * others.std():
             summary.gap_code = float(code)
     return summary
 
 
-def _moments(values: cells.Floats) -> Moments | None:
-    if len(values) < MINIMUM_ROWS:
+def _moments(table: reading.Table, name: str, numbers: cells.Floats) -> Moments | None:
+    values = training.release_numbers(table, name, numbers)
+    if not len(values):
         return None
     ordered = np.sort(values)  # so that the last bits do not depend on the order of the rows
     return Moments(len(values), float(ordered.mean()), float(ordered.var()))

@@ -43,7 +43,7 @@ def edge_names(grid: Grid) -> dict[int, str]:
 def answer(table: reading.Table, settings: Settings) -> RecordDict:
     """Return an edge's reply to `ask`. Raises: ValueError."""
     summary = summaries.summarize(table, settings)
-    for name in () if settings.person else sorted(table.columns.keys() & set(settings.ignore)):
+    for name in () if settings.person else sorted(table.columns.keys() & set(settings.ignore) - table.kept):
         parts = [summaries.of_column(table, name)]
         if agreement.is_id(name, parts) and agreement.is_repeated(parts):
             summary.repeated_ids.append(name)

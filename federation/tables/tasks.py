@@ -9,8 +9,7 @@ from typing import Final
 import numpy as np
 import numpy.typing as npt
 
-from federation.apps.comparison.dataset_statistics import notation
-from federation.tables import measures
+from federation.tables import measures, notation
 
 CLASSIFICATION: Final = "classification"
 REGRESSION: Final = "regression"

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import csv
 import json
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from federation.api import sentences, untrusted_text
-from federation.apps.comparison.dataset_statistics import table_files
-from federation.models import data_use
-from federation.tables import reading, survey
+from federation.models import app_metrics, data_use
+from federation.tables import reading, survey, table_files
 from federation.tables.schema import Schema
 from federation.tables.settings import Settings
 
@@ -47,7 +46,7 @@ def document(
             f"Sensitivity counts the class {positive}; positive in training.yaml can name the other."
         )
     if test_table:
-        groups = table_files.described(test_table.used, test_table.unused)
+        groups = test_table.describe_files()
         files += [{**group, "clusters": ["the hub"]} for group in groups]
         if missing := [name for name in used if name not in test_table.columns]:
             notes.append(f"The hub's tables lack {', '.join(missing)}, which count as gaps there.")
@@ -65,6 +64,37 @@ def document(
     return {"task": schema.description, "columns": columns, "files": files, **texts}
 
 
+def warn_of_withholding(
+    use: dict[str, Any], schema: Schema, flags_by_edge: Mapping[str, Sequence[Any]]
+) -> None:
+    """Add to `document` which edge withholds what. flags_by_edge: its `disclosure.training.METRIC`."""
+    for edge, flags in sorted(flags_by_edge.items()):
+        for sentence in describe_withheld(schema, flags):
+            if (warning := f"At {edge}, {sentence}") not in use["warnings"]:
+                use["warnings"].append(warning)
+
+
+def note_joined_scores(use: dict[str, Any], counted_rows: int, metrics: Sequence[Mapping[str, Any]]) -> None:
+    """Add to `document` why the AUC is approximate. counted_rows: in the edges' histograms of scores."""
+    note = "AUC, ROC curve and calibration are approximate: edges join scores that too few persons share."
+    if counted_rows < sum(own.get(app_metrics.ROWS, 0) for own in metrics):
+        note += " They lack a class at each edge where too few held-out persons have it."
+    use["notes"] = [*(other for other in use["notes"] if not other.startswith("AUC, ")), note]
+
+
+def describe_withheld(schema: Schema, flags: Sequence[Any]) -> Iterator[str]:
+    if any(flags[:1]):
+        yield (
+            f"some rows are left out: too few persons have their {schema.label}, or the columns set them "
+            "apart. To use them, merge values, or ask the owner to lower minimum-persons."
+        )
+    if names := [name for name, flag in zip(schema.inputs, flags[1:], strict=False) if flag]:
+        yield (
+            f"some cells of {sentences.listed(names)} count as gaps or as the usual value, because they "
+            "would show too few persons, or because the owner keeps the column."
+        )
+
+
 def write(use: dict[str, Any]) -> None:
     Path(data_use.FILE).write_text(json.dumps(use, indent=1), "utf-8")
 
@@ -77,7 +107,7 @@ def write_table(name: str, rows: Iterable[Sequence[object]]) -> None:
 
 def for_log(table: reading.Table, schema: Schema) -> Iterator[str]:
     """Yield lines for the log of an edge. They name no other files than a summary does."""
-    yield from table_files.lines(table_files.described(table.used, table.unused))
+    yield from table_files.lines(table.describe_files())
     if others := [name for name in table.columns if name not in (*schema.inputs, table.label)]:
         yield f"columns that the model does not use: {', '.join(others)}"
     if missing := [name for name in schema.inputs if name not in table.columns]:

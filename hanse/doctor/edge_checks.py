@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from federation.api import conditions, reasons
+from federation.api import conditions, reasons, sentences
 from federation.runtime import port
 from hanse.doctor import common_checks, findings, probes, recovery_checks
 from hanse.doctor.common_checks import Findings
@@ -97,6 +97,18 @@ async def _offers(edge: Installation) -> Findings:
     yield findings.ok("all data sets and policies are ready")
 
 
+async def _columns(edge: Installation) -> Findings:
+    """The files are in the cluster's volumes, so this looks only at the manifests."""
+    declared = (await edge.api.list("EdgeDataset", edge.namespace)).items
+    names = [entry["metadata"]["name"] for entry in declared if not entry["spec"].get("columns")]
+    if names:
+        raise findings.NotChecked(
+            f"this command cannot read the tables of {sentences.listed(names)}; if they have visits, names, "
+            "ids, addresses or free text, set spec.columns"
+        )
+    yield findings.ok("each data set has spec.columns")
+
+
 CHECKS: dict[str, common_checks.Check] = {
     "pods": common_checks.own_pods,
     "versions": common_checks.versions,
@@ -115,4 +127,5 @@ CHECKS: dict[str, common_checks.Check] = {
     "GPUs": _gpus,
     "queues": lambda edge: common_checks.queues(edge, [edge.namespace]),
     "offers": _offers,
+    "columns": _columns,
 }

@@ -16,7 +16,7 @@ from federation.system import version
 from federation.trust import credentials, directory
 from hanse.doctor import findings
 from hanse.doctor.findings import Finding, Result, failed, ok, warning
-from hanse.edge import machine_access, machines
+from hanse.edge import column_advice, machine_access, machines
 from hanse.session.errors import Refused
 
 _Edge = machine_access.OnMachine
@@ -141,6 +141,16 @@ def _manifests(edge: _Edge) -> Iterator[Finding]:
     yield ok(f"data sets: {len(datasets)}, policies: {len(policies)}")
 
 
+def _columns(edge: _Edge) -> Iterator[Finding]:
+    for spec in (item.spec for item in edge.resources() if isinstance(item, dataset.EdgeDataset)):
+        if spec.volume.host_path is not None:
+            advice = column_advice.examine(Path(spec.volume.host_path.path), spec.node_config, spec.columns)
+            if advice.warnings:
+                fault = f"data set {spec.name}: {'; '.join(advice.warnings)}"
+                yield warning(fault, f"if that is right, set spec.columns to {advice.proposal}")
+    yield ok("no column that templates may use looks personal in the first rows")
+
+
 _CHECKS: dict[str, Callable[[_Edge], Iterator[Finding]]] = {
     "agent": _agent,
     "disk": _disk,
@@ -152,6 +162,7 @@ _CHECKS: dict[str, Callable[[_Edge], Iterator[Finding]]] = {
     "gate": _gate,
     "file modes": _modes,
     "manifests": _manifests,
+    "columns": _columns,
 }
 
 

@@ -20,7 +20,7 @@ from federation.api.policy import APPROVAL_ANNOTATION, EdgePolicy
 from federation.apps import bundle, lock
 from federation.apps import errors as app_errors
 from federation.kube import client, errors
-from hanse.edge import access, app_reviews, hidden_text, known_templates, wheel_origins
+from hanse.edge import access, app_reviews, hidden_text, known_templates, template_promises, wheel_origins
 from hanse.session.errors import Refused
 
 MAXIMUM_VALID_SECONDS = 3650 * 86_400
@@ -59,10 +59,11 @@ class Review:
         if self.request is None:
             return []
         answer = [*self.request.answer, *(self.app.describe_start() if self.app else ())]
-        if self.template is None or self.app is None:
-            return answer
-        has_other_code = bool(self.request.terms.image or self.app.packages())
-        return [*answer, *self.template.describe(has_other_code=has_other_code)]
+        if self.template is not None and self.app is not None:
+            has_other_code = bool(self.request.terms.image or self.app.packages())
+            answer += self.template.describe(has_other_code=has_other_code, request=self.request)
+        is_bound = self.template is not None and self.template.obeys_columns
+        return answer if is_bound else answer + template_promises.describe_unbound(self.request)
 
     def template_difference(self) -> list[str]:
         """Return a unified diff from the template to the app."""

@@ -1,20 +1,22 @@
-"""Recognises an app that was made from a template of this release, so that its owner need not read it.
+"""Recognises an app that was made from a template, so that its owner need not read it.
 
-The templates are read from the directories that `hanse new` copies. A generated list of hashes could be
-stale, and could show no differences.
+The templates of this release are read from the directories that `hanse new` copies. A generated list of
+hashes could be stale, and could show no differences. Those of earlier releases never change, so a list has
+them.
 """
 
 from __future__ import annotations
 
 import dataclasses
 import functools
+import hashlib
 import pathlib
 import tomllib
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
-from federation.api import sentences
-from federation.apps import bundle, config
-from hanse.edge import app_reviews
+from federation.api import approvals, sentences
+from federation.apps import bundle, comparison, config
+from hanse.edge import app_reviews, template_promises
 from hanse.session import bundled
 
 _SOURCES = bundled.SIMULATIONS / "templates"
@@ -24,52 +26,62 @@ _SOURCES = bundled.SIMULATIONS / "templates"
 class Match:
     """The template that is closest to an app.
 
-    template, app: both without their locks, and with Unix line ends.
+    release: empty for a template of this release.
+    template, app: both without their locks, and with Unix line ends. An earlier template lacks the changed
+    files.
     changed_code: the modules that differ, and pyproject.toml if it names other entry points.
     """
 
     name: str
-    sends: str
+    package: str
+    release: str
     template: app_reviews.App
     app: app_reviews.App
     changed_code: tuple[str, ...]
 
-    def describe(self, *, has_other_code: bool) -> list[str]:
-        """has_other_code: the app brings packages or files, or runs in an image that the hub has chosen."""
+    @property
+    def obeys_columns(self) -> bool:
+        """Whether the app reads its data only through the edge's check of disclosure."""
+        return not self.changed_code and self.package != "trainer"
+
+    def describe(
+        self, *, has_other_code: bool, request: approvals.ApprovalRequest | None = None
+    ) -> list[str]:
+        """Return what the app is, and what it does in the training of the request.
+
+        has_other_code: the app brings packages or files, or runs in an image that the hub has chosen.
+        """
+        title = f"Hanse's template {self.name}{f' of {self.release}' * bool(self.release)}"
         if self.changed_code:
             return [
-                f"This app is Hanse's template {self.name} with changed code, so it may send something else. "
+                f"This app is {title} with changed code, so it may send something else. "
                 f"Have these files read: {sentences.listed(self.changed_code)}."
             ]
         settings = " Only its settings differ." if self.template.files != self.app.files else ""
-        others = (
-            ["Its packages, declared files and image are no part of the template."] if has_other_code else []
-        )
-        return [
-            f"This app's code is Hanse's template {self.name}, unchanged.{settings} {self.sends}".strip(),
-            *others,
-        ]
+        if self.release:
+            promises = template_promises.describe_earlier(self.package, self.release)
+        else:
+            promises = template_promises.describe(self.name, self.app.files, request)
+        others = ["Its packages, declared files and image are no part of the template."] * has_other_code
+        return [f"This app's code is {title}, unchanged.{settings}", *promises, *others]
 
 
 def closest(app: app_reviews.App) -> Match | None:
     """Return None unless the app has half of a template's modules by name, and one of them unchanged."""
     files, candidates = _comparable(app.files), []
-    for name, (template, sends) in _templates().items():
-        modules = {path for path in template if path.endswith(".py")}
-        if 2 * len(modules & files.keys()) < len(modules) or not any(
-            template[path] == files.get(path) for path in modules
-        ):
+    hashes = _hash_modules(files)
+    for name, release, modules in _list_versions():
+        if 2 * len(modules.keys() & hashes.keys()) < len(modules) or not modules.items() & hashes.items():
             continue
-        changed = [
-            path
-            for path in sorted({*template, *files})
-            if path.endswith(".py") and template.get(path) != files.get(path)
-        ]
+        template = _templates()[name]
+        changed = [path for path in sorted({*modules, *hashes}) if modules.get(path) != hashes.get(path)]
         if _entry_points(files) != _entry_points(template):
             changed.append(bundle.PROJECT_FILE)
-        candidates.append(
-            Match(name, sends, app_reviews.App(b"", template), app_reviews.App(b"", files), tuple(changed))
-        )
+        if release:
+            template = {path: code for path, code in files.items() if path not in changed}
+        package = next(iter(modules)).partition("/")[0]
+        apps = app_reviews.App(b"", template), app_reviews.App(b"", files)
+        candidates.append(Match(name, package, release, *apps, tuple(changed)))
     return min(candidates, key=lambda match: (len(match.changed_code), _distance(match)), default=None)
 
 
@@ -84,15 +96,28 @@ def _distance(match: Match) -> int:
     )
 
 
+def _list_versions() -> Iterator[tuple[str, str, Mapping[str, str]]]:
+    """Yield the name, the release and the hashes of the modules of each template."""
+    yield from ((name, "", _hash_modules(files)) for name, files in _templates().items())
+    for release, templates in tomllib.loads((_SOURCES / "earlier.toml").read_text("utf-8")).items():
+        yield from ((name, release, modules) for name, modules in templates.items())
+
+
+def _hash_modules(files: Mapping[str, bytes]) -> dict[str, str]:
+    return {path: hashlib.sha256(code).hexdigest() for path, code in files.items() if path.endswith(".py")}
+
+
 @functools.cache
-def _templates() -> dict[str, tuple[dict[str, bytes], str]]:
-    sends, templates = tomllib.loads((_SOURCES / "sends.toml").read_text(encoding="utf-8")), {}
-    common = _modules(_SOURCES / "common" / "app")
-    for project in sorted(_SOURCES.glob(f"*/app/{bundle.PROJECT_FILE}")):
-        package = config.client_app(config.load(project.parent)).partition(".")[0]
+def _templates() -> dict[str, dict[str, bytes]]:
+    directories = {
+        path.parents[1].name: path.parent for path in _SOURCES.glob(f"*/app/{bundle.PROJECT_FILE}")
+    }
+    common, templates = _modules(_SOURCES / "common" / "app"), {}
+    for name, directory in sorted((directories | {"comparison": comparison.DIRECTORY}).items()):
+        package = config.client_app(config.load(directory)).partition(".")[0]
         files = {path: code for path, code in common.items() if path.startswith(f"{package}/")}
-        files |= {path: file.read_bytes() for path, file in bundle.files(project.parent).items()}
-        templates[project.parents[1].name] = _comparable(files), sends.get(package, "")
+        files |= {path: file.read_bytes() for path, file in bundle.files(directory).items()}
+        templates[name] = _comparable(files)
     return templates
 
 

@@ -11,7 +11,7 @@ from edge_agent.agent import owner_files
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.machine import data_checks
 from federation.api import dataset, errors, globs, manifests, meta, policy, validation, yaml_text
-from hanse.edge import machine_access, machines
+from hanse.edge import column_advice, machine_access, machines
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 
@@ -23,10 +23,17 @@ class Offered:
     file: Path
     directory: Path
     node_config: Mapping[str, Any]
+    advice: column_advice.Advice
 
 
 def offer(
-    session: Session, name: str, directory: Path, *, node_config: Mapping[str, Any], examples: int | None
+    session: Session,
+    name: str,
+    directory: Path,
+    *,
+    node_config: Mapping[str, Any],
+    examples: int | None,
+    columns: Mapping[str, Any] | None = None,
 ) -> Offered:
     """Write the manifests of a data set and its policy. Raises: Refused, OSError."""
     machine = machines.find(session)
@@ -44,6 +51,7 @@ def offer(
         raise Refused(fault)
     node_config = node_config or _node_config(directory)
     documents = _manifests(name, directory, node_config, examples)
+    documents[0]["spec"] |= {"columns": dict(columns)} if columns else {}
     try:
         for document in documents:
             validation.parse(document, "the options")
@@ -75,7 +83,8 @@ def offer(
                     f"rule {rule.name} of EdgePolicy {item.name} allows trainings on it without asking you"
                 )
     machine_access.write_for_agent(file, _HEADER + yaml_text.dump(documents))
-    return Offered(file, directory, node_config)
+    advice = column_advice.examine(directory, node_config, dataset.Columns.model_validate(columns or {}))
+    return Offered(file, directory, node_config, advice)
 
 
 def _node_config(directory: Path) -> dict[str, Any]:

@@ -12,6 +12,7 @@ import json
 from pathlib import Path
 from typing import Any, Final
 
+from edge_agent.agent.datasets import offers
 from federation.api import manifests
 from federation.api.dataset import MOUNT_PATH_TEXT, EdgeDataset
 from federation.api.policy import EdgePolicy
@@ -80,5 +81,5 @@ def _node_config(plan: scenario.Scenario, edge: scenario.Edge, place: Path) -> d
         raise SimulationError(f"The data of {edge.name} are neither in a hostPath nor in a ConfigMap")
     return {
         key: value.replace(MOUNT_PATH_TEXT, str(place)) if isinstance(value, str) else value
-        for key, value in spec.node_config.items()
+        for key, value in offers.declared(spec).node_config.items()
     }

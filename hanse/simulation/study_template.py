@@ -5,7 +5,6 @@ from __future__ import annotations
 import dataclasses
 import difflib
 import json
-import re
 from collections.abc import Sequence
 
 from federation.api import sentences
@@ -13,11 +12,12 @@ from federation.tables import settings
 from hanse.session.errors import Refused
 
 FAMILIES = ("gaussian", "binomial", "poisson", "cox")
-RELEASE = '{arrays: ["*"], metrics: EachRound, metricNames: [hanse.rows, hanse.gaps, hanse.refused]}'
+_METRICS = "[hanse.rows, hanse.gaps, hanse.refused, hanse.withheld]"
+RELEASE = f'{{arrays: ["*"], metrics: EachRound, metricNames: {_METRICS}}}'
 """It lets the sums leave, and neither a site's summary nor its own estimates."""
 
 NODE_CONFIG = """\
-    minimum-persons: 5  # the site refuses a term that singles out fewer; the hub cannot change this
+    minimum-persons: 5  # no text or sum of fewer persons leaves; the hub cannot change this
     persons-per-term: 3  # and a model with more terms than that allows
   declare:
     examples: {rows}  # about the number of rows; the hub reads it
@@ -36,10 +36,9 @@ _RUN_CONFIG = """
       person: {person}  # a column such as a patient's number, if a person has several rows
       # event: "dead"  # the value that counts as the event (default: one such as yes, or the later one)
       # times: "7, 14, 21, 28"  # the grid of the survival curves (default: about 30 equal steps)
+      # leave-out: "zurich"  # sites that refuse the model; the result then says that it lacks them
       # gaps: "-999; glucose: 0"  # values that mean "not measured", in all columns or in one
       # values: "stage: 4=3; sex: w=f"  # merges levels, or spellings"""
-_NO_NAMES = re.compile(r""""[^"]*"|'[^']*'|[\w.]+\s*(?=\(|=)|(?<![\w.])[\d.]+(?:e\d+)?(?![\w.])""")
-_NAME = re.compile(r"`([^`]+)`|([\w.]+)")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -64,9 +63,7 @@ class Question:
             raise Refused(f"a study needs --family with one of {', '.join(FAMILIES)}")
         if (family == "cox") != has_times:
             raise Refused('--family cox goes with a formula such as "Surv(days, died) ~ age"; change one')
-        pieces = re.split(r"(`[^`]+`)", self.formula)
-        text = "".join(piece if piece.startswith("`") else _NO_NAMES.sub(" ", piece) for piece in pieces)
-        typed = [("--formula", quoted or plain) for quoted, plain in _NAME.findall(text)]
+        typed = [("--formula", name) for name in settings.find_columns(self.formula)]
         columns = [*map(settings.name, header), "site"]
         for option, name in typed + [("--group", self.group)] * bool(self.group):
             if settings.name(name) not in columns:

@@ -16,6 +16,9 @@ WITH_GATES = "e3d6a726"
 """0.2.0."""
 WITH_PACKAGES = "c7b5e332"
 """0.3.0."""
+WITH_STUDIES = "1fd510a9"
+"""0.4.0."""
+ALL = (FIRST, WITH_CHARTS, WITH_GATES, WITH_PACKAGES, WITH_STUDIES)
 
 
 def checkout(commit: str, directory: Path, *paths: str) -> Path:

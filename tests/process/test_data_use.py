@@ -22,7 +22,7 @@ def test_a_regression_names_its_inputs_except_those_behind_a_release(tmp_path: P
     (tmp_path / "costs.csv").write_text(f"name,weight,cost\n{rows}")
     study = hanse.new(tmp_path / "study", partition=tmp_path / "costs.csv", edges=2)
     (study / "edges/edge-1/data/june.sav").write_text("x")
-    (study / "edges/edge-2/data/secret.sav").write_text("x")
+    (study / "edges/edge-2/data/secret.dta").write_text("x")
     site = study / "edges/edge-2/site.yaml"
     declared = site.read_text().replace("  volume:", "  declare: {examples: 40}\n  volume:")
     site.write_text(declared + '      release: {arrays: ["*"], replyIntervalSeconds: 0}\n')
@@ -39,14 +39,14 @@ def test_a_regression_names_its_inputs_except_those_behind_a_release(tmp_path: P
             "egression: predicts cost, a number",
             "numbers in kg",
             "as with ids and free text",
-            "june.sav",
+            "1 file *.sav",
             "only CSV, Parquet and Excel are read",
             "No description of files and columns has left edge-2",
         ):
             assert part in text
-        assert "secret" not in text
+        assert not any(part in text for part in ("june", "secret", "*.dta"))
         assert "person-" not in text
-    assert "not used: secret.sav" in (tmp_path / "run/logs/edge-2.client.log").read_text()
+    assert "not used: 1 file *.dta" in (tmp_path / "run/logs/edge-2.client.log").read_text()
     assert json.loads(card)["kept_metrics"]["Evaluate"]["clusters"]["edge-1"]["metrics"]["r2"] > 0.99
 
 

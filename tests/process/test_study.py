@@ -247,6 +247,87 @@ def test_small_counts_leave_only_under_masks_that_the_owner_demands(study, rare,
     assert rows_of(masked["table-1.csv"])[row][2].startswith(cell)
 
 
+def with_three_events() -> dict[str, str]:
+    return changed(died=lambda t, n: np.where(n % 3 == 2, 1 + (n < 9), t["died"]))
+
+
+@pytest.mark.promise("A refusal names the site, and each step that it names gives a result")
+def test_each_step_after_a_site_with_three_events_works(study) -> None:
+    sites, config = with_three_events(), {"formula": "died ~ age + site", "family": "binomial"}
+
+    error = study(sites, **config)["error"]
+
+    assert error.startswith("sion refused: died singles out too few persons; have the owners demand masks")
+    assert "lower minimum-persons" in error
+    assert 'leave-out: "sion"' in error
+    masked, lowered = (
+        study(sites, own, **config) for own in ({"hanse.masked": True}, {"minimum-persons": 2})
+    )
+    assert masked["coefficients.csv"] == lowered["coefficients.csv"]
+    without = study(sites, **config, **{"leave-out": "sion"})
+    assert (
+        without["coefficients.csv"]
+        == study({name: sites[name] for name in SITES[:2]}, **config)["coefficients.csv"]
+    )
+    assert "of 240 rows at 2 sites, without sion. " in json.loads(without["data-use.json"])["summary"]
+    assert "name some of the sites" in study(sites, **config, **{"leave-out": "Sitten"})["error"]
+
+
+@pytest.mark.parametrize(
+    "config", [{"formula": "died ~ age * site"}, {"formula": "died ~ age", "leave-out": "bern"}]
+)
+def test_masks_lift_nothing_for_a_sum_that_may_be_one_sites(study, config: dict) -> None:
+    result = study(with_three_events(), {"hanse.masked": True}, family="binomial", **config)
+    assert result["error"].startswith("sion refused")
+
+
+@pytest.mark.parametrize("values", ["age: 93=3000", "age: 93=60.001"])
+@pytest.mark.parametrize("node_config", [{}, {"hanse.masked": True}])
+def test_a_setting_cannot_mark_one_person(study, values: str, node_config: dict) -> None:
+    sites = changed(age=lambda t, n: np.where(n == 0, 93, t["age"]))
+    assert (
+        "bern refused: age singles out"
+        in study(sites, node_config, formula="days ~ age", family="gaussian", values=values)["error"]
+    )
+
+
+def test_one_persons_dose_is_in_no_sum_of_a_column(study) -> None:
+    sites = changed(x=lambda t, n: np.where(n % 3, n % 4 * 50, 8750 * (n == 0)))
+    result = study(sites, formula="days ~ I(x + income)", family="gaussian")
+    assert not np.any(result["sent"]["columns"][1])
+    assert rows_of(result["table-1.csv"])["x: mean (SD)"] == ["hidden"]
+    assert "at bern" not in result["data-use.json"]
+
+
+def test_one_death_follows_neither_from_table_one_nor_from_a_curve(study) -> None:
+    sites = changed(
+        arm=lambda t, n: np.where(n < 300, "a", "b"),
+        died=lambda t, n: np.where(n < 300, t["died"], 1 + (n == 300)),
+    )
+    config = {"formula": "Surv(days, died) ~ age", "family": "cox", "group": "arm"}
+
+    masked, plain = study(sites, {"hanse.masked": True}, **config), study(sites, **config)
+
+    table = rows_of(masked["table-1.csv"])
+    assert (table["rows"], table["died: 1"][1:], table["died: 2"][1:]) == (
+        ["360", "300", "60"],
+        ["hidden"] * 2,
+        ["hidden"] * 2,
+    )
+    curve = list(csv.DictReader(masked["survival.csv"].splitlines()))
+    assert {row["group"] for row in curve} == {"all"}
+    assert not any(0 < int(row["events"]) < 5 for row in curve)
+    assert "These curves are without bern" in plain["data-use.json"]
+    assert not np.any(plain["sent"]["survival"])
+
+
+def test_table_one_and_the_model_do_not_differ_by_one_person(study) -> None:
+    result = study(
+        changed(age=lambda t, n: np.where(n == 0, "", t["age"])), formula="days ~ age", family="gaussian"
+    )
+    assert np.sum(result["sent"]["counts-0"][0][:200]) == result["sent"]["rows"][0] == 119
+
+
 def test_an_id_names_no_groups_even_under_masks(study) -> None:
     result = study(changed(), {"hanse.masked": True}, formula="age ~ arm", family="gaussian", group="id")
     assert "the group has too many values" in result["error"]

@@ -17,8 +17,8 @@ from safetensors.numpy import load_file
 from sklearn import compose, ensemble, impute, linear_model, model_selection, neural_network, pipeline
 from sklearn import preprocessing as prepare
 
-from federation.apps.comparison.dataset_statistics import tables
-from federation.tables import holding_out, reading, records
+from federation.tables import reading, records, row_reader
+from federation.tables.disclosure import training
 from federation.tables.settings import Settings
 from tools.real_tables import commands
 from tools.real_tables.commands import AGREES, DIFFERS, SENTENCE, Verdict
@@ -55,7 +55,7 @@ def judge(place: Path, table: pd.DataFrame, template: str, label: str, *, compar
             return Verdict(DIFFERS, texts[0])
     metric = "accuracy" if schema.classes else "mae"
     value = card["kept_metrics"]["Evaluate"]["metrics"][metric]
-    names = [name.casefold() for name in tables.layout(place / "table.csv").header]
+    names = [name.casefold() for name in row_reader.layout(place / "table.csv").header]
     table = table.set_axis(names, axis="columns").dropna(subset=schema.label)
     others = [name for name in table.columns if name not in (schema.label, "rownames")]
     low, high = _usual_range(table, others, schema, template)
@@ -78,9 +78,11 @@ def _distance(place: Path, weights: dict, schema, settings: Settings) -> float:
     for site in sorted(place.glob("study/edges/*/site.yaml")):
         seed = next(yaml.safe_load_all(site.read_text()))["spec"]["nodeConfig"]["split-seed"]
         table = reading.read(site.with_name("data"), settings)
-        split = holding_out.split(table, [schema.label, *schema.inputs], 0.2, settings.person, seed)
-        inputs.append(features.matrix(table.rows(split.training), schema))
-        targets.append(schema.targets(table.rows(split.training)))
+        examples = training.divide(
+            table, schema, settings, seed, features.matrix, sends_products=True
+        ).training
+        inputs.append(examples.features)
+        targets.append(examples.targets)
     solver = "newton-cholesky" if weights["coef"].size < 2000 else "newton-cg"
     model = linear_model.LogisticRegression(solver=solver, tol=1e-13, max_iter=500)
     model = model if schema.classes else linear_model.Ridge(solver="svd")

@@ -918,6 +918,56 @@ spec:
                           maxProperties: 512
                           type: object
                       type: object
+                    check:
+                      description: check has the limits from which a review of a template follows. Set by the edge
+                        agent.
+                      properties:
+                        columns:
+                          description: columns is spec.columns of the data set. Set by the edge agent.
+                          properties:
+                            person:
+                              description: person is the column that has the same value in all rows of a person.
+                                Without it, a repeating column such as patient_id counts, or else the training's
+                                person, or else each row. For images, any name means that each folder below that
+                                of a class is a person. No default. At most 100 characters. May change at any time;
+                                running clients are replaced.
+                              maxLength: 100
+                              minLength: 1
+                              type: string
+                            allow:
+                              description: allow are the only columns that templates may use; without it, all. No
+                                default. At most 300 items. May change at any time; running clients are replaced.
+                              items:
+                                maxLength: 100
+                                minLength: 1
+                                type: string
+                              maxItems: 300
+                              type: array
+                              x-kubernetes-list-type: set
+                            deny:
+                              description: deny are columns that templates may not use. No default. At most 300
+                                items. May change at any time; running clients are replaced.
+                              items:
+                                maxLength: 100
+                                minLength: 1
+                                type: string
+                              maxItems: 300
+                              type: array
+                              x-kubernetes-list-type: set
+                          type: object
+                        minimumPersons:
+                          description: minimumPersons is minimum-persons of its nodeConfig. At most 400 characters.
+                            Set by the edge agent.
+                          maxLength: 400
+                          type: string
+                        masked:
+                          description: masked is true if the rule demands masks among known members. Set by the
+                            edge agent.
+                          type: boolean
+                        private:
+                          description: private is true if the gate adds noise. Set by the edge agent.
+                          type: boolean
+                      type: object
                     signatures:
                       description: signatures are the signatures and reviews that the owner's keys confirm. At most
                         16 items. Set by the edge agent.

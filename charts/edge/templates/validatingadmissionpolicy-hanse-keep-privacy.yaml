@@ -36,3 +36,7 @@ spec:
     messageExpression: '''this version of Hanse would ignore spec.privacy of EdgeDataset '' + params.metadata.name
       + ''; keep the newer version, or first delete this data set'''
     reason: Forbidden
+  - expression: '!has(dyn(params).spec.columns) || ''columns'' in variables.fields'
+    messageExpression: '''this version of Hanse would ignore spec.columns of EdgeDataset '' + params.metadata.name
+      + ''; keep the newer version, or first delete this data set'''
+    reason: Forbidden

@@ -18,14 +18,12 @@ from edge_agent.parts import person_lines
 from edge_agent.policy.privacy import budget, grid
 from federation.api import dataset as api
 from federation.api import dataset_privacy, manifests, meta
+from federation.apps import owner_settings
 from federation.runtime import port
 
 Scalar = bool | int | float | str
 
 _MOST_COUNTED_FILES = 200
-
-MASKED = "hanse.masked"
-"""In a client's node config: its arrays leave only in a sum with those of members that the owner knows."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -72,12 +70,13 @@ def read(
 
 def declared(spec: api.EdgeDatasetSpec) -> Offer:
     """Return the offer of a data set without its volume."""
+    columns = {} if spec.columns is None else {owner_settings.COLUMNS: json.dumps(spec.columns.manifest())}
     return Offer(
         name=spec.name,
         examples=spec.declare.examples,
         schema_digest=spec.declare.schema_digest,
         labels={key: value for key, value in spec.labels.items() if meta.is_label(key, value)},
-        node_config=spec.node_config,
+        node_config={**spec.node_config, **columns},
         protection=budget.protection_of(spec),
     )
 
@@ -88,7 +87,9 @@ def under(offer: Offer, terms: budget.Terms | None, *, demands_masks: bool = Fal
     demands_masks: the owner does, among known members. Masks that only the hub asks for prove nothing.
     """
     if demands_masks:
-        offer = dataclasses.replace(offer, node_config={**offer.node_config, MASKED: True})
+        offer = dataclasses.replace(offer, node_config={**offer.node_config, owner_settings.MASKED: True})
+    if terms is not None:
+        offer = dataclasses.replace(offer, node_config={**offer.node_config, owner_settings.PRIVATE: True})
     if terms is None or not terms.has_trainer:
         return offer
     ranges = {metric.name: [float(metric.minimum), float(metric.maximum)] for metric in terms.privacy.metrics}

@@ -1,8 +1,7 @@
 """A ready-made Flower app that counts what data sets contain, for `hanse datasets compare`.
 
 The package `dataset_statistics` and pyproject.toml are the app. It is packed and sent to edges like any other
-app, so its modules import only each other, numpy, Flower and arro3. `hanse` itself uses `cells` and
-`stability` to show the result.
+app. `hanse` itself uses `cells` and `stability` to show the result.
 """
 
 from __future__ import annotations

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Annotated
 
@@ -30,12 +31,26 @@ def offer(
     examples: Annotated[
         int | None, typer.Option(min=0, metavar="N", help="Tell the hub this number of examples.")
     ] = None,
+    person: Annotated[
+        str,
+        typer.Option(metavar="COLUMN", help="The column that has the same value in all rows of a person."),
+    ] = "",
+    allow: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="COLUMN", help="Let templates use only this column; can be repeated (default: all)."
+        ),
+    ] = None,
+    deny: Annotated[
+        list[str] | None,
+        typer.Option(metavar="COLUMN", help="Let no template use this column; can be repeated."),
+    ] = None,
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Offer a directory of this machine as a data set. Each training on it waits for `hanse approve`.
 
     It writes an EdgeDataset and an EdgePolicy into one file, which you can edit or remove. The hub learns the
-    name, and nothing of the files. It needs `hanse join --machine`.
+    name, and nothing of the files. It warns of columns that look personal. It needs `hanse join --machine`.
 
     Example: `hanse datasets offer heart-disease /srv/heart --examples 123`
     """
@@ -46,11 +61,22 @@ def offer(
         if not (key and equals):
             raise Refused(f"--node-config {key[:80]!r}: want KEY=VALUE")
         node_config[key] = yaml_text.value(value)
-    offered = offering.offer(options.session(), name, directory, node_config=node_config, examples=examples)
+    columns = {key: value for key, value in {"person": person, "allow": allow, "deny": deny}.items() if value}
+    offered = offering.offer(
+        options.session(), name, directory, node_config=node_config, examples=examples, columns=columns
+    )
+    warnings, proposal = offered.advice.warnings, offered.advice.proposal
     lines = [
         f"{offered.directory} is offered as {name}; its manifests are in {offered.file}",
         *(f"an app finds node_config[{key!r}] = {value!r}" for key, value in offered.node_config.items()),
+        *(f"warning: {warning}" for warning in warnings),
+        *[f"if that is right, write below `spec:` of the EdgeDataset:  columns: {proposal}"] * bool(proposal),
         "each training waits for you; `hanse approve` lists them",
     ]
-    document = {"dataset": name, "file": str(offered.file), "nodeConfig": dict(offered.node_config)}
+    document: dict[str, object] = {
+        "dataset": name,
+        "file": str(offered.file),
+        "nodeConfig": dict(offered.node_config),
+    }
+    document |= {"warnings": list(warnings), "proposedColumns": json.loads(proposal or "null")}
     output.result(form, "\n".join(map(tables.plain, lines)), document)

@@ -20,8 +20,19 @@ import numpy as np
 from arro3 import core, io
 
 from federation.api import sentences
-from federation.apps.comparison.dataset_statistics import notation, table_formats, tables
-from federation.tables import agreement, batches, files, measures, reading, settings, summaries, tasks
+from federation.tables import (
+    agreement,
+    batches,
+    files,
+    measures,
+    notation,
+    reading,
+    row_reader,
+    settings,
+    summaries,
+    table_formats,
+    tasks,
+)
 from hanse.session.errors import SimulationError
 from hanse.session.reporter import Reporter
 from hanse.simulation.partitions import schemes
@@ -55,7 +66,7 @@ class Partition:
         self._path, self._reporter, self._for_template = path, reporter, for_template
         self._shown_at, self._spellings = time.monotonic(), dict[int, measures.Spelling]()
         with _explained():
-            self._layout = tables.layout(path)
+            self._layout = row_reader.layout(path)
             self.by = self._column("--by", scheme.by)
             self.person = self._column("--person", scheme.person)
             last = next(
@@ -237,7 +248,7 @@ class Partition:
 def _explained() -> Iterator[None]:
     try:
         yield
-    except tables.Unreadable as error:
+    except row_reader.Unreadable as error:
         raise SimulationError(f"--partition: {error}") from error
 
 

@@ -10,8 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from federation.api import sentences
-from federation.apps.comparison.dataset_statistics import notation, tables
-from federation.tables import tasks
+from federation.tables import notation, row_reader, tasks
 from hanse.session.errors import SimulationError
 
 MINIMUM_ROWS = 5
@@ -68,8 +67,8 @@ def describe(
     """Return the content of columns.json, and sentences about it. Raises: SimulationError, OSError."""
     columns = collections.defaultdict[str, _Column](_Column)
     for file in files:
-        layout = tables.layout(file)
-        for chunk in tables.chunks(file, layout):
+        layout = row_reader.layout(file)
+        for chunk in row_reader.chunks(file, layout):
             for row in chunk:
                 for name, cell in zip(layout.header, row, strict=True):
                     columns[name.casefold()].add(cell)

@@ -69,6 +69,11 @@ spec:
         'this version of Hanse would ignore spec.privacy of EdgeDataset ' + params.metadata.name +
         '; keep the newer version, or first delete this data set'
       reason: Forbidden
+    - expression: "!has(dyn(params).spec.columns) || 'columns' in variables.fields"
+      messageExpression: >-
+        'this version of Hanse would ignore spec.columns of EdgeDataset ' + params.metadata.name +
+        '; keep the newer version, or first delete this data set'
+      reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

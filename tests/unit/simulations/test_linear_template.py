@@ -8,6 +8,8 @@ import numpy as np
 import pytest
 
 from federation.tables import newton
+from federation.tables.disclosure import training
+from federation.tables.disclosure.persons import Persons
 from tests.fakes import template_app
 
 app = template_app.app
@@ -70,7 +72,8 @@ def test_a_step_that_overshoots_is_halved(app: Any) -> None:
 @pytest.mark.parametrize("class_count", [0, 2, 3])
 def test_steps_at_one_edge_approach_its_optimum(app: Any, class_count: int) -> None:
     own, settings = edges(class_count)[1], {"penalty": 1.0, "local-steps": 2000}
-    weights = app.model.train(app.model.new(4, class_count, {}), *own, settings, 0)
+    examples = training.Examples(*own, Persons.one_per_row(300, 5))
+    weights = app.model.train(app.model.new(4, class_count, {}), examples, settings, 0)
     assert slope(weights, [own], class_count) < 0.01
 
 

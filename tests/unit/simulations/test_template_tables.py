@@ -89,8 +89,8 @@ def test_each_column_is_used_or_has_a_reason(tmp_path: Path) -> None:
             "at north, a date such as 01/02/2024 may have the day or the month first; write it as 2024-02-01",
         ),
         "size": (False, "at north, it has several units (cm, mm); convert it to one"),
-        "name": (False, "no text occurs in 5 rows of one edge, as with ids and free text"),
-        "empty": (False, "no edge has 5 values in it"),
+        "name": (False, "no edge has enough persons with the same text, as with ids and free text"),
+        "empty": (False, "no edge has values of enough persons in it"),
         "town": (False, "listed in ignore"),
         "extra": (True, "numbers; missing or nearly empty at south"),
         "height": (False, "it is in m at north and in cm at south; convert it to one unit"),
@@ -121,10 +121,10 @@ def test_each_file_is_used_or_has_a_reason_and_no_person_is_named(tmp_path: Path
 
     assert {(group.names, group.used, group.reason) for group in study.use.files} == {
         (("a.csv",), True, "fewer than 5 rows have no y, and are not used"),
-        (("b.xlsx",), True, "the header is in row 2, and what is above it is not used"),
-        (("a.xlsx",), False, "taken for a copy of the .csv file with the same name"),
-        (("notes.txt",), False, "no column y"),
-        (("june.sav", "1 file", "1 file *.pdf"), False, "only CSV, Parquet and Excel are read"),
+        (("1 file *.xlsx",), True, "the header is in row 2, and what is above it is not used"),
+        (("1 file *.xlsx",), False, "taken for a copy of the .csv file with the same name"),
+        (("1 file *.txt",), False, "no column y"),
+        (("1 file", "1 file *.pdf", "1 file *.sav"), False, "only CSV, Parquet and Excel are read"),
         (("11 files *.csv",), True, ""),
     }
     assert len(study.tables["north"]) == 30
@@ -136,7 +136,8 @@ def test_each_file_is_used_or_has_a_reason_and_no_person_is_named(tmp_path: Path
     ("labels", "task", "want"),
     [
         (range(10), "", "classification: predicts y, one of 10 classes"),
-        (range(26), "", "classification: predicts y, one of 26 classes"),
+        (range(20), "", "classification: predicts y, one of 20 classes"),
+        (range(26), "", "regression: predicts y, a number"),  # four persons have each
         (range(10), "regression", "regression: predicts y, a number"),
         (range(100), "", "regression: predicts y, a number"),
         ([number + 0.5 for number in range(12)], "", "regression: predicts y, a number"),

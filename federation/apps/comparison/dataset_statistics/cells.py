@@ -15,7 +15,8 @@ import unicodedata
 from collections.abc import Sequence
 from typing import Final
 
-from . import notation
+# Hubs of all releases have the reader at this path.
+from federation.apps.comparison.dataset_statistics import notation
 
 OTHER: Final = 0
 MISSING: Final = 1

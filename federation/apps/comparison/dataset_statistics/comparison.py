@@ -3,8 +3,8 @@
     {"format": 1, "bins": {"age": [40, 60]}, "clusters": {
       "zurich": {"rows": 123, "columns": {"age": [[0, 2, 20], ...]}, "whole": ["age"]}}}
 
-A group is [first cell, last cell, rows], see `grouping`. An edge that could not be read has a `problem`
-instead. `files` is as `table_files.described` returns it; earlier releases lack it.
+A group is [first cell, last cell, rows], see `federation.tables.disclosure.bins`. An edge that could not be
+read has a `problem` instead. `files` is as `table_files.described` returns it; earlier releases lack it.
 """
 
 from __future__ import annotations

@@ -10,8 +10,10 @@ from pathlib import Path
 import pytest
 
 from federation.apps import bundle, comparison
-from federation.apps.comparison.dataset_statistics import cells, counting, grouping, stability, tables
+from federation.apps.comparison.dataset_statistics import cells, grouping, stability
 from federation.apps.comparison.dataset_statistics import comparison as documents
+from federation.tables import histograms, row_reader
+from federation.tables.disclosure import bins
 
 
 def test_no_small_count_follows_from_what_is_published() -> None:
@@ -19,7 +21,7 @@ def test_no_small_count_follows_from_what_is_published() -> None:
     minimum, most = 3, 6
     by_result = collections.defaultdict[tuple[grouping.Group, ...], list[tuple[int, ...]]](list)
     for column in itertools.product(range(most + 1), repeat=5):
-        by_result[tuple(grouping.groups(column, minimum, apart=2))].append(column)
+        by_result[tuple(bins.cover(column, minimum, apart=2))].append(column)
     for published, possible in by_result.items():
         assert [cell for first, last, _ in published for cell in range(first, last + 1)] == list(range(5))
         rows = [number for *_, number in published]
@@ -37,7 +39,7 @@ def test_the_highest_value_is_hidden_in_a_bin_of_ten_rows() -> None:
     counts = [0] * cells.STANDARD.number
     for age in ages:
         counts[cells.STANDARD.of(str(age))] += 1
-    published = grouping.groups(counts, apart=cells.FIRST_BIN)
+    published = bins.cover(counts, grouping.MINIMUM_ROWS, apart=cells.FIRST_BIN)
     named = [(cells.STANDARD.name(*group[:2], integers=True), group[2]) for group in published if group[2]]
     assert named == [("below 50", 21), ("50 or more", 21)]
 
@@ -54,7 +56,7 @@ def test_sites_are_judged_by_their_number_of_rows(rows: int, shift: int, verdict
         counts = [0] * cells.STANDARD.number
         for _ in range(rows):
             counts[cells.STANDARD.of(str(round(chance.gauss(mean, 9))))] += 1
-        return {"age": grouping.groups(counts, apart=cells.FIRST_BIN)}
+        return {"age": bins.cover(counts, grouping.MINIMUM_ROWS, apart=cells.FIRST_BIN)}
 
     difference = stability.difference(site(54), site(54 + shift))
     assert difference is not None
@@ -95,22 +97,24 @@ def test_a_table_means_the_same_however_it_was_saved(tmp_path: Path, saved: byte
     """Separators, encodings, decimal commas, titles, units and totals do not change the counts."""
     (tmp_path / "plain.csv").write_text(_lines())
     (tmp_path / "saved.csv").write_bytes(saved)
-    bins = {"sex": cells.named(["f", "m"])}
-    counts = counting.count([tmp_path / "saved.csv"], bins)
-    assert counts == counting.count([tmp_path / "plain.csv"], bins)
+    named = {"sex": cells.named(["f", "m"])}
+    counts = histograms.count([tmp_path / "saved.csv"], named)
+    assert counts == histograms.count([tmp_path / "plain.csv"], named)
     assert counts["rows"] == 40
     assert counts["columns"]["sex"] == [(0, 0, 0), (1, 1, 0), (2, 2, 20), (3, 3, 20)]
 
 
 def test_a_problem_is_told_without_a_value(tmp_path: Path) -> None:
-    """Messages leave the site, so they name the file and the line only."""
+    """Messages leave the site, so they name only the line. A file's name may be a person's."""
     (tmp_path / "notes.csv").write_text(_lines() + "51,70,m,Mrs Miller\n")
-    with pytest.raises(tables.Unreadable, match=r"notes\.csv, line 42: 4 values for 3 columns") as caught:
-        counting.count([tmp_path / "notes.csv"], {})
+    with pytest.raises(
+        row_reader.Unreadable, match=r"the data set's table, line 42: 4 values for 3 columns"
+    ) as caught:
+        histograms.count([tmp_path / "notes.csv"], {})
     assert "Miller" not in str(caught.value)
     (tmp_path / "few.csv").write_text("Age\n41\n")
-    with pytest.raises(tables.Unreadable, match="fewer than 10 rows"):
-        counting.count([tmp_path / "few.csv"], {})
+    with pytest.raises(row_reader.Unreadable, match="fewer than 10 rows"):
+        histograms.count([tmp_path / "few.csv"], {})
 
 
 def test_the_app_is_packed_without_the_package_around_it() -> None:
@@ -129,22 +133,22 @@ def test_a_name_in_capitals_is_the_same_column(tmp_path: Path) -> None:
     both.write_text("Maße,Masse\n" + "1,2\n" * 40, "utf-8")
 
     def document(**files: Path) -> dict[str, object]:
-        return {"format": 1, "clusters": {name: counting.count([file], {}) for name, file in files.items()}}
+        return {"format": 1, "clusters": {name: histograms.count([file], {}) for name, file in files.items()}}
 
-    assert list(counting.count([small, capital], {})["columns"]) == ["größe"]
-    assert counting.count([capital], {"größe": cells.named([170])})["columns"]["größe"][-1] == (3, 3, 40)
+    assert list(histograms.count([small, capital], {})["columns"]) == ["größe"]
+    assert histograms.count([capital], {"größe": cells.named([170])})["columns"]["größe"][-1] == (3, 3, 40)
     (pair,) = documents.pairs(documents.read_answers(document(north=small, south=capital)))
     (change,) = documents.since(document(north=small), document(north=capital))
     assert pair.difference == change.difference
     assert (pair.difference.column, pair.difference.verdict) == ("größe", "Different")
-    assert list(counting.count([both], {"masse": cells.named([1])})["columns"]) == ["maße", "masse"]
+    assert list(histograms.count([both], {"masse": cells.named([1])})["columns"]) == ["maße", "masse"]
 
 
 def test_a_file_with_many_different_values_is_counted_whole(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(tables, "MAXIMUM_TEXTS", 1000)
+    monkeypatch.setattr(row_reader, "MAXIMUM_TEXTS", 1000)
     path = tmp_path / "rows.csv"
     path.write_text("a,b,c,d\n" + "".join(f"{row},{row},{row},{row}\n" for row in range(1500)))
-    answer = counting.count([path], {"d": cells.named([1000])})
+    answer = histograms.count([path], {"d": cells.named([1000])})
     assert (answer["rows"], answer["columns"]["d"][-2:]) == (1500, [(2, 2, 1000), (3, 3, 500)])

@@ -13,21 +13,21 @@ import arro3.io
 import pytest
 from arro3.core import Array, DataType, Field, Schema
 
-from federation.apps.comparison.dataset_statistics import table_formats, tables
+from federation.tables import row_reader, table_formats
 from tests.fakes import saved_tables
 
 # arro3 has no constructor for an array of this type.
 NULLS = next(arro3.io.read_csv(io.BytesIO(b'""\n""\n'), Schema([Field("a", DataType.null())]))).column(0)
 READ = f"""
 import pathlib, sys
-from {tables.__package__} import tables
+from {row_reader.__package__} import row_reader
 path = pathlib.Path(sys.argv[1])
-print(*tables.chunks(path, tables.layout(path)))
+print(*row_reader.chunks(path, row_reader.layout(path)))
 """
 
 
 def texts(path: Path) -> list[list[str]]:
-    return [row for chunk in tables.chunks(path, tables.layout(path)) for row in chunk]
+    return [row for chunk in row_reader.chunks(path, row_reader.layout(path)) for row in chunk]
 
 
 @pytest.mark.parametrize(
@@ -66,10 +66,10 @@ def test_a_workbook_is_read_as_its_user_sees_it(tmp_path: Path) -> None:
         ["2,5", "", "false", "7"],
         ["0.3", "", "false", "old"],
     ]
-    assert list(tables.numbers(path, ["price"])) == [
+    assert list(row_reader.numbers(path, ["price"])) == [
         (f"{path}, row {line}", [price]) for line, price in ((4, 1.125), (5, 2.5), (6, 0.3))
     ]
-    assert tables.layout(path).left_out == (
+    assert row_reader.layout(path).left_out == (
         "its largest sheet, Visits, is read, and 2 other sheets are not used",
         "the header is in row 3, and what is above it is not used",
     )
@@ -84,7 +84,7 @@ def test_a_workbook_is_read_as_its_user_sees_it(tmp_path: Path) -> None:
     ],
 )
 def test_a_workbook_is_refused_with_the_cause(tmp_path: Path, rows: list[list[object]], want: str) -> None:
-    with pytest.raises(tables.Unreadable, match=want):
+    with pytest.raises(row_reader.Unreadable, match=want):
         texts(saved_tables.write_workbook(tmp_path / "a.xlsx", {"One": rows}))
 
 
@@ -93,5 +93,5 @@ def test_a_workbook_that_unpacks_to_too_much_is_not_opened(tmp_path: Path) -> No
     with zipfile.ZipFile(path, "a") as archive:
         archive.writestr("xl/sharedStrings.xml", "")
         archive.getinfo("xl/sharedStrings.xml").file_size = table_formats.MAXIMUM_WORKBOOK_BYTES
-    with pytest.raises(tables.Unreadable, match="more than 256 MiB"):
+    with pytest.raises(row_reader.Unreadable, match="more than 256 MiB"):
         texts(path)

@@ -13,7 +13,7 @@ import arro3.io
 import pytest
 from arro3.core import Array, DataType, Table
 
-from federation.apps.comparison.dataset_statistics import counting, table_files, tables
+from federation.tables import histograms, row_reader, table_files
 
 
 @pytest.fixture
@@ -22,11 +22,11 @@ def file(tmp_path: Path) -> Path:
 
 
 def prices(file: Path) -> list[float]:
-    return [price for _, (price,) in tables.numbers(file, ["Price"])]
+    return [price for _, (price,) in row_reader.numbers(file, ["Price"])]
 
 
 def counted(file: Path) -> list[collections.Counter[str]]:
-    ((counters, _),) = tables.text_counts(file, tables.layout(file))
+    ((counters, _),) = row_reader.text_counts(file, row_reader.layout(file))
     return counters
 
 
@@ -42,7 +42,9 @@ def counted(file: Path) -> list[collections.Counter[str]]:
         ('area,price\n8.5,"1,250"', 1250),
         ('note,price\n"1,5",1.250\nnew,3\nold,4', 1.25),
         ("area;price\n8;(1'250.50)", -1250.5),
-        pytest.param("area;price\n8;1.250\n" + "7;3\n" * tables.CHUNK_ROWS + "7;3,5", 1250, id="last row"),
+        pytest.param(
+            "area;price\n8;1.250\n" + "7;3\n" * row_reader.CHUNK_ROWS + "7;3,5", 1250, id="last row"
+        ),
     ],
 )
 def test_other_numbers_show_the_decimal_mark(file: Path, text: str, want: float) -> None:
@@ -61,8 +63,10 @@ def test_other_numbers_show_the_decimal_mark(file: Path, text: str, want: float)
 )
 def test_a_number_with_two_meanings_is_refused_without_its_value(file: Path, text: str) -> None:
     file.write_text(text)
-    for read in (prices, lambda file: counting.count([file], {})):
-        with pytest.raises(tables.Unreadable, match=r"line 2, column price: a number such as 1.250 may be"):
+    for read in (prices, lambda file: histograms.count([file], {})):
+        with pytest.raises(
+            row_reader.Unreadable, match=r"line 2, column price: a number such as 1.250 may be"
+        ):
             read(file)
 
 
@@ -81,7 +85,7 @@ def test_any_text_is_read_or_refused(file: Path, rng: random.Random) -> None:
     for _ in range(300):
         file.write_text("".join(rng.choices(pieces, k=rng.randrange(25))), "utf-8")
         for read in (prices, counted):
-            with contextlib.suppress(tables.Unreadable):
+            with contextlib.suppress(row_reader.Unreadable):
                 read(file)
 
 
@@ -98,7 +102,7 @@ def test_any_text_is_read_or_refused(file: Path, rng: random.Random) -> None:
 def test_a_last_row_is_left_out_only_if_it_is_a_summary(file: Path, end: str, rows: int) -> None:
     file.write_text(f"grade,price\nfine,10\npoor,30\n{end}\n")
     assert counted(file)[0].total() == len(prices(file)) == rows
-    assert sum(map(len, tables.chunks(file, tables.layout(file)))) == rows
+    assert sum(map(len, row_reader.chunks(file, row_reader.layout(file)))) == rows
 
 
 @pytest.mark.parametrize(
@@ -118,7 +122,7 @@ def test_a_last_row_is_left_out_only_if_it_is_a_summary(file: Path, end: str, ro
 )
 def test_header_and_first_row(file: Path, text: str, header: tuple[str, ...], first: list[str]) -> None:
     file.write_text(text)
-    assert (tables.layout(file).header, [next(iter(texts)) for texts in counted(file)]) == (header, first)
+    assert (row_reader.layout(file).header, [next(iter(texts)) for texts in counted(file)]) == (header, first)
 
 
 @pytest.mark.parametrize(
@@ -139,7 +143,7 @@ def test_a_broken_file_is_refused_with_the_cause(
     tmp_path: Path, name: str, content: bytes, want: str
 ) -> None:
     (tmp_path / name).write_bytes(content)
-    with pytest.raises(tables.Unreadable, match=want):
+    with pytest.raises(row_reader.Unreadable, match=want):
         prices(tmp_path / name)
 
 
@@ -155,13 +159,13 @@ def test_parquet_means_the_same_as_csv(file: Path, monkeypatch: pytest.MonkeyPat
     file.write_text("price,area\n" + "0.7,8.5\n1.125,\n" * 10)
     assert table_files.survey(node_config).tables == [file]
     assert prices(parquet) == prices(file)
-    assert counting.count([parquet], {}) == counting.count([file], {})
+    assert histograms.count([parquet], {}) == histograms.count([file], {})
 
     monkeypatch.setitem(sys.modules, "arro3.io", None)  # as in the image of an earlier release
-    with pytest.raises(tables.Unreadable, match="pip install arro3-io"):
+    with pytest.raises(row_reader.Unreadable, match="pip install arro3-io"):
         prices(parquet)
 
 
 def test_an_empty_directory_is_not_blamed_on_the_node_config(tmp_path: Path) -> None:
-    with pytest.raises(tables.Unreadable, match=r"^the data set's directory has no file"):
+    with pytest.raises(row_reader.Unreadable, match=r"^the data set's directory has no file"):
         table_files.survey({"data": str(tmp_path)})

@@ -9,8 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from federation.apps.comparison.dataset_statistics import tables
-from federation.tables import cells, files
+from federation.tables import cells, files, row_reader
 
 KINDS = [
     ["1", "007", "-3", "+4", "12345678901234567890123", "", "NA"],
@@ -26,14 +25,16 @@ TABLES = st.lists(st.sampled_from(KINDS), min_size=1, max_size=4).flatmap(
 
 
 def by_rows(path: Path) -> list[list]:
-    layout = tables.layout(path)
-    reader = tables.NumberReader(path, layout)
+    layout = row_reader.layout(path)
+    reader = row_reader.NumberReader(path, layout)
 
     def value(text: str, place: int) -> object:
         number = reader.read(text, place)
         return number if number is not None else None if text.lower() in cells.GAPS else text
 
-    return [list(map(value, row, range(len(row)))) for chunk in tables.chunks(path, layout) for row in chunk]
+    return [
+        list(map(value, row, range(len(row)))) for chunk in row_reader.chunks(path, layout) for row in chunk
+    ]
 
 
 def by_columns(path: Path) -> list[list]:
@@ -42,13 +43,13 @@ def by_columns(path: Path) -> list[list]:
         pairs = zip(column.numbers.tolist(), column.codes, strict=True)
         return [texts[code] if math.isnan(number) else number for number, code in pairs]
 
-    return list(map(list, zip(*map(values, files.read(path, tables.layout(path)).columns), strict=True)))
+    return list(map(list, zip(*map(values, files.read(path, row_reader.layout(path)).columns), strict=True)))
 
 
 def outcome(read, path: Path) -> object:
     try:
         return read(path)
-    except tables.Unreadable:
+    except row_reader.Unreadable:
         return "refused"
 
 
@@ -78,7 +79,7 @@ def test_the_last_row_of_many_batches_can_decide(
     path = tmp_path / "long.csv"
     path.write_text("a,b\n1.250,y\n" + "980,y\n" * 260_000 + f"{last}\n")
 
-    content = files.read(path, tables.layout(path))
+    content = files.read(path, row_reader.layout(path))
 
     assert (content.is_regular, content.rows) == (is_regular, 260_002)
     assert content.columns[0].numbers[[0, 1, -1]].tolist() == [value, 980, 2.5]

@@ -1,15 +1,20 @@
 """A review recognises what `hanse new` has written, and shows what an author has changed."""
 
+import json
+import shutil
 from pathlib import Path
 
 import pytest
 from typer.testing import CliRunner
 
-from federation.apps import bundle
+from federation.api import approvals
+from federation.apps import bundle, comparison
 from hanse.cli import root
 from hanse.edge import app_reviews, known_templates
+from hanse.edge import approvals as reviewing
 from hanse.session import bundled
 from hanse.simulation import templates
+from tests.fakes import earlier_releases
 
 
 def new_app(directory: Path, *options: str) -> dict[str, bytes]:
@@ -31,9 +36,9 @@ def test_each_new_project_is_recognised(tmp_path: Path, options: list[str]) -> N
         {path: text.replace(b"\n", b"\r\n") for path, text in new_app(tmp_path, *options).items()}
     )
     assert match.name == ("private-torch" if "--private" in options else options[0])
-    (sentence,) = match.describe(has_other_code=False)
-    assert "unchanged" in sentence and sentence.endswith(match.sends)
-    assert match.sends, "add the template's package to simulations/templates/sends.toml"
+    first, *others = match.describe(has_other_code=False)
+    assert first == f"This app's code is Hanse's template {match.name}, unchanged."
+    assert any(("only sums" if "--private" in options else "It sends") in sentence for sentence in others)
 
 
 @pytest.mark.parametrize(
@@ -55,9 +60,88 @@ def test_changed_code_is_named(tmp_path: Path, path: str, old: bytes, new: bytes
 
 def test_other_settings_and_packages_are_told_apart_from_code(tmp_path: Path) -> None:
     files = new_app(tmp_path, "torch", "--private") | {"columns.json": b"{}", bundle.LOCK_FILE: b""}
-    first, second = closest(files).describe(has_other_code=True)
+    first, _, second = closest(files).describe(has_other_code=True)
     assert "unchanged. Only its settings differ." in first and "no part of the template" in second
 
 
 def test_another_app_is_no_template() -> None:
     assert closest(bundle.read(bundle.pack(bundled.SIMULATIONS / "hospitals" / "app").data)) is None
+
+
+def review(files: dict[str, bytes], run_config: dict | str, check: dict | None) -> str:
+    text = run_config if isinstance(run_config, str) else json.dumps(run_config)
+    terms = {"training": "a/b", "dataset": "d", "runConfig": text}
+    request = approvals.ApprovalRequest.model_validate({"terms": terms, "rule": "r", "check": check})
+    app = app_reviews.App(b"", files)
+    return " ".join(
+        reviewing.Review("a/b", "p", request, app, template=known_templates.closest(app)).answer()
+    )
+
+
+OWNER = {"columns": {"person": "Patient", "deny": ["name"]}, "minimumPersons": "8"}
+STUDY = {"formula": "died ~ log(`body weight`) + C(arm, ref='a')", "group": "ward"}
+
+
+@pytest.mark.promise("A review of a template follows from the run config and the edge's own limits")
+@pytest.mark.parametrize(
+    ("template", "run_config", "check", "said", "unsaid"),
+    [
+        (
+            "sklearn",
+            {"label": "hiv", "ignore": "zip"},
+            OWNER,
+            "all columns except name, patient, zip, and predicts the column hiv",
+            "5",
+        ),
+        (
+            "sklearn",
+            {},
+            OWNER,
+            "Your column patient says who a person is. The limit here is 8 persons.",
+            "masks",
+        ),
+        ("sklearn", {"label": "name"}, OWNER, "does not allow name, so this edge will refuse", "noise"),
+        ("sklearn", {}, {"columns": {"allow": ["age", "y"]}}, "It reads the columns age, y,", "all columns"),
+        ("torch", {}, {}, "otherwise each row counts as a person", "sums over"),
+        ("torch", {}, {"minimumPersons": "1"}, "single persons can leave", "or more persons"),
+        ("torch", {}, {"private": True}, "the check applies no limit", "or more persons"),
+        ("torch", {}, {"minimumPersons": "ten"}, "nothing is promised", "or more persons"),
+        ("torch", {}, None, "nothing is promised", "or more persons"),
+        ("torch", '{"gaps": "1, 2 ... cut', {}, "nothing is promised", "or more persons"),
+        ("study", STUDY, {}, "the columns died, body weight, arm, ward. The outcome is died.", "masks"),
+        ("study", STUDY, {"masked": True}, "adds even its smallest counts", "leaves out"),
+        ("study", STUDY | {"leave-out": "a"}, {"masked": True}, "The study leaves out a", "smallest counts"),
+        ("study", {"formula": "a\u202e ~ b", "values": "a: 1=2"}, {}, "rewrites cells with values", "\u202e"),
+    ],
+)
+def test_the_review_says_what_this_training_does_here(
+    tmp_path, template, run_config, check, said, unsaid
+) -> None:
+    text = review(new_app(tmp_path, template), run_config, check)
+    assert said in text
+    assert unsaid not in text
+
+
+def test_the_owners_list_binds_only_unchanged_templates(tmp_path: Path) -> None:
+    files = new_app(tmp_path, "sklearn")
+    assert review(files, {}, OWNER).count("Several answers together") == 1
+    assert "does not bind" not in review(files, {}, OWNER)
+    assert "does not bind" in review(files | {"tabular/extra.py": b""}, {}, OWNER)
+    assert "10 or more persons in each bin" in review(
+        bundle.read(bundle.pack(comparison.DIRECTORY).data), {}, OWNER
+    )
+
+
+@pytest.mark.promise("A review recognises the templates of 0.4.0, and warns of what they can leak")
+def test_the_templates_of_release_040_are_recognised(tmp_path: Path) -> None:
+    sources = earlier_releases.checkout(earlier_releases.WITH_STUDIES, tmp_path, "simulations/templates")
+    for directory in sources.glob("simulations/templates/*/app/pyproject.toml"):
+        name = directory.parents[1].name
+        if (directory.parent / "tabular").is_dir():
+            shutil.copytree(directory.parents[2] / "common/app", directory.parent, dirs_exist_ok=True)
+        files = bundle.read(bundle.pack(directory.parent).data)
+        text = review(files, {}, OWNER)
+        assert f"template {name} of 0.4.0, unchanged" in text
+        assert ("Warning" in text) == (name != "private-torch")
+        assert closest(files | {"numpy.py": b""}).changed_code == ("numpy.py",)
+    assert len(list(sources.glob("simulations/templates/*/app/pyproject.toml"))) == 6

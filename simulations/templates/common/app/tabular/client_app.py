@@ -1,41 +1,52 @@
-"""Runs beside each edge's data. Only what the four handlers return leaves the edge."""
+"""Runs beside each edge's data. Only what the four handlers return leaves the edge.
+
+The edge's check of disclosure chooses the rows, and what the summary says about them.
+"""
 
 import dataclasses
 import json
+from collections.abc import Mapping
 from functools import cache
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 from flwr.app import Context, Message, MetricRecord, RecordDict
 from flwr.clientapp import ClientApp
 
-from federation.tables import holding_out, measuring, reading, records, survey, usage
+from federation.tables import measuring, reading, records, survey, usage
+from federation.tables.cells import Floats
+from federation.tables.disclosure import errors, training
+from federation.tables.disclosure.persons import Persons
 from federation.tables.schema import Schema
 from federation.tables.settings import Settings
 
 from . import features, model
 
-app = ClientApp()
+app = ClientApp(mods=[errors.redact])
 table_at = cache(reading.read)
 
 
 @app.query()
 def describe(message: Message, context: Context) -> Message:
-    """Send the names of the columns, and the sums and categories that cover at least five rows."""
-    settings = Settings.of(context.run_config)
-    return Message(survey.answer(table_at(context.node_config["data"], settings), settings), reply_to=message)
+    """Send the names of the columns, and the sums and categories that enough persons have."""
+    settings = Settings.of(context.run_config, context.node_config)
+    table = table_at(str(context.node_config["data"]), settings)
+    return Message(survey.answer(table, settings), reply_to=message)
 
 
 @app.train()
 def train(message: Message, context: Context) -> Message:
     """Send the sums from which the hub takes a step, or a model that was trained here, or both."""
-    (weights, schema), config = records.unpack(message.content["arrays"]), message.content["config"]
-    inputs, targets = _training_examples(context, schema)
-    reply = RecordDict({"metrics": MetricRecord({"num-examples": len(targets)})})
-    if config["wants-sums"]:
-        reply[survey.SUMS] = records.of(model.sums(weights, inputs, targets))
+    weights, schema = records.unpack(message.content.array_records["arrays"])
+    config: Mapping[str, Any] = message.content.config_records["config"]
+    examples, withheld = _training_examples(context, schema)
+    metrics = MetricRecord({"num-examples": len(examples.targets), training.METRIC: withheld})
+    reply = RecordDict({"metrics": metrics})
+    if config["wants-sums"] and (sums := getattr(model, "sums", None)):
+        reply[survey.SUMS] = records.of(sums(weights, examples.features, examples.targets))
     if config["wants-model"]:
-        weights = model.train(weights, inputs, targets, context.run_config, config["server-round"])
+        weights = model.train(weights, examples, context.run_config, config["server-round"])
     reply["arrays"] = records.pack(weights, schema)
     return Message(reply, reply_to=message)
 
@@ -43,55 +54,64 @@ def train(message: Message, context: Context) -> Message:
 @app.evaluate()
 def evaluate(message: Message, context: Context) -> Message:
     """Send the metrics of the held-out rows. With a reference, also how the two models differ on them."""
-    weights, schema = records.unpack(message.content["arrays"])
-    _, (inputs, targets), persons = _examples(context.node_config, context, schema)
-    predictions, reference = predicted(weights, inputs, schema), None
-    if "reference" in message.content:
-        reference = predicted(records.unpack(message.content["reference"])[0], inputs, schema)
-    reply = {"metrics": MetricRecord(measuring.measure(predictions, targets, schema, persons, reference))}
-    if message.content["config"]["wants-scores"]:
-        reply[survey.SUMS] = records.of({"scores": measuring.histograms(predictions, targets, schema)})
-    return Message(RecordDict(reply), reply_to=message)
+    arrays = message.content.array_records
+    weights, schema = records.unpack(arrays["arrays"])
+    division = _divide(context.node_config, context, schema)
+    examples, reference = division.held_out, None
+    predictions = predicted(weights, examples.features, schema)
+    if "reference" in arrays:
+        reference = predicted(records.unpack(arrays["reference"])[0], examples.features, schema)
+    metrics = measuring.measure(predictions, examples.targets, schema, division.clusters, reference)
+    reply = RecordDict({"metrics": MetricRecord(metrics)})
+    if message.content.config_records["config"]["wants-scores"]:
+        reply[survey.SUMS] = records.of({"scores": examples.count_scores(predictions, schema)})
+    return Message(reply, reply_to=message)
 
 
 @app.query("scores")
 def count_scores(message: Message, context: Context) -> Message:
     """Send the histograms of `evaluate`. Masks add up the arrays of a query, but not of an evaluation."""
-    weights, schema = records.unpack(message.content["arrays"])
-    _, (inputs, targets), _ = _examples(context.node_config, context, schema)
-    scores = measuring.histograms(predicted(weights, inputs, schema), targets, schema)
+    weights, schema = records.unpack(message.content.array_records["arrays"])
+    examples = _divide(context.node_config, context, schema).held_out
+    scores = examples.count_scores(predicted(weights, examples.features, schema), schema)
     return Message(RecordDict({survey.SUMS: records.of({"scores": scores})}), reply_to=message)
 
 
-def predicted(weights, inputs, schema):
+def predicted(weights: records.Weights, inputs: Floats, schema: Schema) -> Floats:
     if not len(inputs):
         return np.zeros((0, len(schema.classes)) if schema.classes else 0)
     return model.probabilities(weights, inputs) if schema.classes else model.numbers(weights, inputs)
 
 
-def _training_examples(context, schema):
+def _training_examples(context: Context, schema: Schema) -> tuple[training.Examples, list[int]]:
     """Return this edge's training rows; for the pooled model of `hanse report`, those of all edges."""
+    own = _divide(context.node_config, context, schema)
     if "pooled-nodes" not in context.node_config:
-        return _examples(context.node_config, context, schema)[0]
-    nodes = json.loads(Path(context.node_config["pooled-nodes"]).read_bytes())
-    parts = [_examples(node, context, schema)[0] for node in nodes]
-    return [np.concatenate(arrays) for arrays in zip(*parts, strict=True)]
+        return own.training, own.withheld
+    nodes = json.loads(Path(str(context.node_config["pooled-nodes"])).read_bytes())
+    parts = [_divide(node, context, schema).training for node in nodes]
+    targets = np.concatenate([part.targets for part in parts])
+    persons = Persons.one_per_row(len(targets), own.training.persons.minimum)
+    return training.Examples(
+        np.concatenate([part.features for part in parts]), targets, persons
+    ), own.withheld
 
 
-def _examples(node_config, context, schema):
-    """Return features and targets for training, the same for the evaluation, and its persons."""
-    settings = Settings.of(context.run_config)
-    return _divided(node_config["data"], node_config.get("split-seed", 0), settings, schema.to_json())
+def _divide(node_config: Mapping[str, object], context: Context, schema: Schema) -> training.Division:
+    settings = Settings.of(context.run_config, node_config)
+    return _divide_once(
+        str(node_config["data"]), str(node_config.get("split-seed", 0)), settings, schema.to_json()
+    )
 
 
 @cache
-def _divided(path, seed, settings, schema_json):
+def _divide_once(path: str, seed: str, settings: Settings, schema_json: str) -> training.Division:
     schema = Schema.parse(schema_json)
     if settings.label or (table := table_at(path, settings)).label != schema.label:
         table = table_at(path, dataclasses.replace(settings, label=schema.label))
     print(*usage.for_log(table, schema), sep="\n", flush=True)
-    table.require(schema.inputs)
-    names = [schema.label, *schema.inputs]
-    split = holding_out.split(table, names, settings.validation_fraction, settings.person, seed)
-    sides = (table.rows(rows) for rows in (split.training, split.held_out))
-    return *((features.matrix(side, schema), schema.targets(side)) for side in sides), split.persons
+    sends_products = hasattr(model, "sums")
+    division = training.divide(table, schema, settings, seed, features.matrix, sends_products=sends_products)
+    for sentence in usage.describe_withheld(schema, division.withheld):
+        print(sentence, flush=True)
+    return division

@@ -1,11 +1,21 @@
 """Turns the columns of a table into numbers, in the same way at all edges."""
 
+from collections.abc import Iterator
+from typing import Any
+
 import numpy as np
+import numpy.typing as npt
+
+from federation.tables.cells import Floats
+from federation.tables.reading import Table
+from federation.tables.schema import Schema
 
 PERIODS = {"season": 365.2425, "weekday": 7, "time of day": 1}  # in days
 
+Term = tuple[str, npt.NDArray[Any], float, float]
 
-def terms(table, schema):
+
+def terms(table: Table, schema: Schema) -> Iterator[Term]:
     """Yield each input of the model: its name, its values, and the mean and spread that were taken out.
 
     A number or a date is scaled, and is 0 in a gap, which has its own flag. Each category has a flag.
@@ -32,6 +42,6 @@ def terms(table, schema):
         yield f"{name} is a gap", np.isnan(days), 0, 1
 
 
-def matrix(table, schema):
+def matrix(table: Table, schema: Schema) -> Floats:
     """Return rows x features."""
     return np.array([values for _, values, _, _ in terms(table, schema)], np.float64).T

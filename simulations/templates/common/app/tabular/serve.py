@@ -1,11 +1,14 @@
 """Answers requests with the trained model: `hanse serve` calls `load` with its arrays."""
 
+from collections.abc import Mapping
+from typing import Any
+
 from federation.tables import records, serving
 
 from . import features, model
 
 
-def load(arrays):
+def load(arrays: Mapping[str, Any]) -> serving.Predictor:
     weights, schema = records.unpack(arrays)
     predict = model.probabilities if schema.classes else model.numbers
     return serving.Predictor(schema, lambda table: predict(weights, features.matrix(table, schema)))

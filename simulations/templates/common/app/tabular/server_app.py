@@ -2,14 +2,17 @@
 
 import contextlib
 import dataclasses
+from collections.abc import Iterable, Mapping
 from pathlib import Path
+from typing import Any
 
 import numpy as np
-from flwr.app import Context, Message, MetricRecord, RecordDict
+from flwr.app import ArrayRecord, ConfigRecord, Context, Message, MetricRecord, RecordDict
 from flwr.serverapp import Grid, ServerApp
 from flwr.serverapp.strategy import FedAvg
 
 from federation.tables import measuring, reading, records, survey, usage
+from federation.tables.disclosure import limits, training
 from federation.tables.settings import Settings
 
 from . import client_app, features, model
@@ -25,33 +28,40 @@ class Converged(Exception):
 class Strategy(FedAvg):
     """Takes steps from the edges' sums if the model has a `Fit` and all gates allow it. Else it averages."""
 
-    def __init__(self, answers, config, test_set):
+    def __init__(self, answers: survey.Survey, config: Mapping[str, Any], test_set: str) -> None:
         super().__init__(min_train_nodes=1, min_evaluate_nodes=1, min_available_nodes=1)
         self.answers, self.config, self.settings = answers, dict(config), Settings.of(config)
         self.schema, self.test_set = answers.agreement.schema, test_set
-        self.weights = self.reference = self.fit = self.use = None
+        self.weights: records.Weights = {}
+        self.reference: records.Weights = {}
+        self.fit: Any = None  # the model's `Fit`, if it has one
+        self.use: dict[str, Any] = {}
+        self.names: dict[int, str] = {}
+        self.grid: Any = None  # only during an evaluation, because a snapshot cannot hold it
         self.is_measured = False
 
-    def new_weights(self):
+    def new_weights(self) -> records.Weights:
         inputs = features.matrix(reading.Table(), self.schema)
         return model.new(inputs.shape[1], len(self.schema.classes), self.config)
 
-    def begin(self, arrays):
+    def begin(self, arrays: ArrayRecord) -> None:
         """arrays: empty, unless spec.model.from names a model. That keeps its columns and scales."""
         if arrays[records.SCHEMA].numpy().size:
             self.weights, self.schema = records.unpack(arrays)
             survey.check(self.schema, self.settings, "the model of spec.model.from")
         if self.config["first-model-is-reference"]:
-            self.reference, self.weights = self.weights, None
+            self.reference, self.weights = self.weights, {}
         self.weights = self.weights or self.new_weights()
-        self.fit = model.Fit(self.config) if hasattr(model, "Fit") else None
+        self.fit = getattr(model, "Fit", lambda _: None)(self.config)
         self.positive = (
             self.schema.positive(self.settings.positive) if len(self.schema.classes) == 2 else None
         )
         self.use = usage.document(self.answers, self.schema, self.settings, self.test_table())
         usage.write(self.use)
 
-    def configure_train(self, server_round, arrays, config, grid):
+    def configure_train(
+        self, server_round: int, arrays: ArrayRecord, config: ConfigRecord, grid: Grid
+    ) -> list[Message]:
         # A gate may let metrics leave only in the last round. Then the training must get there.
         if self.fit and self.fit.is_converged and self.is_measured:
             raise Converged
@@ -60,43 +70,58 @@ class Strategy(FedAvg):
         messages = super().configure_train(
             server_round, records.pack(self.weights, self.schema), config, grid
         )
-        names = survey.edge_names(grid) if self.config["train-without"] else {}
+        self.names = survey.edge_names(grid)
         return [
             message
             for message in messages
-            if names.get(message.metadata.dst_node_id) != self.config["train-without"]
+            if self.names.get(message.metadata.dst_node_id) != self.config["train-without"]
         ]
 
-    def aggregate_train(self, server_round, replies):
+    def aggregate_train(
+        self, server_round: int, replies: Iterable[Message]
+    ) -> tuple[ArrayRecord | None, None]:
         replies = [reply for reply in replies if reply.has_content()]
         if not replies:
             return None, None
         nodes = sorted(reply.metadata.src_node_id for reply in replies)
+        metrics: list[Mapping[str, Any]] = [
+            reply.content.metric_records.get("metrics", {}) for reply in replies
+        ]
+        withheld = {
+            self.names[reply.metadata.src_node_id]: own.get(training.METRIC, ())
+            for reply, own in zip(replies, metrics, strict=True)
+        }
+        usage.warn_of_withholding(self.use, self.schema, withheld)
         if self.fit and (stepped := self.fit.step(self.weights, survey.total(replies), nodes)):
             self.weights = stepped
         else:
             updates = [
-                {name: reply.content["arrays"][name].numpy() for name in self.weights} for reply in replies
+                {name: reply.content.array_records["arrays"][name].numpy() for name in self.weights}
+                for reply in replies
             ]
-            rows = [reply.content["metrics"]["num-examples"] for reply in replies]
+            rows = [own["num-examples"] for own in metrics]
             self.weights = model.combine(self.weights, updates, [count / sum(rows) for count in rows])
         return records.pack(self.weights, self.schema), None
 
-    def configure_evaluate(self, server_round, arrays, config, grid):
+    def configure_evaluate(
+        self, server_round: int, arrays: ArrayRecord, config: ConfigRecord, grid: Grid
+    ) -> list[Message]:
         # No summary leaves under masks, and no array of an evaluation.
         config["wants-scores"] = self.positive is not None and bool(self.answers.summaries)
-        messages = super().configure_evaluate(
-            server_round, records.pack(self.weights, self.schema), config, grid
+        messages = list(
+            super().configure_evaluate(server_round, records.pack(self.weights, self.schema), config, grid)
         )
         for message in messages if self.reference else ():
             message.content["reference"] = records.pack(self.reference, self.schema)
         self.grid = grid
         return messages
 
-    def aggregate_evaluate(self, server_round, replies):
+    def aggregate_evaluate(self, server_round: int, replies: Iterable[Message]) -> MetricRecord | None:
         grid, self.grid = self.grid, None
         replies = [reply for reply in replies if reply.has_content()]
-        measured = [reply.content.get("metrics", {}) for reply in replies]
+        measured: list[Mapping[str, Any]] = [
+            reply.content.metric_records.get("metrics", {}) for reply in replies
+        ]
         metrics = measuring.pooled(measured, self.schema, self.settings.validation_fraction, self.positive)
         self.is_measured = all(own.keys() - {"num-examples"} for own in measured)
         is_last = server_round == self.config["num-server-rounds"] or (self.fit and self.fit.is_converged)
@@ -104,11 +129,12 @@ class Strategy(FedAvg):
             question = RecordDict({"arrays": records.pack(self.weights, self.schema)})
             nodes = [reply.metadata.src_node_id for reply in replies]
             replies = grid.send_and_receive([Message(question, node, "query.scores") for node in nodes])
-        if sums := survey.total(replies):
+        if (sums := survey.total(replies)) and self.positive is not None:
+            usage.note_joined_scores(self.use, int(sums["scores"].sum()), measured)
             metrics |= measuring.of_histograms(sums["scores"], self.schema, self.positive)
         return MetricRecord(metrics) if metrics else None
 
-    def evaluate_on_hub(self, server_round, arrays):
+    def evaluate_on_hub(self, server_round: int, arrays: ArrayRecord) -> MetricRecord | None:
         """Flower calls this before the first round, and after each."""
         if server_round == 0:
             self.begin(arrays)
@@ -124,8 +150,8 @@ class Strategy(FedAvg):
             metrics |= measuring.of_histograms(scores, self.schema, self.positive)
         return MetricRecord(metrics)
 
-    def test_table(self):
-        settings = dataclasses.replace(self.settings, label=self.schema.label)
+    def test_table(self) -> reading.Table | None:
+        settings = dataclasses.replace(self.settings, label=self.schema.label, limits=limits.NONE)
         return client_app.table_at(self.test_set, settings) if self.test_set else None
 
 
@@ -134,7 +160,9 @@ def main(grid: Grid, context: Context) -> None:
     answers = survey.ask(grid, Settings.of(context.run_config), COLUMNS)
     if answers.summaries:
         Path("found-columns.json").write_text(answers.agreement.schema.to_json())
-    strategy = Strategy(answers, context.run_config, context.node_config.get("data"))  # spec.server.data
+    strategy = Strategy(
+        answers, context.run_config, str(context.node_config.get("data", ""))
+    )  # spec.server.data
     # Empty arrays match those of spec.model.from, whatever their shapes.
     names = [*strategy.new_weights(), records.SCHEMA]
     with contextlib.suppress(Converged):
@@ -147,4 +175,4 @@ def main(grid: Grid, context: Context) -> None:
     if strategy.fit:
         terms = features.terms(reading.Table(), strategy.schema)
         strategy.fit.describe(strategy.use, strategy.weights, terms, strategy.schema, strategy.positive)
-        usage.write(strategy.use)
+    usage.write(strategy.use)

@@ -1,6 +1,8 @@
 """The pretrained network, which turns an image into numbers. It is not trained, and does not travel."""
 
 from functools import cache
+from pathlib import Path
+from typing import BinaryIO
 
 import numpy as np
 import torch
@@ -22,7 +24,7 @@ _prepare = transforms.Compose(
 )
 
 
-def pixels(file):
+def pixels(file: Path | BinaryIO) -> torch.Tensor:
     """Return 3 x 224 x 224 numbers for a path or an open file. Raises: one of UNREADABLE."""
     with Image.open(file) as stored:
         image = ImageOps.exif_transpose(stored)
@@ -34,13 +36,13 @@ def pixels(file):
 
 
 @torch.no_grad()
-def features(images):
+def features(images: list[torch.Tensor]) -> torch.Tensor:
     """Return images x FEATURES for a list of `pixels`. Each row has mean 0 and deviation 1."""
     return torch.nn.functional.layer_norm(_network()(torch.stack(images)), (FEATURES,))
 
 
 @cache
-def _network():
+def _network() -> torch.nn.Module:
     network = models.resnet18()
     network.load_state_dict(load_file(hf_hub_download(WEIGHTS, "model.safetensors")))
     network.fc = torch.nn.Identity()

@@ -2,20 +2,23 @@
 
 import base64
 import io
+from collections.abc import Mapping
+from typing import Any
 
 import numpy as np
+import torch
 
 from . import head, network
 
 
 class Predictor:
-    def __init__(self, arrays):
+    def __init__(self, arrays: Mapping[str, Any]) -> None:
         self.layer, self.classes = head.unpack(arrays)
         self.description = f"the class of an image in Base64: {', '.join(self.classes)}"
         self.inputs = {"image": "BYTES"}
         self.outputs = {"class": "BYTES", "probability": "FP64"}
 
-    def __call__(self, inputs):
+    def __call__(self, inputs: Mapping[str, Any]) -> dict[str, Any]:
         rows = [head.probabilities(self.layer, network.features([_pixels(text)])) for text in inputs["image"]]
         probabilities = np.reshape(rows, (-1, len(self.classes)))
         return {
@@ -24,7 +27,7 @@ class Predictor:
         }
 
 
-def _pixels(text):
+def _pixels(text: bytes | str) -> torch.Tensor:
     try:
         return network.pixels(io.BytesIO(base64.b64decode(text)))
     except network.UNREADABLE:

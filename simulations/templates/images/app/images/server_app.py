@@ -1,9 +1,11 @@
 """Runs at the hub: asks the edges for their classes, then averages their last layers in each round."""
 
 import json
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
-from flwr.app import Context, Message, MetricRecord, RecordDict
+from flwr.app import ArrayRecord, ConfigRecord, Context, Message, MetricRecord, RecordDict
 from flwr.serverapp import Grid, ServerApp
 from flwr.serverapp.strategy import FedAvg
 
@@ -16,29 +18,35 @@ MAXIMUM_CLASSES = 50  # the metrics have a count for each pair of classes
 
 
 class Strategy(FedAvg):
-    def __init__(self, fraction):
+    def __init__(self, fraction: float) -> None:
         super().__init__(min_train_nodes=1, min_evaluate_nodes=1, min_available_nodes=1)
         self.fraction = fraction
 
-    def configure_train(self, server_round, arrays, config, grid):
+    def configure_train(
+        self, server_round: int, arrays: ArrayRecord, config: ConfigRecord, grid: Grid
+    ) -> Iterable[Message]:
         self.sent = arrays
         return super().configure_train(server_round, arrays, config, grid)
 
-    def aggregate_train(self, server_round, replies):
+    def aggregate_train(
+        self, server_round: int, replies: Iterable[Message]
+    ) -> tuple[ArrayRecord | None, MetricRecord | None]:
         arrays, metrics = super().aggregate_train(server_round, replies)
         if arrays is not None:
             arrays["classes"] = self.sent["classes"]  # text has no average
         return arrays, metrics
 
-    def aggregate_evaluate(self, server_round, replies):
-        measured = [reply.content.get("metrics", {}) for reply in replies if reply.has_content()]
+    def aggregate_evaluate(self, server_round: int, replies: Iterable[Message]) -> MetricRecord | None:
+        measured: list[Mapping[str, Any]] = [
+            reply.content.metric_records.get("metrics", {}) for reply in replies if reply.has_content()
+        ]
         metrics = measuring.pooled_classes(measured, head.unpack(self.sent)[1], self.fraction)
         return MetricRecord(metrics) if metrics else None
 
 
 @app.main()
 def main(grid: Grid, context: Context) -> None:
-    classes = sorted(set(map(folders.class_name, context.run_config["classes"].split(","))) - {""})
+    classes = sorted(set(map(folders.class_name, str(context.run_config["classes"]).split(","))) - {""})
     summaries = {} if classes else _ask_for_summaries(grid)
     classes = classes or sorted({name for summary in summaries.values() for name in summary["classes"]})
     if not 2 <= len(classes) <= MAXIMUM_CLASSES:
@@ -47,24 +55,24 @@ def main(grid: Grid, context: Context) -> None:
             "edges, or set classes in training.yaml"
         )
     Path("data-use.json").write_text(json.dumps(_data_use(classes, summaries), indent=1))
-    Strategy(context.run_config["validation-fraction"]).start(
+    Strategy(float(context.run_config["validation-fraction"])).start(
         grid=grid,
         initial_arrays=head.pack(head.new(len(classes)), classes),
         num_rounds=int(context.run_config["num-server-rounds"]),
     )
 
 
-def _ask_for_summaries(grid):
+def _ask_for_summaries(grid: Grid) -> dict[str, Any]:
     """Return the summaries by the name of their edge."""
     names = survey.edge_names(grid)
     return {
-        names[reply.metadata.src_node_id]: json.loads(answer["json"])
+        names[reply.metadata.src_node_id]: json.loads(str(answer["json"]))
         for reply in grid.send_and_receive([Message(RecordDict(), node, "query") for node in names])
-        if reply.has_content() and "json" in (answer := reply.content.get("summary", {}))
+        if reply.has_content() and (answer := reply.content.config_records.get("summary"))
     }
 
 
-def _data_use(classes, summaries):
+def _data_use(classes: Sequence[str], summaries: Mapping[str, Any]) -> dict[str, Any]:
     files = []
     for edge, summary in sorted(summaries.items()):
         files.append({"names": [f"{summary['images']:,} images"], "used": True, "clusters": [edge]})

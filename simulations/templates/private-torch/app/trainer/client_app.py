@@ -6,6 +6,7 @@ returns an ordinary model, so that one training can have both kinds.
 """
 
 import json
+from collections.abc import Mapping
 from functools import cache
 
 import torch
@@ -25,7 +26,7 @@ _module = cache(gradients.new_module)
 @app.train()
 def train(message: Message, context: Context) -> Message:
     weights, persons = _weights(message), _persons(context)
-    if steps := context.node_config.get("hanse.steps"):
+    if steps := int(context.node_config.get("hanse.steps", 0)):
         arrays = gradients.change_sum(_module(), weights, persons, steps)
         metrics = {"hanse.steps": steps}
     else:
@@ -34,33 +35,35 @@ def train(message: Message, context: Context) -> Message:
         arrays = {name: (old + torch.tensor(sums[name]) * step).numpy() for name, old in weights.items()}
         metrics = {"num-examples": len(persons)}
     record = ArrayRecord({name: Array(values) for name, values in arrays.items()})
-    return Message(RecordDict({"arrays": record, "metrics": MetricRecord(metrics)}), reply_to=message)
+    return Message(RecordDict({"arrays": record, "metrics": MetricRecord({**metrics})}), reply_to=message)
 
 
 @app.evaluate()
 def evaluate(message: Message, context: Context) -> Message:
     weights, persons = _weights(message), _persons(context)
-    if steps := context.node_config.get("hanse.steps"):
-        ranges = json.loads(context.node_config["hanse.metrics"])
-        metrics = gradients.metric_sums(_module(), weights, persons, steps, ranges) | {"hanse.steps": steps}
+    if steps := int(context.node_config.get("hanse.steps", 0)):
+        ranges = json.loads(str(context.node_config["hanse.metrics"]))
+        metrics: Mapping[str, float] = gradients.metric_sums(_module(), weights, persons, steps, ranges) | {
+            "hanse.steps": steps
+        }
     else:
         features, targets = map(torch.cat, zip(*persons, strict=True))
         outputs = torch.func.functional_call(_module(), weights, (features,))
         metrics = model.metrics(outputs, targets) | {"num-examples": len(targets)}
-    return Message(RecordDict({"metrics": MetricRecord(metrics)}), reply_to=message)
+    return Message(RecordDict({"metrics": MetricRecord({**metrics})}), reply_to=message)
 
 
-def _weights(message):
-    arrays = {name: array.numpy() for name, array in message.content["arrays"].items()}
+def _weights(message: Message) -> gradients.Weights:
+    arrays = {name: array.numpy() for name, array in message.content.array_records["arrays"].items()}
     return gradients.weights_of(_module(), arrays)
 
 
-def _persons(context):
-    return _read(context.node_config.get("hanse.persons"), context.node_config.get("data"))
+def _persons(context: Context) -> list[inputs.Examples]:
+    return _read(str(context.node_config.get("hanse.persons", "")), str(context.node_config.get("data")))
 
 
 @cache
-def _read(persons_file, tables):
+def _read(persons_file: str, tables: str) -> list[inputs.Examples]:
     """Return the features and targets of each person. At an ordinary edge, each row counts as one."""
     groups = inputs.persons(persons_file) if persons_file else ([row] for row in inputs.table_rows(tables))
     persons, errors = [], []

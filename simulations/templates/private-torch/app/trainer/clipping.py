@@ -1,15 +1,20 @@
 """Adds up persons, so that none adds a vector longer than `steps`. The privacy rests on this file."""
 
 import math
+from collections.abc import Callable, Sequence
+from typing import Any
 
 import numpy as np
+import numpy.typing as npt
 
 CLIP_NORM = 1.0  # a gradient of this length or more counts as `steps`
 
+Integers = npt.NDArray[np.int64]
 
-def clipped(vector, steps):
+
+def clipped(vector: npt.NDArray[np.float64], steps: int) -> Integers:
     """Return integers with a length of at most `steps`; zeros if a value is not finite."""
-    length = np.linalg.norm(vector)
+    length = float(np.linalg.norm(vector))
     if not math.isfinite(length):
         return np.zeros(vector.shape, np.int64)
     integers = np.trunc(vector * (steps / max(length, CLIP_NORM))).astype(np.int64)
@@ -18,7 +23,7 @@ def clipped(vector, steps):
     return integers
 
 
-def total(contribution, persons, size):
+def total(contribution: Callable[[Any], Integers], persons: Sequence[Any], size: int) -> Integers:
     """Add integers, which is exact. A person whose computation fails adds nothing."""
     sums, errors = np.zeros(size, np.int64), []
     for person in persons:

@@ -5,6 +5,8 @@ hub could choose weights that magnify that rounding. One more person would then 
 """
 
 import math
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 import numpy as np
 import torch
@@ -12,8 +14,10 @@ from torch import func
 
 from . import clipping, inputs, model
 
+Weights = dict[str, torch.Tensor]
 
-def new_module():
+
+def new_module() -> torch.nn.Module:
     """Return the same network at each edge and at the hub."""
     torch.manual_seed(0)
     module = model.network(len(inputs.features({})), len(inputs.CLASSES) or 1)
@@ -27,16 +31,16 @@ def new_module():
     return module.eval()
 
 
-def _is_per_row(layer):
+def _is_per_row(layer: torch.nn.Module) -> bool:
     return "InstanceNorm" in type(layer).__name__ and not layer.track_running_stats
 
 
-def trained(module):
+def trained(module: torch.nn.Module) -> Weights:
     """Return the parameters that are trained and sent."""
     return {name: tensor.detach() for name, tensor in module.named_parameters() if tensor.requires_grad}
 
 
-def weights_of(module, arrays):
+def weights_of(module: torch.nn.Module, arrays: Mapping[str, Any]) -> Weights:
     """Return the hub's arrays as tensors, if they have the names and shapes of the module's own."""
     own = trained(module)
     if {name: array.shape for name, array in arrays.items()} != {name: own[name].shape for name in own}:
@@ -45,13 +49,15 @@ def weights_of(module, arrays):
     return {name: torch.tensor(arrays[name], dtype=own[name].dtype) for name in own}
 
 
-def change_sum(module, weights, persons, steps):
+def change_sum(
+    module: torch.nn.Module, weights: Weights, persons: Sequence[inputs.Examples], steps: int
+) -> dict[str, clipping.Integers]:
     """Return the sum of the persons' negative gradients, as arrays of integers by name."""
 
-    def loss(weights, features, targets):
+    def loss(weights: Weights, features: torch.Tensor, targets: torch.Tensor) -> torch.Tensor:
         return model.loss(func.functional_call(module, weights, (features,)), targets)
 
-    def change(person):
+    def change(person: inputs.Examples) -> clipping.Integers:
         gradients = func.grad(loss)(weights, *person)
         vector = torch.cat([gradients[name].flatten() for name in weights])
         return clipping.clipped(-vector.double().numpy(), steps)
@@ -62,10 +68,16 @@ def change_sum(module, weights, persons, steps):
 
 
 @torch.no_grad()
-def metric_sums(module, weights, persons, steps, ranges):
+def metric_sums(
+    module: torch.nn.Module,
+    weights: Weights,
+    persons: Sequence[inputs.Examples],
+    steps: int,
+    ranges: Mapping[str, Sequence[float]],
+) -> dict[str, int]:
     """Return a sum for each metric. A person adds -steps for its minimum, and steps for its maximum."""
 
-    def positions(person):
+    def positions(person: inputs.Examples) -> clipping.Integers:
         features, targets = person
         values = model.metrics(func.functional_call(module, weights, (features,)), targets)
         places = [np.interp(values.get(name, math.nan), ranges[name], (-1, 1)) for name in ranges]

@@ -11,6 +11,7 @@ out.
 import csv
 import json
 import math
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
 import torch
@@ -18,8 +19,11 @@ import torch
 COLUMNS = json.loads((Path(__file__).parents[1] / "columns.json").read_bytes())
 CLASSES = COLUMNS.get("classes", [])
 
+Row = Mapping[str, object]
+Examples = tuple[torch.Tensor, torch.Tensor]
 
-def number(text):
+
+def number(text: object) -> float:
     """Return NaN for a gap."""
     try:
         value = float(str(text).replace(",", "."))
@@ -28,12 +32,12 @@ def number(text):
     return value if math.isfinite(value) else math.nan
 
 
-def category(text):
+def category(text: object) -> str:
     """Return the same for Yes and yes, and for 1 and 1.0."""
     return str(text).strip().casefold().removesuffix(".0")
 
 
-def features(row):
+def features(row: Row) -> list[float]:
     """Return each number scaled and with a flag for a gap, and a flag for each category."""
     values = []
     for name, (middle, spread) in COLUMNS["numbers"].items():
@@ -44,7 +48,7 @@ def features(row):
     return values
 
 
-def target(row):
+def target(row: Row) -> float | None:
     """Return the number of the row's class, or its scaled label; None if it has neither."""
     label = row.get(COLUMNS["label"], "")
     if CLASSES:
@@ -53,7 +57,7 @@ def target(row):
     return None if math.isnan(number(label)) else (number(label) - middle) / spread
 
 
-def examples(rows):
+def examples(rows: Iterable[Row]) -> Examples:
     """Return features and targets as tensors. Raises ValueError if no row has a label."""
     rows = [row for row in rows if target(row) is not None]
     if not rows:
@@ -61,20 +65,20 @@ def examples(rows):
     return torch.tensor(list(map(features, rows))), torch.tensor(list(map(target, rows)))
 
 
-def persons(path):
+def persons(path: str) -> Iterator[list[Row]]:
     """Yield the rows of each person, from the file that the edge writes for a reviewed trainer."""
     with Path(path).open(encoding="ascii") as lines:
         yield from (json.loads(line)["rows"] for line in lines)
 
 
-def table_rows(place):
+def table_rows(place: str | Path) -> Iterator[Row]:
     """Yield the rows of CSV and Parquet files. A reviewed trainer does not call this."""
     place = Path(place)
     for path in sorted(place.rglob("*")) if place.is_dir() else [place]:
         if path.suffix.lower() == ".parquet":
             from arro3.io import read_parquet
 
-            rows = read_parquet(path).read_all().to_struct_array().to_pylist()
+            rows: Iterable[Row] = read_parquet(path).read_all().to_struct_array().to_pylist()
         elif path.suffix.lower() in (".csv", ".tsv"):
             lines = path.read_text("utf-8-sig", "replace").splitlines(keepends=True)
             rows = csv.DictReader(lines, delimiter=max(",;\t|", key="".join(lines[:1]).count))

@@ -4,32 +4,42 @@
 Features are rows x numbers. Targets are numbers of classes (integers), or the scaled label (floats).
 """
 
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import Any
+
 import numpy as np
+import numpy.typing as npt
 
 from federation.apps.errors import NoResult
 from federation.tables import newton, usage
+from federation.tables.cells import Floats
+from federation.tables.disclosure.training import Examples
+from federation.tables.records import Weights
+from federation.tables.schema import Schema
+
+from .features import Term
 
 BLOCK_VALUES = 2_000_000  # so many are computed at once
 NEVER = -50.0  # the intercept of a class without rows, whose optimum is at minus infinity
 
 
-def new(feature_count, class_count, settings):
+def new(feature_count: int, class_count: int, settings: Mapping[str, Any]) -> Weights:
     """class_count: 0 for a regression. Two classes have one row, for the odds of the second."""
     rows = class_count if class_count > 2 else 1
     return {"coef": np.zeros((rows, feature_count)), "intercept": np.zeros(rows)}
 
 
-def probabilities(weights, features):
+def probabilities(weights: Weights, features: Floats) -> Floats:
     """Return rows x classes."""
     return np.exp(_log_probabilities(weights, features))
 
 
-def numbers(weights, features):
+def numbers(weights: Weights, features: Floats) -> Floats:
     """Return the scaled label of each row."""
     return features @ weights["coef"][0] + weights["intercept"][0]
 
 
-def sums(weights, features, targets):
+def sums(weights: Weights, features: Floats, targets: npt.NDArray[Any]) -> Weights:
     """Return the loss of these rows, its gradient, and its second derivatives, and the rows of each class.
 
     A wide model has only the diagonal of the second derivatives.
@@ -46,7 +56,7 @@ def sums(weights, features, targets):
         gradient += (errors.T @ inputs).ravel()
         if is_wide:
             curvature += (variances.T @ np.square(inputs)).ravel()
-        elif outputs == 1:
+        elif outputs == 1 or chances is None:
             curvature += inputs.T @ (inputs * variances)
         else:
             weighted = (chances[:, :, None] * inputs[:, None, :]).reshape(len(block), size)
@@ -60,22 +70,23 @@ def sums(weights, features, targets):
 class Fit:
     """Finds the optimum at the hub. gets_sums: None until the first replies show it."""
 
-    def __init__(self, settings):
-        self.penalty, self.steps, self.nodes = settings["penalty"], 0, []
-        self.gets_sums = self.search = self.is_absent = None
+    def __init__(self, settings: Mapping[str, Any]) -> None:
+        self.penalty, self.steps, self.nodes = settings["penalty"], 0, list[int]()
+        self.gets_sums: bool | None = None
+        self.search, self.is_absent = newton.Search(np.zeros(0)), np.zeros(0, np.bool_)
         if self.penalty <= 0:
             raise NoResult(f"penalty is {self.penalty}; want more than 0, such as 0.001")
 
     @property
-    def is_converged(self):
+    def is_converged(self) -> bool:
         return bool(self.gets_sums and self.search.is_converged)
 
-    def step(self, weights, total, nodes):
+    def step(self, weights: Weights, total: Weights, nodes: list[int]) -> Weights | None:
         """Return the next weights; None without sums. total: the sums of these nodes."""
         self.gets_sums = bool(total)
         if not total:
             return None
-        self.steps += not (self.search and self.search.is_converged)
+        self.steps += not self.search.is_converged
         self.is_absent, outputs = total["counts"] == 0, len(weights["intercept"])
         # Two classes have one intercept, for the second against the first.
         limits = NEVER * (self.is_absent if outputs > 1 else self.is_absent[-1:] * 1.0 - self.is_absent[0])
@@ -102,7 +113,14 @@ class Fit:
         matrix = self.search.point.reshape(outputs, width)
         return {"coef": matrix[:, :-1].copy(), "intercept": matrix[:, -1].copy()}
 
-    def describe(self, use, weights, terms, schema, positive):
+    def describe(
+        self,
+        use: dict[str, Any],
+        weights: Weights,
+        terms: Iterable[Term],
+        schema: Schema,
+        positive: int | None,
+    ) -> None:
         """Add the method and the coefficients to what the card says about the model."""
         method = "L-BFGS" if _flat(weights).size > newton.MAXIMUM_COEFFICIENTS else "Newton's method"
         if self.is_converged:
@@ -133,8 +151,9 @@ class Fit:
         use["exhibits"].append({"file": "coefficients.csv", "title": "Coefficients", "note": note})
 
 
-def train(weights, features, targets, settings, seed):
+def train(weights: Weights, examples: Examples, settings: Mapping[str, Any], seed: int) -> Weights:
     """Take gradient steps on one edge's rows. This is only for edges that let no sums leave."""
+    features, targets = examples.features, examples.targets
     direction = np.ones(features.shape[1])
     for _ in range(10):  # the largest curvature bounds a step that cannot overshoot
         direction = features.T @ (features @ direction / (np.linalg.norm(direction) or 1))
@@ -149,23 +168,25 @@ def train(weights, features, targets, settings, seed):
     return weights
 
 
-def combine(weights, updates, shares):
+def combine(weights: Weights, updates: Sequence[Weights], shares: Sequence[float]) -> Weights:
     """Return the average of the models of the edges. shares: their parts of all rows."""
     return {name: np.average([update[name] for update in updates], 0, shares) for name in weights}
 
 
-def _flat(weights):
+def _flat(weights: Weights) -> Floats:
     return np.column_stack([weights["coef"], weights["intercept"]]).ravel()
 
 
-def _log_probabilities(weights, features):
+def _log_probabilities(weights: Weights, features: Floats) -> Floats:
     scores = features @ weights["coef"].T + weights["intercept"]
     if scores.shape[1] == 1:
         scores = np.column_stack([np.zeros(len(scores)), scores])
     return scores - np.logaddexp.reduce(scores, axis=1, keepdims=True)
 
 
-def _errors(weights, features, targets):
+def _errors(
+    weights: Weights, features: Floats, targets: npt.NDArray[Any]
+) -> tuple[Floats, Floats, Floats | None]:
     """Return each row's loss, its derivatives by the outputs, and their probabilities (None for a number)."""
     if targets.dtype.kind == "f":
         errors = numbers(weights, features) - targets
@@ -175,7 +196,9 @@ def _errors(weights, features, targets):
     return -logs[is_target], (chances - is_target)[:, -outputs:], chances[:, -outputs:]
 
 
-def _coefficients(weights, terms, schema, positive):
+def _coefficients(
+    weights: Weights, terms: Sequence[Term], schema: Schema, positive: int | None
+) -> Iterator[list[object]]:
     """Yield the rows of a table with the coefficients for unscaled columns."""
     names, _, means, spreads = zip(*terms, strict=True)
     middle, factor = schema.target or (0, -1 if positive == 0 else 1)

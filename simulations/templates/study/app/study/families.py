@@ -2,22 +2,26 @@
 
 import dataclasses
 import functools
+from collections.abc import Sequence
+from typing import Any
 
 import numpy as np
 from scipy import special
+
+from federation.tables.cells import Floats, Indices
 
 
 @dataclasses.dataclass(frozen=True)
 class Rows:
     """matrix: rows x coefficients. outcome: 1 for an event. persons: each row's, if one may have several."""
 
-    matrix: np.ndarray
-    outcome: np.ndarray
-    offset: np.ndarray
-    time: np.ndarray | None
-    persons: np.ndarray | None
+    matrix: Floats
+    outcome: Floats
+    offset: Floats
+    time: Floats | None
+    persons: Indices | None
 
-    def moments(self):
+    def moments(self) -> dict[str, Any]:
         """Return the sums from which the hub chooses scales and a first guess."""
         time = np.zeros(1) if self.time is None else self.time
         columns = [*self.matrix.T, self.outcome, time]
@@ -28,7 +32,7 @@ class Rows:
             "exposure": [np.exp(self.offset.clip(-60, 60)).sum()],
         }
 
-    def scaled(self, centres, spreads, outcome_spread):
+    def scaled(self, centres: Sequence[float], spreads: Sequence[float], outcome_spread: float) -> "Rows":
         """Columns of very different sizes would spoil the hub's solution of the equations."""
         matrix, outcome, offset = (self.matrix - centres) / spreads, self.outcome, self.offset
         return dataclasses.replace(
@@ -36,12 +40,13 @@ class Rows:
         )
 
     @functools.cached_property
-    def by_time(self):
-        order = np.argsort(self.time, kind="stable")
-        return Rows(*(None if own is None else own[order] for own in dataclasses.astuple(self)))
+    def by_time(self) -> "Rows":
+        order = np.argsort(np.asarray(self.time), kind="stable")
+        parts: list[Any] = [None if own is None else own[order] for own in dataclasses.astuple(self)]
+        return Rows(*parts)
 
 
-def sums(family, rows, point, time_scale=None):
+def sums(family: str, rows: Rows, point: Floats, time_scale: float | None = None) -> dict[str, Any]:
     """Return the loss at `point`, its gradient and its matrix. The loss is the negative log-likelihood.
 
     time_scale: if given, also the sums for robust errors and for the test of proportional hazards.
@@ -50,7 +55,7 @@ def sums(family, rows, point, time_scale=None):
         return _cox(rows.by_time, point, time_scale)
     scores, outcome = rows.matrix @ point + rows.offset, rows.outcome
     if family == "gaussian":
-        means, variances, losses = scores, 1.0, np.square(scores - outcome) / 2
+        means, variances, losses = scores, np.ones((1, 1)), np.square(scores - outcome) / 2
     elif family == "binomial":
         means = special.expit(scores)
         variances, losses = (
@@ -70,45 +75,45 @@ def sums(family, rows, point, time_scale=None):
     return result
 
 
-def _products(gradients, persons):
+def _products(gradients: Floats, persons: Indices) -> Floats:
     """Return the middle of the sandwich: the outer products of each person's gradient."""
     by_person = np.column_stack([np.bincount(persons, column) for column in gradients.T])
-    return by_person.T @ by_person
+    return np.asarray(by_person.T @ by_person, np.float64)
 
 
-def _cox(rows, point, time_scale):
+def _cox(rows: Rows, point: Floats, time_scale: float | None) -> dict[str, Any]:
     """The site has its own risk sets, so no time leaves it. The rows ascend in time.
 
     Efron's method: of d events at one time, the k-th has a risk set without k/d of each of the d.
     """
-    matrix, events = rows.matrix, np.flatnonzero(rows.outcome)
+    matrix, events, all_times = rows.matrix, np.flatnonzero(rows.outcome), np.asarray(rows.time)
     if not len(events):
         return {"loss": [0.0], "gradient": 0 * point, "curvature": 0 * np.outer(point, point)}
     scores = matrix @ point + rows.offset
     scores = (scores - scores.max()).clip(min=-300)
-    risks, times = np.exp(scores), rows.time[events]
+    risks, times = np.exp(scores), all_times[events]
     _, first, tie, tied = np.unique(times, return_index=True, return_inverse=True, return_counts=True)
     shares = ((np.arange(len(events)) - first[tie]) / tied[tie])[:, None]
 
-    def of_ties(values):
+    def of_ties(values: Floats) -> Floats:
         return np.add.reduceat(values, first)[tie]
 
-    def of_risk_sets(values):
-        return np.cumsum(values[::-1], axis=0)[::-1][np.searchsorted(rows.time, times)] - shares * of_ties(
+    def of_risk_sets(values: Floats) -> Floats:
+        return np.cumsum(values[::-1], axis=0)[::-1][np.searchsorted(all_times, times)] - shares * of_ties(
             values[events]
         )
 
     totals = of_risk_sets(risks[:, None])
     means = of_risk_sets(risks[:, None] * matrix) / totals
 
-    def expected(weights):
+    def expected(weights: Floats) -> Floats:
         """Return for each row its share of each event, times that event's weights, summed over the events."""
         hazards = np.cumsum(np.vstack([np.zeros(weights.shape[1]), weights / totals]), axis=0)
-        own = hazards[np.searchsorted(times, rows.time, side="right")]
+        own = hazards[np.searchsorted(times, all_times, side="right")]
         own[events] -= of_ties(shares * weights / totals)
         return own * risks[:, None]
 
-    def information(weights):
+    def information(weights: Floats) -> Floats:
         return matrix.T @ (matrix * expected(weights)) - means.T @ (means * weights)
 
     ones, residuals = np.ones_like(totals), matrix[events] - means

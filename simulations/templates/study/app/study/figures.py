@@ -1,22 +1,27 @@
 """Draws the forest plot and the survival curves as SVG. All texts become text nodes."""
 
 import math
+from collections.abc import Iterable, Sequence
 from xml.etree import ElementTree as ET
 
 import numpy as np
 
+from federation.tables.cells import Floats, Indices
+
 COLOURS = ("#1769aa", "#d55e00", "#009e73", "#8e44ad", "#b8860b", "#555555")
 WIDTH, LEFT, RIGHT, LINE = 640, 220, 610, 22
 
+Point = tuple[float, float]
 
-def forest(effects, measure, is_ratio):
+
+def forest(effects: Sequence[tuple[str, float, float, float]], measure: str, is_ratio: bool) -> str:
     """effects: name, value, lower and upper limit."""
     values = np.array([row[1:] for row in effects])
     values, bottom = np.log(values) if is_ratio else values, LINE * (len(effects) + 0.5)
     low, high = min(values.min(), 0), max(values.max(), 0)
     picture = _picture(bottom + 45)
 
-    def x(value):
+    def x(value: float) -> float:
         return LEFT + (RIGHT - LEFT) * (value - low) / (high - low or 1)
 
     _line(picture, [(x(0), 5), (x(0), bottom)], "#999")
@@ -33,15 +38,21 @@ def forest(effects, measure, is_ratio):
     return ET.tostring(picture, "unicode")
 
 
-def survival(groups, times, estimates, at_risk, time_label):
+def survival(
+    groups: Sequence[str],
+    times: Sequence[float],
+    estimates: Sequence[Floats],
+    at_risk: Indices,
+    time_label: str,
+) -> str:
     """estimates: the curves and their two limits, each groups x times. at_risk: before each time."""
     left, top, bottom = 130, 10, 290
     picture, starts = _picture(bottom + 65 + LINE * len(groups)), [0, *times]
 
-    def x(time):
+    def x(time: float) -> float:
         return left + (RIGHT - left) * time / (times[-1] or 1)
 
-    def steps(shares, count):
+    def steps(shares: Floats, count: int) -> list[Point]:
         heights = bottom - (bottom - top) * np.append(1, shares)
         return [
             (x(starts[at + 1]) if later else x(starts[at]), heights[at])
@@ -70,21 +81,23 @@ def survival(groups, times, estimates, at_risk, time_label):
     return ET.tostring(picture, "unicode")
 
 
-def _picture(height):
+def _picture(height: float) -> ET.Element:
     size = {"viewBox": f"0 0 {WIDTH} {height}", "font-size": "12", "font-family": "sans-serif"}
     return ET.Element("svg", size, xmlns="http://www.w3.org/2000/svg")
 
 
-def _points(points):
+def _points(points: Iterable[Point]) -> str:
     return " ".join(f"{x:.1f},{y:.1f}" for x, y in points)
 
 
-def _line(picture, points, colour):
+def _line(picture: ET.Element, points: Iterable[Point], colour: str) -> None:
     ET.SubElement(
         picture, "polyline", {"stroke-width": "1.5"}, points=_points(points), stroke=colour, fill="none"
     )
 
 
-def _text(picture, x, y, text, anchor="middle", colour="#000"):
+def _text(
+    picture: ET.Element, x: float, y: float, text: str, anchor: str = "middle", colour: str = "#000"
+) -> None:
     node = ET.SubElement(picture, "text", {"text-anchor": anchor}, x=f"{x:.1f}", y=f"{y:.1f}", fill=colour)
     node.text = "".join(filter(str.isprintable, text if len(text) < 34 else f"{text[:16]}…{text[-16:]}"))

@@ -2,17 +2,23 @@
 
 import dataclasses
 import math
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
 
 import numpy as np
 from scipy import special
 
 from federation.apps.errors import NoResult
 from federation.tables import newton
+from federation.tables.cells import Floats
 
 from . import families
 
 MAXIMUM_STEPS = 30
 INTERCEPT = "Intercept"
+
+Sums = Mapping[str, Any]
+Ask = Callable[[list[Any], list[float], float | None], Sums]
 
 
 @dataclasses.dataclass
@@ -22,30 +28,30 @@ class Fit:
     last_sums: at the optimum, for the scaled columns.
     """
 
-    names: list
-    estimates: np.ndarray
-    errors: np.ndarray
+    names: list[str]
+    estimates: Floats
+    errors: Floats
     degrees: float
-    last_sums: dict
+    last_sums: Sums
 
     @property
-    def limits(self):
+    def limits(self) -> tuple[Floats, Floats]:
         margin = special.stdtrit(self.degrees, 0.975) * self.errors
         return self.estimates - margin, self.estimates + margin
 
     @property
-    def p(self):
+    def p(self) -> Floats:
         return 2 * special.stdtr(self.degrees, -np.abs(self.estimates / self.errors))
 
 
-def mean_and_spread(moments, rows):
+def mean_and_spread(moments: Floats, rows: int) -> tuple[Floats, Floats]:
     """moments: sums and sums of squares. A column that hardly varies gets the size of its mean, or 1."""
     means, squares = np.transpose(moments) / rows
     spreads = np.sqrt(np.maximum(squares - means**2, 0))
     return means, np.where(spreads > 1e-7 * np.abs(means), spreads, np.where(means, np.abs(means), 1))
 
 
-def fit(family, names, moments, ask, *, is_robust):
+def fit(family: str, names: list[str], moments: Sums, ask: Ask, *, is_robust: bool) -> Fit:
     """moments: see `Rows.moments`. ask: returns the sums for scales, a point and a time scale.
 
     Raises: NoResult.
@@ -89,24 +95,29 @@ def fit(family, names, moments, ask, *, is_robust):
     return Fit(names, back @ search.point, np.sqrt(np.diag(back @ covariance @ back.T)), degrees, sums)
 
 
-def of_one_site(family, rows):
+def of_one_site(family: str, rows: families.Rows) -> dict[int, list[float]]:
     """Return estimate and standard error by the place of each coefficient that the site's rows determine."""
     if not len(rows.outcome):
         return {}
     has_intercept = family != "cox" and (rows.matrix[:, 0] == 1).all()
     places = [0] * bool(has_intercept) + np.flatnonzero(np.ptp(rows.matrix, axis=0)).tolist()
     rows = dataclasses.replace(rows, matrix=rows.matrix[:, places])
-    names, scaled = [INTERCEPT if has_intercept and not place else str(place) for place in places], []
+    names, scaled = (
+        [INTERCEPT if has_intercept and not place else str(place) for place in places],
+        list[families.Rows](),
+    )
 
-    def ask(scales, point, time_scale):
-        scaled[:] = scaled or [rows.scaled(*map(np.array, scales))]
+    def ask(scales: list[Any], point: list[float], time_scale: float | None) -> Sums:
+        scaled[:] = scaled or [rows.scaled(*scales)]
         return families.sums(family, scaled[0], np.array(point), time_scale)
 
-    own = fit(family, names, rows.moments(), ask, is_robust=rows.persons is not None) if places else None
+    if not places:
+        return {}
+    own = fit(family, names, rows.moments(), ask, is_robust=rows.persons is not None)
     return {place: [own.estimates[at], own.errors[at]] for at, place in enumerate(places)}
 
 
-def proportional_hazards(sums):
+def proportional_hazards(sums: Sums) -> tuple[Floats, float]:
     """Return chi-squared for each coefficient's trend in time, and for all together."""
     mixed, squared = sums["trends"]
     variance = squared - mixed @ np.linalg.solve(sums["curvature"], mixed)
@@ -114,7 +125,7 @@ def proportional_hazards(sums):
     return each, sums["trend"] @ np.linalg.pinv(variance) @ sums["trend"]
 
 
-def _check_rank(matrix, names, rows, family):
+def _check_rank(matrix: Floats, names: Sequence[str], rows: int, family: str) -> None:
     """Take the earlier columns out of each one. Raises: NoResult if nothing is left of it."""
     rest = matrix.copy()
     for place, name in enumerate(names):

@@ -9,6 +9,8 @@ import ast
 import dataclasses
 import operator
 import re
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
 
 import formulaic
 import numpy as np
@@ -17,6 +19,7 @@ from formulaic.parser import types
 
 from federation.apps.errors import NoResult
 from federation.tables import settings
+from federation.tables.cells import Floats
 
 FAMILIES = ("gaussian", "binomial", "poisson", "cox")
 FUNCTIONS = {"log": np.log, "log2": np.log2, "log10": np.log10, "sqrt": np.sqrt, "I": operator.pos}
@@ -40,27 +43,36 @@ class Factor:
     reference: str = ""
 
     @property
-    def column(self):
+    def column(self) -> str:
         """The name of its column, if it is nothing but that."""
         return self.steps if isinstance(self.steps, str) else ""
 
     @property
-    def columns(self):
+    def columns(self) -> list[str]:
         return self._computed(
             lambda name: [name], lambda _: [], lambda _, *parts: [n for own in parts for n in own]
         )
 
-    def values(self, numbers_of):
+    def values(self, numbers_of: Callable[[str], Floats]) -> Floats:
         with np.errstate(all="ignore"):
             return self._computed(numbers_of, float, lambda function, *parts: function(*parts))
 
-    def _computed(self, of_column, of_number, of_call):
-        def value(steps):
+    def _computed(
+        self, of_column: Callable[[str], Any], of_number: Callable[[float], Any], of_call: Callable[..., Any]
+    ) -> Any:
+        def value(steps: Any) -> Any:
             if isinstance(steps, tuple):
                 return of_call(steps[0], *map(value, steps[1:]))
             return of_column(steps) if isinstance(steps, str) else of_number(steps)
 
         return value(self.steps)
+
+
+Term = tuple[Factor, ...]
+
+
+def label_of(term: Sequence[Factor]) -> str:
+    return ":".join(factor.label for factor in term)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -70,26 +82,28 @@ class Formula:
     family: str
     outcome: Factor
     time: Factor | None
-    terms: tuple
-    offsets: tuple
+    terms: tuple[Term, ...]
+    offsets: tuple[Factor, ...]
 
     @property
-    def factors(self):
+    def factors(self) -> list[Factor]:
         """Each once, the outcome first."""
         used = [self.outcome, self.time, *(factor for term in self.terms for factor in term), *self.offsets]
         return list(dict.fromkeys(filter(None, used)))
 
     @property
-    def columns(self):
+    def columns(self) -> list[str]:
         return list(dict.fromkeys(name for factor in self.factors for name in factor.columns))
 
     @property
-    def subjects(self):
+    def subjects(self) -> list[str]:
         """What a site's refusal can name."""
-        terms = [":".join(factor.label for factor in term) for term in self.terms if term]
+        terms = [label_of(term) for term in self.terms if term]
         return list(dict.fromkeys([*(factor.label for factor in self.factors), *terms]))
 
-    def matrix(self, values, levels):
+    def matrix(
+        self, values: Mapping[str, Any], levels: Mapping[str, Sequence[str]]
+    ) -> tuple[Floats, list[str], list[Term]]:
         """Return rows x coefficients, their names, and the term of each.
 
         values: by the label of a factor, its numbers, or the places in its `levels`.
@@ -109,7 +123,8 @@ class Formula:
         matrix = formulaic.Formula(terms).get_model_matrix(
             frame, context={}, output="numpy", na_action="ignore"
         )
-        owners = [str(term) for term, places in matrix.model_spec.term_indices.items() for _ in places]
+        own_terms = dict(zip(terms, self.terms, strict=True))
+        owners = [own_terms[term] for term, places in matrix.model_spec.term_indices.items() for _ in places]
         first = int(self.family == "cox")  # the baseline hazards take the intercept's place
         return (
             np.asarray(matrix, float)[:, first:],
@@ -118,7 +133,7 @@ class Formula:
         )
 
 
-def parse(text, family):
+def parse(text: str, family: str) -> Formula:
     """Raises: NoResult."""
     left, _, right = text.partition("~")
     if family not in FAMILIES:
@@ -131,8 +146,10 @@ def parse(text, family):
         parsed = formulaic.Formula(right)
         if not (left.strip() and right.strip() and isinstance(parsed, formulaic.SimpleFormula)):
             raise ValueError("it needs two sides")
-        outcome, time = _factors(left.strip())[::-1] if family == "cox" else (*_factors(left.strip()), None)
-        terms, offsets = [()] * (family == "cox"), []
+        *times, outcome = _factors(left.strip())
+        if len(times) != (family == "cox"):
+            raise ValueError("its left side is no outcome")
+        terms, offsets = list[Term]([()] * (family == "cox")), []
         for term in parsed:
             texts = [
                 f"`{own.expr}`" if own.eval_method.value == "lookup" else own.expr for own in term.factors
@@ -151,21 +168,21 @@ def parse(text, family):
         raise NoResult(
             f"the event is {outcome.label}; name a column, and its value with event in training.yaml"
         )
-    return Formula(family, outcome, time, tuple(dict.fromkeys(terms)), tuple(offsets))
+    return Formula(family, outcome, next(iter(times), None), tuple(dict.fromkeys(terms)), tuple(offsets))
 
 
-def _factors(text):
+def _factors(text: str) -> list[Factor]:
     """Return the factor in this text; for Surv, its two. Raises: ValueError, SyntaxError."""
     quoted = re.findall(r"`([^`]+)`", text)
     source = re.sub(r"`([^`]+)`", lambda match: f"_quoted_{quoted.index(match[1])}_", text)
 
-    def label(node):
+    def label(node: ast.expr) -> str:
         return re.sub(r"_quoted_(\d+)_", lambda match: quoted[int(match[1])], ast.unparse(node))
 
-    def is_name(node):  # R's names have points
+    def is_name(node: ast.expr) -> bool:  # R's names have points
         return isinstance(node, ast.Name) or (isinstance(node, ast.Attribute) and is_name(node.value))
 
-    def steps(node):
+    def steps(node: ast.expr) -> object:
         match node:
             case _ if is_name(node):
                 return settings.name(label(node))
@@ -185,7 +202,7 @@ def _factors(text):
             f"{label(node)} is not allowed, only columns, + - * / **, C, offset, {', '.join(FUNCTIONS)}"
         )
 
-    def factor(node, own_label=""):
+    def factor(node: ast.expr, own_label: str = "") -> Factor:
         if not (result := Factor(own_label or label(node), steps(node))).columns:
             raise ValueError(f"{label(node)} has no column")
         return result
@@ -200,7 +217,7 @@ def _factors(text):
     return [factor(node)]
 
 
-def _reference(call):
+def _reference(call: ast.Call) -> str:
     """Return the level that `C(x, ref=2)` or `C(x, Treatment(2))` names. Raises: ValueError."""
     match [*call.args[1:], *(keyword.value for keyword in call.keywords)]:
         case [] | [ast.Name("Treatment")]:

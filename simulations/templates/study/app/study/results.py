@@ -1,26 +1,43 @@
 """Writes the study's tables and figures, and tells the report to show them."""
 
 import platform
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 import formulaic
 import numpy as np
 import scipy
 from scipy import special
 
+from federation.api import sentences
 from federation.tables import usage
+from federation.tables.cells import Indices
+from federation.tables.disclosure import limits, outputs
 
-from . import descriptions, figures, fitting
+from . import descriptions, figures, fitting, table_one
+from .numerals import format_number, format_p, format_with_interval
+
+if TYPE_CHECKING:
+    from .server_app import Study
 
 RATIOS = {"gaussian": "difference", "binomial": "odds ratio", "poisson": "rate ratio", "cox": "hazard ratio"}
 MODELS = {"gaussian": "linear", "binomial": "logistic", "poisson": "Poisson", "cox": "Cox"}
-SMALL = 5  # a pooled count below this is not printed
+
+Description = tuple[Sequence[descriptions.Column], Sequence[float], fitting.Sums]
+Show = Callable[[str, str, Any, str], None]
 
 
-def write(study, fit, description, own_estimates, uncompared):
+def write(
+    study: "Study",
+    fit: fitting.Fit,
+    description: Description,
+    own_estimates: Mapping[str, Any],
+    uncompared: Sequence[str],
+) -> None:
     formula, exhibits = study.formula, []
 
-    def show(file, title, content, note=""):
+    def show(file: str, title: str, content: Any, note: str = "") -> None:
         if file.endswith(".csv"):
             usage.write_table(file, content)
         else:
@@ -28,12 +45,12 @@ def write(study, fit, description, own_estimates, uncompared):
         exhibits.append({"file": file, "title": title, "note": note})
 
     head = ["term", "estimate", "standard_error", "lower", "upper", "p"]
-    columns = (own.tolist() for own in (fit.estimates, fit.errors, *fit.limits, fit.p))
-    usage.write_table("coefficients.csv", [head, *zip(fit.names, *columns, strict=True)])
+    figures_by_term = (own.tolist() for own in (fit.estimates, fit.errors, *fit.limits, fit.p))
+    usage.write_table("coefficients.csv", [head, *zip(fit.names, *figures_by_term, strict=True)])
     ratio, is_ratio = RATIOS[formula.family], formula.family != "gaussian"
     shown = [np.exp(own.clip(-700, 700)) if is_ratio else own for own in (fit.estimates, *fit.limits)]
     effects = [row for row in zip(fit.names, *shown, fit.p, strict=True) if row[0] != fitting.INTERCEPT]
-    printed = [[name, *_with_interval(*values), _p(p)] for name, *values, p in effects]
+    printed = [[name, *format_with_interval(*values), format_p(p)] for name, *values, p in effects]
     references = [
         f"{label}: {own[0]}" for label, own in study.levels.items() if label != formula.outcome.label
     ]
@@ -47,16 +64,13 @@ def write(study, fit, description, own_estimates, uncompared):
     columns, times, sums = description
     note = (
         "All rows, also those that the model leaves out. Quartiles come from histograms, and are "
-        "approximate. A cell is hidden if a site has too few persons for it. Sites whose owners demand masks "
-        "hide nothing."
+        "approximate. A cell is hidden if it has too few persons, at one site or in all, or if such a cell "
+        "would follow from it. Where a site leaves too few persons out of the model or the groups, their "
+        "values count as gaps."
     )
     show("table-1.csv", "Table 1", _table_one(study, columns, sums), note)
-    if times and sums["withheld"][0]:
-        study.warnings.append(
-            f"There are no survival curves, because a site has too few persons of a {study.group}."
-        )
-    elif times:
-        _survival(show, study.groups or ["all"], times, sums["survival"], formula.time.label)
+    if formula.time:
+        _show_curves(show, study, times, sums, formula.time.label)
     if formula.time and study.config["person"]:
         study.warnings.append(
             "The curves' bands, the log-rank test and the test of proportional hazards take a person's rows "
@@ -65,7 +79,10 @@ def write(study, fit, description, own_estimates, uncompared):
     if formula.time:
         each, joint = fitting.proportional_hazards(fit.last_sums)
         tests = [*zip(fit.names, each, [1] * len(each), strict=True), ("all terms", joint, len(each))]
-        lines = [[name, _number(value), _p(_chi_squared_p(value, degrees))] for name, value, degrees in tests]
+        lines = [
+            [name, format_number(value), format_p(_chi_squared_p(value, degrees))]
+            for name, value, degrees in tests
+        ]
         note = "A small p says that the hazard ratio changes with time (score test of a linear trend)."
         show(
             "proportional-hazards.csv",
@@ -79,6 +96,7 @@ def write(study, fit, description, own_estimates, uncompared):
     counts = [
         [name, *(f"{own[key]:,.0f}" if key in own else "–" for key in ("hanse.rows", "hanse.gaps"))]
         for name, own in sorted(study.sites.metrics.items())
+        if name not in study.left_out
     ]
     show("sites.csv", "Rows of each site", [["site", "in the model", "left out"], *counts], note)
     if own_estimates:
@@ -93,7 +111,7 @@ def write(study, fit, description, own_estimates, uncompared):
             note,
         )
     show("method.txt", "Method", _method(study))
-    notes = [f"{name}: {ratio} {value} ({limits}), p {p}" for name, value, limits, p in printed[:5]]
+    notes = [f"{name}: {ratio} {value} ({interval}), p {p}" for name, value, interval, p in printed[:5]]
     notes += [f"The report has {len(effects) - 5} more."] * (len(effects) > 5)
     if uncompared:
         study.warnings.append(
@@ -105,18 +123,24 @@ def write(study, fit, description, own_estimates, uncompared):
     usage.write({**texts, "columns": used, "exhibits": exhibits})
 
 
-def _summary(study):
+def _summary(study: "Study") -> str:
     (rows, persons), outcome = study.moments["sizes"], study.formula.outcome.label
     text = f"This is the {MODELS[study.formula.family]} regression {study.config['formula']} of {rows:,} rows"
     text += f" from {persons:,} persons" * bool(study.config["person"])
-    text += f" at {len(study.sites.names) - study.empty_sites} sites."
+    text += f" at {len(study.sites.names) - study.empty_sites - len(study.left_out)} sites"
+    empty = [name for name, own in study.sites.metrics.items() if own.get("hanse.rows") == 0]
+    unnamed = [f"{study.empty_sites - len(empty)} with no complete row"] * (study.empty_sites > len(empty))
+    lacking = sentences.listed([*sorted({*study.left_out, *empty}), *unnamed])
+    text += f", without {lacking}." if lacking else "."
     if outcome in study.levels:
         events = study.moments["moments"][-2, 0]
-        text += f" The event is {outcome} = {study.levels[outcome][1]}, which {events:,.0f} rows have."
+        is_small = outputs.is_small(np.rint([events, rows - events]).astype(int)).any()
+        text += f" The event is {outcome} = {study.levels[outcome][1]}"
+        text += "." if is_small else f", which {events:,.0f} rows have."
     return text
 
 
-def _method(study):
+def _method(study: "Study") -> str:
     family, errors = study.formula.family, "from the inverse of the information matrix"
     if study.config["person"]:
         errors = f"robust (sandwich), with the rows of each {study.config['person']} of a site as a cluster"
@@ -135,43 +159,49 @@ def _method(study):
     )
 
 
-def _table_one(study, columns, sums):
-    shown = range(len(study.groups) + 1)
-    yield ["", "all", *(f"{study.group} {group}" for group in study.groups)]
-    all_counts = [sums[f"counts-{place}"] for place in range(len(columns))]
-    sizes = [next((own[at].sum() for own in all_counts if not own[at, -1]), None) for at in shown]
-    yield ["rows", *("hidden" if size is None else _count(size) for size in sizes)]
-    for place, (name, (levels, scale)) in enumerate(zip(study.formula.columns, columns, strict=True)):
-        counts, moments = all_counts[place], sums[f"moments-{place}"]
-        is_whole = not study.moments["columns"][place, 2]
-        cells = [_cells(counts[at], moments[at], levels, scale, is_whole) for at in shown]
-        labels = ["mean (SD)", "median (quartiles)"] if levels is None else [*levels, "other"]
-        for at, label in enumerate([*labels, "gaps"]):
-            if label not in ("other", "gaps") or at < len(labels) - 1 or counts[0, at - len(labels) - 2]:
-                yield [f"{name}: {label}", *(own[at] for own in cells)]
+def _table_one(study: "Study", columns: Sequence[descriptions.Column], sums: fitting.Sums) -> list[list[str]]:
+    pairs = [(sums[f"counts-{place}"], sums[f"moments-{place}"]) for place in range(len(columns))]
+    are_whole = (study.moments["columns"][:, 2] == 0).tolist()
+    head = ["", "all", *(f"{study.group} {group}" for group in study.groups)]
+    return [head, *table_one.to_rows(study.formula.columns, columns, pairs, are_whole, len(study.groups))]
 
 
-def _cells(counts, moments, levels, scale, is_whole):
-    *values, gaps, is_withheld = counts
-    rows = sum(values)
-    if is_withheld or rows < SMALL:
-        return ["hidden" if is_withheld or rows else "–"] * (3 if levels is None else len(levels) + 2)
-    if levels is not None:
-        return [
-            f"{count:,} ({100 * count / rows:.1f} %)" if count >= SMALL else _count(count) for count in values
-        ] + [_count(gaps)]
-    spread = np.sqrt(max(moments[1] - moments[0] ** 2 / rows, 0) / (rows - 1))
-    bounds, below = descriptions.bounds(*scale), np.append(0, np.cumsum(values[:-1]))
-    quartiles = np.interp(np.array([0.5, 0.25, 0.75]) * below[-1], below, bounds)
-    median, low, high = (_number(round(own), 0) if is_whole else _number(own, 3) for own in quartiles)
-    return [
-        f"{_number(scale[0] + moments[0] / rows)} ({_number(spread)})",
-        f"{median} ({low} to {high})",
-        _count(gaps),
-    ]
+def _show_curves(
+    show: Show, study: "Study", times: Sequence[float], sums: fitting.Sums, time_label: str
+) -> None:
+    sites = sorted(name for name, own in study.sites.metrics.items() if own.get("hanse.withheld"))
+    withholding = (
+        sentences.listed(sites)
+        if len(sites) == sums["withheld"][0]
+        else f"{sums['withheld'][0]} of the sites"
+    )
+    counts = outputs.coarsen_curves(sums["survival"]) if sums["survival"].any() else None
+    if withholding:
+        study.warnings.append(
+            f"The survival curves {'are missing' if counts is None else 'lack some sites'}: "
+            f"at {withholding}, a group has too few events or censored patients. Masks that the owners "
+            "demand let them leave."
+        )
+    if sums["survival"].any() and (counts is None or len(counts) < len(study.groups)):
+        study.warnings.append(
+            f"There is no survival curve for each {study.group or 'group'}, because one has fewer than "
+            f"{limits.MINIMUM_PERSONS} events or censored patients."
+        )
+    if counts is not None:
+        groups = study.groups if len(counts) == len(study.groups) else ["all"]
+        _survival(
+            show,
+            groups,
+            times,
+            counts,
+            time_label,
+            f"These curves are without {withholding}. " * bool(withholding),
+        )
 
 
-def _survival(show, groups, times, counts, time_label):
+def _survival(
+    show: Show, groups: Sequence[str], times: Sequence[float], counts: Indices, time_label: str, caveat: str
+) -> None:
     """Kaplan and Meier's estimate for times rounded up to the grid, with Greenwood's log-log bands."""
     events = counts[:, 0, :-1]
     at_risk = np.cumsum(counts.sum(axis=1)[:, ::-1], axis=1)[:, :0:-1]
@@ -197,8 +227,9 @@ def _survival(show, groups, times, counts, time_label):
     listed = ", ".join(f"{time:g}" for time in (times if len(times) < 9 else times[:3]))
     listed += f" … {times[-1]:g}" * (len(times) > 8)
     note = (
-        f"Times are rounded up to the grid {listed}, also those of censored patients. So a coarse grid makes "
-        "the curves too high. The bands are 95 % intervals."
+        f"{caveat}Times are rounded up to the grid {listed}, also those of censored patients. So a coarse "
+        "grid makes the curves too high. Too few patients in one interval count in a neighbouring one, so "
+        "the curves are approximate. The bands are 95 % intervals."
     )
     if len(groups) > 1:
         total, failures = at_risk.sum(axis=0), events.sum(axis=0)
@@ -212,12 +243,14 @@ def _survival(show, groups, times, counts, time_label):
         )
         statistic = excess @ np.linalg.pinv(variance, rcond=1e-10) @ excess
         p = _chi_squared_p(statistic, max(np.linalg.matrix_rank(variance, 1e-10 * variance.max()), 1))
-        note += f" Log-rank test on these times: chi-squared {statistic:.2f}, p {_p(p)}."
+        note += f" Log-rank test on these times: chi-squared {statistic:.2f}, p {format_p(p)}."
     picture = figures.survival(groups, times, (curves, lower, upper), at_risk, time_label)
     show("survival.svg", "Kaplan-Meier curves", picture, f"{note} survival.csv has the numbers.")
 
 
-def _heterogeneity(names, own_estimates, is_ratio):
+def _heterogeneity(
+    names: Sequence[str], own_estimates: Mapping[str, Any], is_ratio: bool
+) -> Iterator[list[str]]:
     yield ["term", *own_estimates, "I²", "p"]
     for place, name in enumerate(names):
         pairs = [own.get(str(place)) for own in own_estimates.values()]
@@ -227,38 +260,17 @@ def _heterogeneity(names, own_estimates, is_ratio):
         estimates, errors = np.transpose(usable)
         q = np.sum((estimates - np.average(estimates, weights=errors**-2.0)) ** 2 / errors**2)
         cells = [
-            _number(np.exp(min(pair[0], 700)) if is_ratio else pair[0]) if pair else "–" for pair in pairs
+            format_number(np.exp(min(pair[0], 700)) if is_ratio else pair[0]) if pair else "–"
+            for pair in pairs
         ]
         yield [
             name,
             *cells,
             f"{100 * max(1 - (len(usable) - 1) / max(q, 1e-300), 0):.0f} %",
-            _p(_chi_squared_p(q, len(usable) - 1)),
+            format_p(_chi_squared_p(q, len(usable) - 1)),
         ]
 
 
-def _with_interval(value, low, high):
-    """A ratio for each unit of income is close to 1, and needs more digits."""
-    digits = next((own for own in range(4, 13) if high - low >= abs(value) * 10.0 ** (2 - own)), 13)
-    return _number(value, digits), f"{_number(low, digits)} to {_number(high, digits)}"
-
-
-def _number(value, digits=4):
-    is_whole = not digits or 10 ** (digits - 1) <= abs(value) < 1e9
-    text = f"{value:,.0f}" if is_whole else f"{value:#.{digits}g}"
-    return text.replace(
-        "-", "\N{MINUS SIGN}", text.startswith("-")
-    )  # a spreadsheet would take "-" for a formula
-
-
-def _count(count):
-    return f"< {SMALL}" if 0 < count < SMALL else f"{count:,.0f}"
-
-
-def _chi_squared_p(statistic, degrees):
+def _chi_squared_p(statistic: float, degrees: int) -> float:
     """As `scipy.stats.chi2.sf`. The import of that package would take a second in each process."""
-    return special.chdtrc(degrees, np.maximum(statistic, 0)) if degrees > 0 else np.nan
-
-
-def _p(p):
-    return "< 0.001" if p < 0.001 else f"{p:.3f}"
+    return float(special.chdtrc(degrees, np.maximum(statistic, 0))) if degrees > 0 else np.nan

@@ -2,20 +2,23 @@
 
 import json
 import math
+from collections.abc import Mapping
+from typing import Any
 
 import numpy as np
 from flwr.app import ConfigRecord, Context, Message, RecordDict
 from flwr.serverapp import Grid, ServerApp
 
-from federation.apps.comparison.dataset_statistics import notation
+from federation.api import sentences
 from federation.apps.errors import NoResult
-from federation.tables import cells, disagreements, exact_sums, records, schema, settings, summaries
+from federation.tables import cells, disagreements, exact_sums, notation, records, schema, settings, summaries
+from federation.tables.disclosure import studies
 
-from . import descriptions, fitting, formulas, results
+from . import descriptions, fitting, formulas, refusals, results
 from .site import REASONS
 
 app = ServerApp()
-NO_EVENTS = "so there are no events, or only events; check it, or map it with values"
+NO_EVENTS = "so there are no events, only events, or too few at each site; check it, or map it with values"
 MANY_EVENTS = (
     "and an event needs two; if sites code it differently, as 0/1 beside 1/2, have them correct their files, "
     "or else merge values with values in training.yaml"
@@ -25,7 +28,7 @@ MANY_EVENTS = (
 class Study:
     """levels: by a factor's label. The reference is the first, and an event the second."""
 
-    def __init__(self, grid, config):
+    def __init__(self, grid: Grid, config: Mapping[str, Any]) -> None:
         self.grid, self.config, self.formula = (
             grid,
             config,
@@ -35,34 +38,48 @@ class Study:
             exact_sums.Sites(grid, config["num-server-rounds"]),
             settings.name(config["group"]),
         )
-        self.levels, self.groups, self.rows, self.warnings = {}, [], None, []
+        self.levels: dict[str, list[str]] = {}
+        self.groups: list[str] = []
+        self.warnings: list[str] = []
+        self.rows, self.empty_sites = -1, 0
+        self.left_out = settings.split_list(config["leave-out"])
+        names = sorted(self.sites.names.values())
+        if not set(self.left_out) < set(names):
+            raise NoResult(
+                f"leave-out is {config['leave-out']}; name some of the sites {sentences.listed(names, 30)}"
+            )
 
-    def ask(self, step, question, counts, reals):
+    def ask(
+        self, step: str, question: Mapping[str, Any], counts: exact_sums.Shapes, reals: exact_sums.Shapes
+    ) -> dict[str, Any]:
         subjects = self.formula.subjects
         counts = {"rows": (1,), "refusals": (len(REASONS), len(subjects)), **counts}
         total = self.sites.ask(self._question({"step": step, **question}), counts, reals)
-        for reason, subject in np.argwhere(total["refusals"]):
-            refusing = ", ".join(name for name, own in self.sites.metrics.items() if own.get("hanse.refused"))
-            sentence = list(REASONS.values())[reason].format(subjects[subject])
-            raise NoResult(f"{refusing or 'a site'} refused: {sentence}")
-        if self.rows not in (None, total["rows"][0]):
+        if total["refusals"].any():
+            simple = list(self.levels or question.get("known", ()))
+            raise NoResult(
+                refusals.explain(total["refusals"], subjects, self.sites.metrics, simple, self.left_out)
+            )
+        if self.rows not in (-1, total["rows"][0]):
             raise NoResult("a site's rows have changed during the study; start it again")
         self.rows = total["rows"][0]
         return total
 
-    def ask_each(self, action):
+    def ask_each(self, action: str) -> dict[str, Mapping[str, Any]]:
         """Return the answers that the owners' rules let leave unmasked, by site."""
         content = RecordDict({"config": ConfigRecord({"question": json.dumps(self._question({}))})})
         replies = self.grid.send_and_receive([Message(content, node, action) for node in self.sites.names])
-        answers = ((reply, reply.has_content() and reply.content.get("answer")) for reply in replies)
+        answers = (
+            (reply, reply.has_content() and reply.content.config_records.get("answer")) for reply in replies
+        )
         return dict(
             sorted((self.sites.names[reply.metadata.src_node_id], own) for reply, own in answers if own)
         )
 
-    def _question(self, own):
+    def _question(self, own: Mapping[str, Any]) -> dict[str, Any]:
         return {"sites": self.sites.names, "levels": self.levels, **own}
 
-    def compare_sites(self):
+    def compare_sites(self) -> list[str]:
         answers = self.ask_each("query")
         for name in self.formula.columns:
             parts = {
@@ -75,24 +92,25 @@ class Study:
             self.warnings += disagreements.about_numbers(name, parts) + disagreements.about_categories(
                 name, parts
             )
-        return sorted({*self.sites.names.values()} - {*answers})
+        return sorted({*self.sites.names.values()} - {*answers, *self.left_out})
 
-    def agree_on_levels(self):
+    def agree_on_levels(self) -> None:
         factors = self.formula.factors
         kinds = self.ask("kinds", {}, {"texts": (len(factors),), "group": (1,), "left-out": (2,)}, {})
         with_other_files, self.empty_sites = kinds["left-out"].tolist()
         if with_other_files:
             self.warnings.append(
-                f"At {with_other_files} of the sites, files without the outcome are left out. The sites' "
-                "logs name them."
+                f"At {with_other_files} of the sites, files without the outcome are left out."
             )
         if self.empty_sites:
             self.warnings.append(
                 f"At {self.empty_sites} of the sites, each row has a gap, so they add nothing to the model."
             )
-        if self.group and kinds["group"][0] < len(self.sites.names):
+        if self.group and kinds["group"][0] < len(self.sites.names) - len(self.left_out):
             raise NoResult(f"a site lacks the column {self.group}; correct group in training.yaml")
-        known = {factor.label: {} for factor, count in zip(factors, kinds["texts"], strict=True) if count}
+        known: dict[str, dict[str, str]] = {
+            factor.label: {} for factor, count in zip(factors, kinds["texts"], strict=True) if count
+        }
         known |= {"": {}} if self.group else {}
         waiting = list(known)
         while waiting:
@@ -110,7 +128,7 @@ class Study:
             if factor.label in ordered
         }
 
-    def _ordered(self, factor, levels):
+    def _ordered(self, factor: formulas.Factor, levels: list[str]) -> list[str]:
         names, first = [cells.category(level) for level in levels], factor.reference
         listed = ", ".join(levels) or "none"
         if factor == self.formula.outcome:
@@ -134,15 +152,19 @@ class Study:
             )
         return sorted(levels, key=lambda level: cells.category(level) != cells.category(first))
 
-    def fit(self):
+    def fit(self) -> fitting.Fit:
         one_row = {factor.label: np.zeros(1, int) for factor in self.formula.factors}
         _, names, _ = self.formula.matrix(one_row, self.levels)
         size, is_robust = len(names), bool(self.config["person"])
         shapes = {"moments": (size + 2, 2), "exposure": (1,), "columns": (len(self.formula.columns), 3)}
         self.moments = self.ask("moments", {}, {"sizes": (2,)}, shapes)
 
-        def ask(scales, point, time_scale):
-            shapes = {"loss": (1,), "gradient": (size,), "curvature": (size, size)}
+        def ask(scales: list[Any], point: list[float], time_scale: float | None) -> fitting.Sums:
+            shapes: dict[str, tuple[int, ...]] = {
+                "loss": (1,),
+                "gradient": (size,),
+                "curvature": (size, size),
+            }
             shapes |= {"products": (size, size)} if time_scale and is_robust else {}
             shapes |= (
                 {"trend": (size,), "trends": (2, size, size)} if time_scale and self.formula.time else {}
@@ -151,7 +173,7 @@ class Study:
 
         return fitting.fit(self.formula.family, names, self.moments, ask, is_robust=is_robust)
 
-    def describe(self):
+    def describe(self) -> results.Description:
         """Return the levels and the scale of each column, the grid of times, and the sites' sums."""
         levels = {
             factor.column: self.levels[factor.label]
@@ -167,7 +189,8 @@ class Study:
         columns = [
             (levels.get(name), scale) for name, scale in zip(self.formula.columns, scales, strict=True)
         ]
-        times, rows, counts, reals = self._times(), len(self.groups) + 2, {}, {}
+        times, rows = self._times(), len(self.groups) + 2
+        counts, reals = dict[str, tuple[int, ...]](), dict[str, tuple[int, ...]]()
         for place, (own, _) in enumerate(columns):
             counts[f"counts-{place}"] = rows, (descriptions.BINS if own is None else len(own)) + 3
             reals[f"moments-{place}"] = rows, 2
@@ -178,16 +201,14 @@ class Study:
             self.ask("describe", {"columns": columns, "groups": self.groups, "times": times}, counts, reals),
         )
 
-    def _times(self):
+    def _times(self) -> list[float]:
         if not self.formula.time:
             return []
         if self.config["times"]:
             times = [notation.number(text.strip()) for text in str(self.config["times"]).split(",")]
-            if None in times or len(times) > descriptions.MAXIMUM_TIMES:
-                raise NoResult(
-                    f'times needs up to {descriptions.MAXIMUM_TIMES} numbers; write "7, 14, 21, 28"'
-                )
-            return sorted(set(times))
+            if None in times or len(times) > studies.MAXIMUM_TIMES:
+                raise NoResult(f'times needs up to {studies.MAXIMUM_TIMES} numbers; write "7, 14, 21, 28"')
+            return sorted({time for time in times if time is not None})
         means, spreads = fitting.mean_and_spread(self.moments["moments"], self.rows)
         width = (means[-1] + 3 * spreads[-1]) / 40
         unit = 10.0 ** math.floor(math.log10(width))
@@ -207,6 +228,6 @@ def main(grid: Grid, context: Context) -> None:
     context.state["hanse.model"] = records.of({"estimate": fit.estimates, "standard_error": fit.errors})
 
 
-def _order(level):
+def _order(level: str) -> tuple[int, float, str]:
     number = notation.number(level)
     return (1, 0, cells.category(level)) if number is None else (0, number, "")

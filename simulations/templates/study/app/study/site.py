@@ -1,31 +1,32 @@
-"""One site's rows, and the limits below which it refuses. They come from the owner's nodeConfig alone."""
+"""One site's rows as the numbers of a model. The edge's check of disclosure decides which sums may leave."""
 
 import dataclasses
 import functools
 import math
+from collections.abc import Sequence
+from typing import Any
 
 import numpy as np
+import numpy.typing as npt
 
-from federation.tables import cells, exact_sums, measures, reading
+from federation.tables import cells, measures, reading
+from federation.tables.disclosure import studies
+from federation.tables.disclosure.studies import Refusal
+from federation.tables.settings import Settings
 
-from . import families
+from . import families, formulas
 
 SITE = "site"  # in a formula, the name of the edge, unless the table has such a column
-MAXIMUM_LEVELS, MAXIMUM_COEFFICIENTS = 50, 500
+MAXIMUM_COEFFICIENTS = 500
 REASONS = {
-    "column": "a site lacks the column of {}; correct the formula, or rename the column there",
-    "words": "{} has cells that are no number; map them with values or gaps in training.yaml, or write C(…)",
-    "infinite": "{} is not finite for some rows, as log(0) is; change it, or name the value in gaps",
-    "negative": "{} is a count or a time, and has negative values; correct them, or name them in gaps",
-    "levels": f"{{}} has more than {MAXIMUM_LEVELS} levels, or a very long one; merge them with values",
-    "few": "{} singles out too few persons; merge levels with values in training.yaml, or leave it out",
-    "group": "the group has too many values, or a very long one; name another in training.yaml",
-    "terms": "the model of {} has too many terms for a site's persons; leave terms out, or that site",
+    "column": "a site lacks the column of {}",
+    "words": "{} has cells that are no number",
+    "infinite": "{} is not finite for some rows, as log(0) is",
+    "negative": "{} is a count or a time, and has negative values",
+    **studies.REASONS,
 }
 
-
-class Refusal(Exception):
-    """args: a key of REASONS, and the factor or term."""
+Levels = tuple[tuple[str, tuple[str, ...]], ...]
 
 
 class Site:
@@ -34,40 +35,34 @@ class Site:
     formula, settings and group come from the run config, which the owner approves, and never from a message.
     """
 
-    def __init__(self, node_config, formula, settings, group, name):
-        self.formula, self.least = formula, int(node_config.get("minimum-persons", 5))
-        self.persons_per_term = float(node_config.get("persons-per-term", 3))
-        self.is_masked = bool(node_config.get("hanse.masked"))  # the agent says so if the owner demands masks
-        self.table = _table(node_config["data"], settings, formula.outcome.columns[0])
-        self.group = group
+    def __init__(
+        self, path: str, formula: formulas.Formula, settings: Settings, group: str, name: str
+    ) -> None:
+        self.formula, self.group = formula, group
+        self.table = _read_table(path, settings, formula.outcome.columns[0])
         rows = len(self.table)
         self.table.columns.setdefault(SITE, cells.Column.of([name])[np.zeros(rows, int)])
         for column in self.table.columns.keys() & {*formula.columns}:
             self.table.columns[column] = _without_unit(self.table[column])
-        self.persons = np.arange(rows)
+        self.included: cells.Flags = ~np.any(
+            [self.table[column].is_gap for column in formula.columns], axis=0
+        )
+        self.check = studies.Check(self.table, self.included, settings.study_columns)
+        self.clusters = None  # of the robust errors
         if settings.person:
             if settings.person not in self.table.columns:
                 raise ValueError(
                     f"no table has the column {settings.person}; correct person in training.yaml"
                 )
             places = self.table[settings.person].categories()[1]
-            self.persons = np.where(places > 0, rows + places, self.persons)
-        self.included = ~np.any([self.table[column].is_gap for column in formula.columns], axis=0)
-        self.has_persons = bool(settings.person)
+            keys = np.where(places > 0, rows + places, np.arange(rows))
+            self.clusters = np.unique(keys[self.included], return_inverse=True)[1]
 
-    def count_persons(self, places, rows, size):
-        """Return how many persons these rows have at each place."""
-        if self.has_persons:
-            places = np.unique(self.persons[rows] * size + places) % size
-        return np.bincount(places, minlength=size)
-
-    def is_small(self, counts):
-        return bool(np.any((counts > 0) & (counts < self.least)))
-
-    def has_texts(self, factor):
+    def has_texts(self, factor: formulas.Factor) -> bool:
         """Whether a factor has categories here. Raises: Refusal."""
         if not self.table.columns.keys() >= set(factor.columns):
             raise Refusal("column", factor.label)
+        self.check.check_columns(factor.columns, factor.label)
         columns = [self.table[name] for name in factor.columns]
         if factor.is_category or not any(column.text_counts for column in columns):
             return factor.is_category
@@ -76,62 +71,42 @@ class Site:
             raise Refusal("words", factor.label)
         return True
 
-    def common_levels(self, name, label):
-        """Return the values of a factor, each of which enough persons must have. Raises: Refusal."""
-        counts = self._persons_by_value(name, self.included)
-        if self.is_small(np.array([*counts.values()])):
-            raise Refusal("few", label)
-        if _are_too_many(counts):
-            raise Refusal("levels", label)
-        return list(counts)
-
-    def common_groups(self):
-        """Return the groups that enough persons have. An id names no groups. Raises: Refusal."""
-        counts = self._persons_by_value(self.group, np.ones(len(self.table), bool))
-        if _are_too_many(counts) or (self.least > 1 and 2 * len(counts) > sum(counts.values())):
-            raise Refusal("group", self.formula.outcome.label)
-        return [text for text, count in counts.items() if count >= self.least]
-
-    def _persons_by_value(self, name, rows):
-        """The values keep their own spelling."""
-        column = self.table[name][rows]
-        texts, places = column.categories()
-        spellings = {cells.category(text): text for text, _ in reversed(column.text_counts.most_common())}
-        counts = zip(texts, self.count_persons(places, rows, len(texts)), strict=True)
-        return {spellings.get(text, text): count for text, count in counts if text and count}
-
     @functools.lru_cache(maxsize=1)  # noqa: B019 - there is one site
-    def design(self, levels):
-        """Return the included rows as numbers, if no term singles anybody out. Raises: Refusal.
+    def design(self, all_levels: Levels) -> families.Rows:
+        """Return the included rows as numbers, if the check lets their sums leave. Raises: Refusal.
 
-        levels: pairs of a factor's label and its levels. The first is the reference, and an event is second.
+        all_levels: pairs of a factor's label and its levels. The first is the reference, and an event is
+        second.
         """
-        formula, levels = self.formula, dict(levels)
+        formula, levels = self.formula, dict(all_levels)
         values = {factor.label: self._values(factor, levels.get(factor.label)) for factor in formula.factors}
         sizes = [[len(levels.get(factor.label, "1")) for factor in term] for term in formula.terms]
         if sum(map(math.prod, sizes)) > MAXIMUM_COEFFICIENTS:
             raise Refusal("terms", formula.outcome.label)
-        for term in [(formula.outcome,), *formula.terms]:
-            coded = [factor.label for factor in term if factor.label in levels]
-            if shape := [len(levels[label]) for label in coded]:
-                places = np.ravel_multi_index([values[label] for label in coded], shape)
-                if self.is_small(self.count_persons(places, self.included, math.prod(shape))):
-                    raise Refusal("few", ":".join(factor.label for factor in term))
-        matrix, _, terms = formula.matrix(values, levels)
-        persons = np.unique(self.persons[self.included], return_inverse=True)[1]
-        if len(persons):
-            self._check(matrix, terms, persons)
-            for factor in filter(None, (formula.outcome, formula.time, *formula.offsets)):
-                self._check_variation(values[factor.label], factor.label, persons)
-        offset = sum((values[factor.label] for factor in formula.offsets), np.zeros(len(persons)))
-        time = values[formula.time.label] if formula.time else None
-        outcome = values[formula.outcome.label].astype(float)
-        return families.Rows(matrix, outcome, offset, time, persons if self.has_persons else None)
+        matrix, _, owners = formula.matrix(values, levels)
 
-    def _values(self, factor, levels):
+        def to_term(factors: Sequence[formulas.Factor], numbers: npt.NDArray[Any]) -> studies.Term:
+            codes = [values[factor.label] for factor in factors if factor.label in levels]
+            columns = [name for factor in factors for name in factor.columns]
+            return studies.Term(formulas.label_of(factors), columns, numbers.astype(float), codes)
+
+        outcome, *others = (
+            to_term([factor], values[factor.label][:, None])
+            for factor in filter(None, (formula.outcome, formula.time, *formula.offsets))
+        )
+        terms = [
+            to_term(term, matrix[:, [owner == term for owner in owners]]) for term in formula.terms if term
+        ]
+        self.check.check_model(outcome, terms, others)
+        offset = sum((values[factor.label] for factor in formula.offsets), np.zeros(len(matrix)))
+        time = values[formula.time.label] if formula.time else None
+        return families.Rows(matrix, outcome.values[:, 0], offset, time, self.clusters)
+
+    def _values(self, factor: formulas.Factor, levels: Sequence[str] | None) -> npt.NDArray[Any]:
+        self.check.check_columns(factor.columns, factor.label)  # the hub may have skipped `has_texts`
         if levels is not None:
             if ((places := self.table[factor.column][self.included].indices_in(levels)) < 0).any():
-                raise Refusal("few", factor.label)  # the hub has left a level out
+                raise Refusal("few", factor.label)  # no site has named one of the levels
             return places
         values = factor.values(lambda name: self.table[name].numbers[self.included])
         if not np.isfinite(values).all():
@@ -141,34 +116,8 @@ class Site:
             raise Refusal("negative", factor.label)
         return values
 
-    def _check(self, matrix, terms, persons):
-        count, varying = persons.max() + 1, np.flatnonzero(np.ptp(matrix, axis=0))
-        if count < self.least or (len(varying) + 1) * self.persons_per_term > count:
-            raise Refusal("terms", self.formula.outcome.label)
-        for place in varying:
-            self._check_variation(matrix[:, place], terms[place], persons)
-        # Several terms together can set one row apart. Its leverage is then 1.
-        centred = (matrix[:, varying] - matrix[:, varying].mean(axis=0)) / matrix[:, varying].std(axis=0)
-        influence = centred @ np.linalg.pinv(centred.T @ centred, rcond=1e-12, hermitian=True)
-        leverages = np.einsum("ij,ij->i", influence, centred) + 1 / len(persons)
-        if self.least > 1 and leverages.max() > 1 - 1e-6:
-            raise Refusal("few", terms[varying[np.abs(influence[leverages.argmax()]).argmax()]])
 
-    def _check_variation(self, values, label, persons):
-        """Nearly all of a column's variation may belong to a few persons, as with a rare 1 among zeros."""
-        if self.least > 1:
-            shares = np.bincount(persons, np.square(values - np.median(values)))
-            if np.partition(shares, 1 - self.least)[1 - self.least :].sum() > (1 - 1e-4) * shares.sum():
-                raise Refusal("few", label)
-
-
-def _are_too_many(texts):
-    return len(texts) > MAXIMUM_LEVELS or any(
-        len(own.encode()) > exact_sums.MAXIMUM_TEXT_BYTES for own in texts
-    )
-
-
-def _table(path, settings, outcome):
+def _read_table(path: str, settings: Settings, outcome: str) -> reading.Table:
     """Read the files that have the outcome. If none has it, `has_texts` refuses."""
     try:
         return reading.read(path, dataclasses.replace(settings, label=outcome), keeps_all_rows=True)
@@ -176,11 +125,12 @@ def _table(path, settings, outcome):
         return reading.read(path, settings, keeps_all_rows=True)
 
 
-def _without_unit(column):
+def _without_unit(column: cells.Column) -> cells.Column:
     """Take `71.5 kg` for a number, unless there are so few values that they may be categories."""
-    quantities = (
-        [measures.quantity(text) for text in column.text_counts] if len(column.text_counts) > 10 else [None]
-    )
-    if all(quantities) and len({measures.unit_key(unit) for _, unit in quantities}) == 1:
-        return column.with_texts(lambda text: (measures.quantity(text) or [None])[0])
+    if len(column.text_counts) <= 10:
+        return column
+    quantities = {text: quantity for text in column.text_counts if (quantity := measures.quantity(text))}
+    units = {measures.unit_key(unit) for _, unit in quantities.values()}
+    if len(quantities) == len(column.text_counts) and len(units) == 1:
+        return column.with_texts(lambda text: quantities[text][0] if text in quantities else None)
     return column

@@ -5,12 +5,18 @@ The array `trees` has XGBoost's JSON. The thresholds in a tree are values of the
 """
 
 import json
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 import numpy as np
 import xgboost
 
+from federation.tables.cells import Floats
+from federation.tables.disclosure.training import Examples
+from federation.tables.records import Weights
 
-def new(feature_count, class_count, settings):
+
+def new(feature_count: int, class_count: int, settings: Mapping[str, Any]) -> Weights:
     """class_count: 0 for a regression."""
     options = {"objective": "multi:softprob", "num_class": class_count, "base_score": 0.5}
     if not class_count:
@@ -18,25 +24,33 @@ def new(feature_count, class_count, settings):
     return _weights(xgboost.Booster({**options, "num_feature": feature_count}).save_raw("json"))
 
 
-def train(weights, features, targets, settings, seed):
-    """Return only the new trees."""
+def train(weights: Weights, examples: Examples, settings: Mapping[str, Any], seed: int) -> Weights:
+    """Return only the new trees. A leaf's value is a mean of its rows, so each leaf needs enough persons."""
     options = {"eta": settings["learning-rate"], "max_depth": settings["max-depth"], "seed": seed}
-    before, rows = _booster(weights), xgboost.DMatrix(features, targets)
-    after = xgboost.train(options, rows, settings["local-steps"], xgb_model=before)
-    return _weights(after[before.num_boosted_rounds() :].save_raw("json"))
+    before, rows = _booster(weights), xgboost.DMatrix(examples.features, examples.targets)
+    least_weight = 1.0
+    while True:  # it ends at the latest with trees of one leaf
+        after = xgboost.train(
+            {**options, "min_child_weight": least_weight}, rows, settings["local-steps"], xgb_model=before
+        )
+        trees = after[before.num_boosted_rounds() :]
+        leaves = trees.predict(rows, pred_leaf=True).reshape(len(examples.targets), -1)
+        if not any(examples.persons.find_rare(own).any() for own in leaves.T):
+            return _weights(trees.save_raw("json"))
+        least_weight *= 1.5
 
 
-def probabilities(weights, features):
+def probabilities(weights: Weights, features: Floats) -> Floats:
     """Return rows x classes."""
-    return _booster(weights).predict(xgboost.DMatrix(features))
+    return np.asarray(_booster(weights).predict(xgboost.DMatrix(features)))
 
 
-def numbers(weights, features):
+def numbers(weights: Weights, features: Floats) -> Floats:
     """Return the scaled label of each row."""
-    return _booster(weights).predict(xgboost.DMatrix(features))
+    return np.asarray(_booster(weights).predict(xgboost.DMatrix(features)))
 
 
-def combine(weights, updates, shares):
+def combine(weights: Weights, updates: Sequence[Weights], shares: Sequence[float]) -> Weights:
     """Add the trees of all edges. Leaves count by the edge's share of the rows, or the sum overshoots.
 
     Flower's FedXgbBagging assigns every tree to the first class.
@@ -54,9 +68,9 @@ def combine(weights, updates, shares):
     return _weights(json.dumps(documents[0]).encode())
 
 
-def _booster(weights):
+def _booster(weights: Weights) -> xgboost.Booster:
     return xgboost.Booster(model_file=bytearray(weights["trees"]))
 
 
-def _weights(text):
+def _weights(text: bytes | bytearray) -> Weights:
     return {"trees": np.frombuffer(text, np.uint8)}

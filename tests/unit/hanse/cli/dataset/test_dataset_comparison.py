@@ -4,7 +4,7 @@ from pathlib import Path
 
 from flwr.app import Context, RecordDict
 
-from federation.apps.comparison.dataset_statistics import client_app
+from federation.tables import histograms
 from hanse import comparisons
 from hanse.cli.dataset import dataset_comparison
 from tests.fakes import saved_tables
@@ -32,7 +32,7 @@ def test_files_and_columns_that_are_not_compared_are_named(tmp_path: Path) -> No
         saved_tables.write_workbook(tmp_path / edge / "codes.xlsx", {"One": [["code", "text"], [1, "a"]]})
         settings = {"bins": "{}", "file": ""}
         context = Context(1, 1, {"data": str(tmp_path / edge)}, RecordDict(), settings)
-        answers[edge] = client_app.answer(context)
+        answers[edge] = histograms.answer(context)
 
     result = comparisons.summary("d", comparisons.Comparison({"format": 1, "clusters": answers}))
 
@@ -40,6 +40,6 @@ def test_files_and_columns_that_are_not_compared_are_named(tmp_path: Path) -> No
         "files     a.csv at north, south (totals at the end are not used)",
         "not used  mass (texts, dates or units, of which only the gaps are compared; --bins names texts)",
         "          height, size (only one cluster has the column)",
-        "          codes.xlsx at north, south (a workbook with other columns than the other tables)",
-        "          b.json at north, south (only CSV, Parquet and Excel are read)",
+        "          1 file *.xlsx at north, south (a workbook with other columns than the other tables)",
+        "          1 file *.json at north, south (only CSV, Parquet and Excel are read)",
     ]

@@ -1,0 +1,21 @@
+"""The one check of all that a template sends. It runs from the edge's installation.
+
+The check counts persons, and applies three rules after the hub's settings have rewritten the cells:
+
+    threshold   a text or a sum needs the owner's minimum of persons            (DataSHIELD's nfilter.tab)
+    dominance   a few persons may not have nearly all of a column's variation   (ACRO's NK rule)
+    leverage    several columns together may not set a few persons apart
+
+`limits` reads what the owner has set, and `persons` has the three rules. The other modules apply them:
+
+    columns     who a person is, and which columns name persons
+    headers     the names and units of a file, which may be a patient's row
+    errors      the text of an exception
+    training    the rows from which a template computes its model and its metrics
+    studies     a study's levels, terms, Table 1 and curves
+    bins        histograms
+    outputs     at the hub: the finished tables and curves
+
+The check judges one training. It does not bound what several trainings show together, nor what a hub learns
+that changes its ServerApp.
+"""

@@ -1,0 +1,68 @@
+"""Joins the neighbouring bins of a histogram until each has enough persons. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Hashable, Mapping, Sequence
+
+Group = tuple[int, int, int]
+"""The first bin, the last bin, and the number of rows in all of them together."""
+
+
+def join(members: Mapping[int, Collection[Hashable]], minimum: int) -> list[tuple[int, int]]:
+    """Return the first and the last bin of each run, from left to right. The rest joins the last run.
+
+    members: the persons of each filled bin. `minimum` of them are enough.
+    There is no run if all bins together have too few persons.
+    """
+    runs: list[tuple[int, int]] = []
+    first, waiting = 0, set[Hashable]()
+    for place in sorted(members):
+        first = first if waiting else place
+        waiting.update(members[place])
+        if len(waiting) >= minimum:
+            runs.append((first, place))
+            waiting = set()
+    if runs and waiting:
+        runs[-1] = (runs[-1][0], max(members))
+    return runs
+
+
+def cover(
+    counts: Sequence[int],
+    minimum: int,
+    *,
+    apart: int = 0,
+    members: Mapping[int, Collection[Hashable]] | None = None,
+) -> list[Group]:
+    """Return all bins in groups of neighbours, each with its number of rows.
+
+    apart: how many of the first bins are outside of the order, such as `missing`. They stay alone if empty.
+    members: as for `join`; None if each row is a person.
+
+    Law: a group has no rows or at least `minimum` persons, unless the column has fewer altogether.
+    Law: no count from 1 to minimum - 1 follows from the result, even for a reader who knows the rule.
+    Law: the bin of a lowest or highest value is only visible if it has at least `minimum` persons itself.
+    """
+    if members is None:
+        filled = {place: rows for place, rows in enumerate(counts) if rows}
+        members = {place: [(place, row) for row in range(min(filled[place], minimum))] for place in filled}
+    runs = join(members, minimum) or ([(min(members), max(members))] if members else [])
+    groups: list[Group] = []
+    following = next((place for place in range(apart) if counts[place]), apart)
+    empty = [(place, place, 0) for place in range(following)]
+    for first, last in runs:
+        if first > following:  # empty bins between two groups
+            if first == last and (not groups or groups[-1][0] == groups[-1][1] or not groups[-1][2]):
+                groups.append((following, first - 1, 0))
+            elif groups and groups[-1][0] != groups[-1][1]:
+                groups[-1] = (groups[-1][0], first - 1, groups[-1][2])
+            else:
+                first = following
+        groups.append((first, last, sum(counts[first : last + 1])))
+        following = last + 1
+    if following < len(counts):
+        if groups and groups[-1][0] != groups[-1][1]:
+            groups[-1] = (groups[-1][0], len(counts) - 1, groups[-1][2])
+        else:
+            groups.append((following, len(counts) - 1, 0))
+    return empty + groups

@@ -1,0 +1,102 @@
+"""Looks at the first rows of a data set, and proposes `spec.columns` to its owner. Nothing leaves."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final
+
+from federation.api import dataset, sentences
+from federation.apps import owner_settings
+from federation.tables import cells, measures, notation, table_files
+from federation.tables.disclosure import columns, headers
+from federation.tables.disclosure.limits import Limits
+from federation.tables.disclosure.persons import Persons
+from hanse.edge.hidden_text import visible
+
+_SAMPLED_ROWS, _SAMPLED_FILES, _MOST_CELLS = 2000, 10, 400_000
+_WORDS_OF_FREE_TEXT: Final = 5
+_KINDS: Final = {
+    "a name": r"(first|last|sur|given|family|full|vor|nach)?[\W_]?name|nom|prénom",
+    "an id": r"id|uid|uuid|mrn|ssn|nhs|passport|insurance[\W_]?(no|number)",
+    "an address": r"address|adresse|street|stra(ss|ß)e|zip|post(al)?[\W_]?code|plz|e-?mail|phone|telefon",
+    "a date of birth": r"dob|birth[\W_]?(date|day)|date[\W_]of[\W_]birth|geburtsdatum",
+}
+
+
+@dataclasses.dataclass(frozen=True)
+class Advice:
+    """proposal: the value of `spec.columns` that follows the warnings; empty if there are none."""
+
+    warnings: tuple[str, ...] = ()
+    proposal: str = ""
+
+
+def examine(directory: Path, node_config: Mapping[str, object], declared: dataset.Columns | None) -> Advice:
+    """Return advice about the columns that the owner has not decided on; none if there is no table."""
+    declared = declared or dataset.Columns()
+    limits = Limits.parse({owner_settings.COLUMNS: json.dumps(declared.manifest())})
+    sample = _read_sample(directory, node_config)
+    if not sample:
+        return Advice()
+    named = {limits.person, *limits.denied, *(limits.allowed or ())} - {""}
+    warnings = [
+        f"spec.columns names {name}, and no table has that column" for name in sorted(named - sample.keys())
+    ]
+    person = limits.person or columns.choose_person(sample, limits, must_repeat=False)
+    if person and not limits.person:
+        warnings.append(
+            f"the column {person} seems to say who a person is, and spec.columns.person is not set"
+        )
+    undecided = [
+        name for name in sample if name != person and limits.permits(name) and not limits.vouches_for(name)
+    ]
+    kinds = {
+        name: kind for name in undecided if (kind := _judge(name, sample[name], sample.get(person), limits))
+    }
+    if kinds:
+        listed = sentences.listed([f"{name} ({kind})" for name, kind in kinds.items()], 12)
+        warnings.append(f"templates may use these columns, which look personal: {listed}")
+    proposal = declared.manifest(defaults=False) | ({"person": person} if person else {})
+    proposal |= {"deny": [*declared.deny, *kinds]} if kinds else {}
+    return Advice(tuple(map(visible, warnings)), json.dumps(proposal, ensure_ascii=False) if warnings else "")
+
+
+def _read_sample(directory: Path, node_config: Mapping[str, object]) -> dict[str, cells.Column]:
+    """Return the columns of the first tables. A file that cannot be read is the app's matter."""
+    places = {
+        key: str(value).replace(dataset.MOUNT_PATH_TEXT, str(directory)) for key, value in node_config.items()
+    }
+    sample: dict[str, cells.Column] = {}
+    try:
+        paths = table_files.survey(
+            {key: place for key, place in places.items() if place.startswith(str(directory))}
+        ).tables
+        for path, layout in table_files.read_layouts(paths[:_SAMPLED_FILES], hides_names=False).items():
+            new = {*map(notation.key, layout.header)} - sample.keys()
+            sample |= headers.sample(path, layout, min(_SAMPLED_ROWS, _MOST_CELLS // max(len(new), 1)), new)
+    except (ValueError, OSError):
+        pass
+    return sample
+
+
+def _judge(name: str, column: cells.Column, person: cells.Column | None, limits: Limits) -> str:
+    """Return what a column looks like; empty for an ordinary one."""
+    for kind, pattern in _KINDS.items():
+        if re.fullmatch(rf"(.*[\W_])?({pattern})", name):
+            return kind
+    texts = list(column.text_counts)
+    if not texts or 2 * column.text_counts.total() < (~column.is_gap).sum() or measures.are_measures(texts):
+        return ""
+    is_aligned = person is not None and len(person) == len(column)
+    persons = (
+        columns.to_persons(person, limits)
+        if person and is_aligned
+        else Persons.one_per_row(len(column), limits.minimum_persons)
+    )
+    if 2 * sum(len(text.split()) >= _WORDS_OF_FREE_TEXT for text in texts) > len(texts) > 10:
+        return "free text"
+    return "a text for each person" * columns.names_persons(column, persons)

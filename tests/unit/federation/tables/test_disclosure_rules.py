@@ -1,0 +1,237 @@
+"""Each rule of the check of disclosure. tests/conformance/test_disclosure.py judges whole apps."""
+
+import itertools
+import json
+from pathlib import Path
+
+import hypothesis
+import numpy as np
+import pytest
+from hypothesis import strategies as st
+from hypothesis.extra import numpy as arrays
+
+from federation.tables import histograms, reading, summaries
+from federation.tables.disclosure import errors, headers, images, outputs, training
+from federation.tables.disclosure.limits import Limits, Withheld
+from federation.tables.disclosure.persons import Persons
+from federation.tables.schema import Schema
+from federation.tables.settings import Settings
+
+NOISE = np.random.default_rng(0).normal(size=(60, 3))
+
+
+def read(
+    directory: Path, lines: list[str], node_config: dict | None = None, **config: object
+) -> tuple[reading.Table, Settings]:
+    (directory / "a.csv").write_text("\n".join(lines))
+    settings = Settings.of(config, node_config or {})
+    return reading.read(directory, settings), settings
+
+
+@pytest.mark.parametrize(
+    ("keys", "are_enough"),
+    [([0, 1, 2, 3, 4], True), ([0, 1, 2, 3] * 9, False), ([0] * 40 + [1, 2, 3, 4], False), ([], False)],
+)
+def test_the_threshold_counts_persons(keys: list[int], are_enough: bool) -> None:
+    assert Persons(np.array(keys, int), 5).are_enough == are_enough
+
+
+@pytest.mark.parametrize(
+    ("extremes", "dominant"),
+    [([], 0), ([6], 0), ([3000], 1), ([900, -900], 2), ([900] * 4, 4), ([900] * 5, 0)],
+)
+def test_a_few_extreme_values_are_dominant(extremes: list[float], dominant: int) -> None:
+    values = np.append(extremes, NOISE[:, 0])
+    assert np.flatnonzero(Persons.one_per_row(len(values), 5).find_dominant(values)).tolist() == [
+        *range(dominant)
+    ]
+
+
+@pytest.mark.parametrize(("rows", "visits", "apart"), [(1, 1, 1), (3, 1, 3), (5, 1, 0), (9, 9, 9), (0, 1, 0)])
+def test_two_harmless_columns_can_set_persons_apart(rows: int, visits: int, apart: int) -> None:
+    matrix = np.column_stack([NOISE, NOISE[:, 0] + 0.01 * (np.arange(60) < rows)])
+    persons = Persons(np.maximum(np.arange(60), visits - 1), 5)
+    assert not any(persons.find_dominant(column).any() for column in matrix.T)
+    assert persons.find_set_apart(matrix).sum() == apart
+
+
+@hypothesis.given(st.lists(st.tuples(st.integers(0, 11), st.integers(0, 9)), max_size=60))
+def test_each_bin_of_a_histogram_has_five_persons_or_none(rows: list[tuple[int, int]]) -> None:
+    keys, places = np.array(rows, int).reshape(-1, 2).T
+    counts = Persons(keys, 5).count_in_bins(places, 10)
+    assert counts.sum() == (len(rows) if len(set(keys)) >= 5 else 0)
+    runs = np.split(keys[np.argsort(places, kind="stable")], np.cumsum(counts[counts > 0]))[:-1]
+    assert all(len(set(run)) >= 5 for run in runs)
+
+
+@pytest.mark.promise("No hidden count of Table 1 follows from the printed ones")
+@hypothesis.given(
+    arrays.arrays(
+        int,
+        st.tuples(st.integers(2, 5), st.integers(1, 4)),
+        elements=st.sampled_from([0, 1, 1, 2, 4, 5, 9, 30, 77]),
+    )
+)
+def test_no_small_count_is_a_combination_of_printed_ones(counts: np.ndarray) -> None:
+    counts = np.vstack([counts, np.full(counts.shape[1], 10)])  # so that no group is small itself
+    hidden = outputs.find_hidden(counts, outputs.is_small(counts), np.zeros(counts.shape[1], bool))
+    cells = np.eye(counts.size).reshape(*counts.shape, -1)
+    shown = np.concatenate([cells.sum(axis=1, keepdims=True), cells[:, :-1]], axis=1)
+    empty = cells[~np.outer(counts.any(axis=1), counts.any(axis=0))]
+    printed = np.vstack([shown[~hidden], shown.sum(axis=0), empty])
+    for secret in cells[outputs.is_small(counts)]:
+        assert np.linalg.matrix_rank(np.vstack([printed, secret])) > np.linalg.matrix_rank(printed)
+    assert hidden.any() == outputs.is_small(counts).any()
+
+
+def test_two_hidden_ones_do_not_follow_from_their_sum() -> None:
+    counts = np.array([[1], [1], [40], [50]])
+    hidden = outputs.find_hidden(counts, outputs.is_small(counts), np.zeros(1, bool))
+    assert hidden.ravel().tolist() == [True, True, True, False]
+
+
+def test_a_curve_shows_no_small_count() -> None:
+    counts = np.array([[[1, 2, 9, 0, 6], [0, 3, 3, 0, 20]], [[0, 1, 0, 0, 0], [0, 0, 8, 0, 30]]])
+    assert outputs.coarsen_curves(counts[:1]).tolist() == [[[0, 0, 12, 0, 6], [0, 0, 6, 0, 20]]]
+    assert outputs.coarsen_curves(counts).sum(axis=2).tolist() == [[19, 64]]
+    assert outputs.coarsen_curves(counts[1:]) is None
+
+
+VISITS = [
+    "key,ward,y",
+    *(f"{min(row, 21)},{'rare' if row > 20 else 'ab'[row % 2]},{row % 2}" for row in range(30)),
+]
+OWNER = {"hanse.columns": json.dumps({"person": "Key"})}
+
+
+@pytest.mark.parametrize(
+    ("header", "node_config", "config", "leaves"),
+    [
+        ("key", {}, {}, True),
+        ("key", {}, {"person": "key"}, False),
+        ("key", {}, {"person": "key", "gaps": "key: 21"}, False),
+        ("key", OWNER, {}, False),
+        ("Patient-ID", {}, {}, False),
+        ("key", OWNER | {"hanse.private": True}, {}, True),
+        ("key", {"minimum-persons": 10}, {}, False),
+    ],
+)
+def test_nine_visits_are_one_person_whoever_says_so(tmp_path, header, node_config, config, leaves) -> None:
+    table, settings = read(tmp_path, [VISITS[0].replace("key", header), *VISITS[1:]], node_config, **config)
+    assert ("rare" in summaries.summarize(table, settings).columns["ward"].categories) == leaves
+
+
+def test_a_comparison_counts_persons_and_skips_what_the_owner_keeps(tmp_path: Path) -> None:
+    rows = [f"{min(row, 30)},{90 if row >= 30 else 50},{row}" for row in range(45)]
+    (path := tmp_path / "a.csv").write_text("\n".join(["key,age,weight", *rows]))
+    by_rows, by_persons = (
+        histograms.count([path], {}, limits)["columns"]
+        for limits in (Limits(), Limits(person="key", denied=frozenset({"weight"})))
+    )
+    assert [[rows for *_, rows in own["age"] if rows] for own in (by_rows, by_persons)] == [[30, 15], [45]]
+    assert list(by_persons) == ["age"]
+
+
+def test_the_owners_person_must_exist_and_a_limit_must_be_a_number(tmp_path: Path) -> None:
+    with pytest.raises(Withheld, match="no table has the column key, which spec"):
+        read(tmp_path, [VISITS[0].replace("key", "other"), *VISITS[1:]], OWNER)
+    with pytest.raises(Withheld, match="minimum-persons in the data set's nodeConfig is no number"):
+        read(tmp_path, VISITS, {"minimum-persons": "ten"})
+
+
+def test_names_that_the_hub_merges_are_still_no_category(tmp_path: Path) -> None:
+    lines = ["alias,age,y", *(f"p{chr(97 + row)},{row},{row % 2}" for row in range(24))]
+    merged = "alias: " + ", ".join(f"p{chr(97 + row)}={'ab'[row < 6]}" for row in range(24))
+    assert not summaries.summarize(*read(tmp_path, lines, values=merged)).columns["alias"].categories
+    allowed = {"hanse.columns": json.dumps({"allow": ["alias", "y"]})}
+    assert summaries.summarize(*read(tmp_path, lines, allowed, values=merged)).columns[
+        "alias"
+    ].categories == {"a": 18, "b": 6}
+
+
+@pytest.mark.parametrize(
+    ("unit", "leaves"),
+    [
+        ("mmol/l", True),
+        ("kg/m²", True),
+        ("10^9/L", True),
+        ("°C", True),
+        ("%", True),
+        ("cmH2O", True),
+        ("refused", False),
+        ("Meier", False),
+        ("0791234567", False),
+    ],
+)
+def test_only_a_known_unit_leaves(unit: str, leaves: bool) -> None:
+    assert (headers.release_unit(unit, Limits()) == unit) == leaves
+
+
+@pytest.mark.parametrize("header", ["age,treated", "country,region,code,2019,2020"])
+def test_an_odd_header_is_still_confirmed(tmp_path: Path, header: str) -> None:
+    rows = (
+        f"{row},{'un' * (row % 2)}treated" if "age" in header else f"c{row},r{row % 2},k{row},{row},{row}"
+        for row in range(20)
+    )
+    assert list(read(tmp_path, [header, *rows])[0].columns) == header.split(",")
+
+
+def test_an_edge_replaces_rare_cells_says_so_and_holds_out_five_persons(tmp_path: Path) -> None:
+    ages = [3000, "", 50.001, *range(40, 77)]
+    lines = [
+        "age,ward,y",
+        *(
+            f"{age},{'c' if row == 5 else 'ab'[row % 2]},{2 if row == 9 else row // 2 % 2}"
+            for row, age in enumerate(ages)
+        ),
+    ]
+    table, settings = read(tmp_path, lines, values="age: 50.001=50.002", **{"validation-fraction": 0.03})
+    schema = Schema(
+        label="y", classes=["0", "1", "2"], numbers={"age": (0, 1)}, texts={"ward": ["a", "b", "c"]}
+    )
+
+    def to_features(side: reading.Table, _: Schema) -> np.ndarray:
+        return np.column_stack([side["age"].numbers, side["ward"].indices_in(["a", "b", "c"])])
+
+    division = training.divide(table, schema, settings, 0, to_features, sends_products=True)
+
+    features = np.vstack([division.training.features, division.held_out.features])
+    assert (len(features), len(division.held_out.targets), division.withheld) == (39, 5, [1, 1, 1])
+    assert set(features[:, 0]) < set(range(40, 77))
+    assert set(features[:, 1]) == {0, 1}
+
+
+def test_a_folder_of_few_persons_is_no_class() -> None:
+    classes, is_training = ["cat"] * 16 + ["meier"] * 8, np.arange(24) >= 3
+    folders = [*map(str, range(16)), *"ab" * 4]
+    kept = (
+        images.choose(classes, folders, is_training, limits) for limits in (Limits(), Limits(person="folder"))
+    )
+    assert [[name for name, _ in itertools.groupby(np.array(classes)[own])] for own in kept] == [
+        ["cat", "meier"],
+        ["cat"],
+    ]
+    assert not images.choose(classes, folders, is_training, Limits())[:3].any()
+
+
+@pytest.mark.parametrize(
+    "fail",
+    [
+        lambda: float("Meier"),
+        lambda: {}["Meier"],
+        lambda: {}[8750],
+        lambda: Path("/none/Meier.csv").read_text(),
+        lambda: [1].index(8750.5),
+    ],
+)
+def test_an_error_loses_its_values_and_its_cause(fail) -> None:
+    def app(*_) -> None:
+        try:
+            int("Meier")
+        except ValueError:
+            fail()
+
+    with pytest.raises(ValueError, match="Error: ") as caught:
+        errors.redact(None, None, app)
+    assert not any(secret in str(caught.value) for secret in ("Meier", "8750"))
+    assert caught.value.__context__ is None
