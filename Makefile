@@ -6,7 +6,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
 .PHONY: help simulate test test-all test-fast test-torch lint generate docs pictures flower-examples promises bench chaos fuzz lock clean
 .PHONY: test-conformance test-machine test-kubernetes lanes real-tables
-.PHONY: dist dist-notes dist-wheel dist-manifests dist-charts dist-images push-images push-charts sign
+.PHONY: dist dist-notes dist-wheel dist-site dist-manifests dist-charts dist-images push-images push-charts sign
 
 # Python keeps what it has compiled, whatever the shell says: a process that finds nothing compiled takes three times as
 # long to start.
@@ -126,12 +126,15 @@ lock:  ## resolve the dependencies again into requirements/*.txt (ARGS='--upgrad
 REGISTRY ?=
 RELEASE = @$(ENVIRONMENT) .venv base && $(BIN)/python -m tools.releasing $@ --registry '$(REGISTRY)' $(ARGS)
 
-dist: dist-manifests dist-charts dist-notes dist-wheel dist-images  ## build a release in dist/ (REGISTRY=HOST/PATH)
+dist: dist-manifests dist-charts dist-notes dist-wheel dist-site dist-images  ## build a release in dist/ (REGISTRY=HOST/PATH)
 
 dist-notes:  ## write this version's section of the changelog
 	$(RELEASE)
 
 dist-wheel:  ## build the wheel and the source archive
+	$(RELEASE)
+
+dist-site:  ## build the file that installs an edge on a machine with this processor (needs micromamba)
 	$(RELEASE)
 
 dist-manifests:  ## write hub-install.yaml and edge-install.yaml

@@ -16,8 +16,8 @@ from pathlib import Path
 
 from federation.system.version import VERSION
 from hanse.lab import images
-from hanse.lab.images import archive
-from tools import conda
+from hanse.lab.images import archive, wheels
+from tools import conda, site_archive
 
 ROOT = Path(__file__).resolve().parents[1]
 PLACEHOLDER = "registry.example/hanse"
@@ -72,6 +72,13 @@ def build_wheel(release: Release) -> None:
                 shutil.copy(ROOT / name, Path(source, name))
         options = ("--quiet", "--offline", "--no-build-isolation", "--python", sys.executable)
         run(sys.executable, "-m", "uv", "build", *options, "--out-dir", release.directory, source)
+
+
+def build_site_archive(release: Release) -> None:
+    try:
+        print(site_archive.build(release.directory))
+    except (site_archive.NotBuilt, wheels.WheelsMissing) as error:
+        raise ReleaseFailed(str(error)) from error
 
 
 def write_manifests(release: Release) -> None:
@@ -196,6 +203,7 @@ def run(name: str, *arguments: str | Path, with_stderr: bool = False) -> str:
 STEPS = {
     "dist-notes": write_notes,
     "dist-wheel": build_wheel,
+    "dist-site": build_site_archive,
     "dist-manifests": write_manifests,
     "dist-charts": pack_charts,
     "dist-images": build_images,
@@ -225,7 +233,9 @@ def main(arguments: Sequence[str] | None = None) -> None:
     options = vars(parser.parse_args(arguments))
     step = STEPS[options.pop("step")]
     release = Release(**options | {"registry": options["registry"].lower().rstrip("/")})
-    if step not in (write_notes, build_wheel) and not _REGISTRY.fullmatch(release.registry):
+    if step not in (write_notes, build_wheel, build_site_archive) and not _REGISTRY.fullmatch(
+        release.registry
+    ):
         sys.exit(f"REGISTRY is {release.registry!r}; set it to a host and path, such as ghcr.io/you/hanse")
     release.directory.mkdir(parents=True, exist_ok=True)
     try:

@@ -75,8 +75,26 @@ jobs:
           compression-level: 0
           if-no-files-found: error
 
+  site:
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - uses: mamba-org/setup-micromamba@v2
+      - run: make dist-site
+      - uses: actions/upload-artifact@v4
+        with:
+          name: site-${{ matrix.runner }}
+          path: dist
+          compression-level: 0
+          if-no-files-found: error
+
   publish:
-    needs: [tests, machine, images]
+    needs: [tests, machine, images, site]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:

@@ -9,7 +9,7 @@ from pathlib import Path
 from hanse.machine import service
 
 LINK = Path("/usr/bin/hanse")
-_OF_PIPX = Path("/usr/local/bin/hanse")
+OF_PIPX = Path("/usr/local/bin/hanse")
 
 
 def leads_to_service() -> bool:
@@ -21,7 +21,7 @@ def target(environment: Path) -> Path | None:
     """Return where the link must lead; None if it is not needed, or if the file is not Hanse's own."""
     if not leads_to_service() and (shutil.which(LINK.name) or os.path.lexists(LINK)):
         return None
-    return _OF_PIPX if _OF_PIPX.exists() else environment / "bin" / "hanse"
+    return OF_PIPX if OF_PIPX.exists() else environment / "bin" / "hanse"
 
 
 def create(command: Path) -> None:

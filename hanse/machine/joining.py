@@ -9,6 +9,7 @@ import json
 import os
 import shutil
 import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -135,6 +136,11 @@ def install(session: Session, planned: Plan, *, timeout: float) -> None:
     if lacking := cgroups.lacking():
         session.note(
             f"{lacking}. Until then, this edge refuses trainings with limits for memory or processors"
+        )
+    if Path(sys.prefix) == planned.environment and command_link.OF_PIPX.exists():
+        session.note(
+            f"`hanse` still runs {command_link.OF_PIPX}, which is another copy; uninstall that, and run "
+            "this command again"
         )
     if not service.is_built(planned.environment):
         if planned.invitation.proxy and session.owns_process:

@@ -26,6 +26,8 @@ from hanse.session.errors import Failed, Refused
 USER = "hanse"
 STATE = Path("/var/lib/hanse")
 ENVIRONMENTS = Path("/opt/hanse")
+UNCOMPILED = "/(tests|kubernetes|matplotlib|fontTools|_bundled)/"
+"""Matches the modules that no client imports."""
 
 _LOCK = bundled.REQUIREMENTS / "base.txt"
 _ENVIRONMENT_NAME = re.compile(r"[0-9][\w.]*-[0-9a-f]{8}")
@@ -139,9 +141,8 @@ def build(directory: Path, progress: Callable[[str], None]) -> None:
         wheels.install(_LOCK.read_text(), packages, number, progress)
         source.install(packages, directory / "bin" / "hanse", str(own_python))
         progress("compiling them, so that clients start quickly")
-        unused = "/(tests|kubernetes|matplotlib|fontTools|_bundled)/"
         subprocess.run(
-            [own_python, "-m", "compileall", "-q", "-j0", "-x", unused, packages], capture_output=True
+            [own_python, "-m", "compileall", "-q", "-j0", "-x", UNCOMPILED, packages], capture_output=True
         )
         os.sync()
         (directory / "complete").touch()

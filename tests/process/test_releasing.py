@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import dataclasses
 import json
+import platform
 import re
 import socket
 import subprocess
@@ -107,6 +108,7 @@ def test_make_dist_writes_a_whole_release_of_one_version(tmp_path: Path) -> None
         *(readme_file, "edge-install.yaml", "notes.md", f"{image}.tar", f"{image}.spdx.json"),
         *(f"hanse-hub-{VERSION}.tgz", f"hanse-edge-{VERSION}.tgz"),
         *(f"hanse-{VERSION}.tar.gz", f"hanse-{VERSION}-py3-none-any.whl"),
+        f"hanse-site-{VERSION}-{platform.machine()}.run",
     }
     hub = helm.run("template", "hanse", str(tmp_path / f"hanse-hub-{VERSION}.tgz"))
     assert f"own.example/hanse/coordinator:{VERSION}" in hub
