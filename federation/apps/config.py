@@ -120,6 +120,16 @@ def read_data_at(project: Mapping[str, Any], path: pathlib.Path) -> str:
     return app_scripts.parse_path(own["data-at"], f"{data_links.SETTING} of {path}")
 
 
+def about_idle_keys(directory: pathlib.Path, overrides: Mapping[str, Any]) -> list[str]:
+    """Return a sentence for each override that the app lists as `without-effect`. Raises: InvalidProject."""
+    match read_project(directory / PROJECT_FILE):
+        case {"tool": {"hanse": {"without-effect": list(keys)}}}:
+            return [
+                f"run config {key} has no effect in this app" for key in flatten(overrides) if key in keys
+            ]
+    return []
+
+
 def source_root(directory: pathlib.Path, reference: str) -> pathlib.Path:
     """Return the directory from which `module:attribute` is imported: the app's, or its `src`."""
     package = reference.partition(":")[0].partition(".")[0]

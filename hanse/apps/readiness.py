@@ -62,6 +62,7 @@ def check(session: Session, app: Path, spec: Mapping[str, Any], *, is_pinned: bo
         script_checks.check_files(app)
         warnings = [
             *script_checks.notes(app, for_real_sites=True),
+            *config.about_idle_keys(app, spec["app"].get("runConfig") or {}),
             *_unpacked_files(packed, files, spec),
             *(_undeclared_imports(app, files, lock) if place else ()),
             *(locking.remarks(lock, app) if lock else ()),

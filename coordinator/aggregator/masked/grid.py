@@ -69,7 +69,8 @@ class MaskedGrid(grid.HanseGrid):
         self._has_flowers_aggregation = False
         if self._is_legacy:
             strategies.refuse_messages(
-                "The ServerApp uses Flower's older API, which asks each cluster separately"
+                "The ServerApp uses Flower's older API, which asks each cluster separately (spec.strategy "
+                "can take its place)"
             )
         self._watcher.check_strategy = self._check_strategy
         self._watcher.run_aggregation = self.supervisor.aggregation
