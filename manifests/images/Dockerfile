@@ -90,6 +90,7 @@ WORKDIR /
 USER 65532:65532
 
 FROM runtime AS coordinator
+ARG PYTHON
 COPY --from=packages-stores /packages-stores /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=envoy /out/envoy /usr/local/bin/envoy
 COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
@@ -97,23 +98,27 @@ COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "coordinator"]
 
 FROM runtime AS edge-agent
+ARG PYTHON
 COPY --from=packages-stores /packages-stores /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent"]
 
 FROM runtime AS client
+ARG PYTHON
 COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent.client"]
 
 FROM runtime AS client-sklearn
+ARG PYTHON
 COPY --from=packages-sklearn /packages-sklearn /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent.client"]
 
 FROM runtime AS aggregator-sklearn
+ARG PYTHON
 COPY --from=packages-stores /packages-stores /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=packages-sklearn /packages-sklearn /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
@@ -121,12 +126,14 @@ COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "coordinator.aggregator"]
 
 FROM runtime AS client-torch
+ARG PYTHON
 COPY --from=packages-torch /packages-torch /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent.client"]
 
 FROM runtime AS aggregator-torch
+ARG PYTHON
 COPY --from=packages-stores /packages-stores /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=packages-torch /packages-torch /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
@@ -135,6 +142,7 @@ ENTRYPOINT ["python3", "-P", "-m", "coordinator.aggregator"]
 
 # Pretrained models belong into the directory that HF_HUB_CACHE names, unless the app declares them.
 FROM runtime AS client-transformers
+ARG PYTHON
 ENV HF_HUB_CACHE=/usr/share/huggingface/hub
 COPY --from=packages-torch /packages-torch /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=packages-transformers /packages-transformers /usr/local/lib/python${PYTHON}/site-packages
@@ -143,6 +151,7 @@ COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent.client"]
 
 FROM runtime AS aggregator-transformers
+ARG PYTHON
 ENV HF_HUB_CACHE=/usr/share/huggingface/hub
 COPY --from=packages-stores /packages-stores /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=packages-torch /packages-torch /usr/local/lib/python${PYTHON}/site-packages
