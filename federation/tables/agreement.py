@@ -56,6 +56,10 @@ def agree(by_edge: Mapping[str, Summary], settings: Settings) -> Agreement:
         agreement.remarks[name] = _add_column(agreement, name, parts, settings)
     ids = {name for summary in by_edge.values() for name in summary.repeated_ids}
     agreement.warnings += map(about_repeated_id, sorted(ids))
+    if all(summary.matched is not None for summary in by_edge.values()):
+        agreement.warnings += settings.warn_of_unmatched(
+            {place for own in by_edge.values() for place in own.matched or ()}
+        )
     if not agreement.schema.inputs:
         reasons = "; ".join(
             f"{name}: {', '.join(texts)}" for name, texts in list(agreement.remarks.items())[:5]
@@ -133,7 +137,9 @@ def _add_column(agreement: Agreement, name: str, parts: _Parts, settings: Settin
     elif "dates" in kinds.values():
         schema.dates[name] = _scale(part.dates for part in parts.values())
     else:
-        counts = sum((Counter(part.categories) for part in parts.values()), Counter[str]())
+        counts = summaries.spellings(
+            sum((Counter(part.categories) for part in parts.values()), Counter[str]())
+        )
         common = sorted(counts, key=lambda text: (-counts[text], text))[: summaries.MAXIMUM_CATEGORIES]
         schema.texts[name] = sorted(common, key=cells.category)
         agreement.warnings += disagreements.about_categories(name, parts)

@@ -28,10 +28,12 @@ GAPS: Final = notation.NOT_MEASURED - {"none"}
 
 
 def category(value: Value) -> str:
-    """Return the same text for Yes and yes, for 1 and 1.0, and for both ways to encode ü."""
+    """Return the same text for Yes and yes, for 1, 01 and 1.0, and for both ways to encode ü."""
     if isinstance(value, float | int):
-        return "" if math.isnan(value) else f"{value + 0.0:.15g}"
-    return unicodedata.normalize("NFC", (value or "").strip().casefold())
+        is_long = 1e15 <= abs(value) < notation.LONG_CODE
+        return "" if math.isnan(value) else f"{value:.0f}" if is_long else f"{value + 0.0:.15g}"
+    text = unicodedata.normalize("NFC", (value or "").strip().casefold())
+    return (text.lstrip("0") or "0") if text.isdecimal() else text
 
 
 @dataclasses.dataclass(frozen=True)
@@ -127,7 +129,7 @@ class Column:
 
     def equals(self, typed: str) -> npt.NDArray[np.bool_]:
         """Return which cells have the number or the text that a user has typed."""
-        if (number := notation.number(typed)) is not None:
+        if (number := notation.number(typed)) is not None and not notation.is_long_code(typed):
             return np.asarray(self.numbers == number)
         return np.asarray(self.by_text(lambda text: category(text) == category(typed), False, np.bool_))
 

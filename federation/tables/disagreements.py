@@ -75,7 +75,9 @@ def about_classes(
 def about_categories(name: str, parts: Mapping[str, ColumnSummary]) -> list[str]:
     """Only an edge without rare values shows all that it has."""
     own = {
-        edge: set(part.categories) for edge, part in parts.items() if part.categories and not part.has_rare
+        edge: set(map(cells.category, part.categories))
+        for edge, part in parts.items()
+        if part.categories and not part.has_rare
     }
     if not (_have_nothing_in_common(own) or _have_other_pairs(own)):
         return []

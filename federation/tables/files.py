@@ -11,7 +11,7 @@ import dataclasses
 import functools
 import math
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
@@ -24,6 +24,7 @@ from federation.tables import batches, cells, notation, row_reader, table_format
 _SAMPLED_CELLS: Final = 500
 _KNOWN_TEXTS: Final = 100_000
 """How many texts of a column are remembered with their meaning. Ids do not repeat."""
+_PADDED: Final = re.compile(r"0\d+")
 _LETTER: Final = re.compile(r"[a-df-zA-DF-Z]")
 
 
@@ -33,6 +34,7 @@ class Content:
 
     left_out: sentences about the parts of the file that are no data.
     is_plain: each number of the column is written as programs write it, and no cell has blanks around it.
+    padded: for each column, its whole numbers with a leading zero. gap_words: its words such as NA.
     is_regular, has_value: which reader has split the file, and which of its rows are not empty.
     """
 
@@ -43,19 +45,29 @@ class Content:
     is_regular: bool
     has_value: npt.NDArray[np.bool_]
     reader: row_reader.NumberReader
+    padded: list[set[str]]
+    gap_words: list[set[str]]
 
     @property
     def rows(self) -> int:
         return int(self.has_value.sum())
 
 
-def read(path: Path, how: table_formats.Layout, on_rows: Callable[[int], None] = lambda _: None) -> Content:
-    """on_rows: receives how many rows have been read. Raises: Unreadable, OSError."""
+def read(
+    path: Path,
+    how: table_formats.Layout,
+    on_rows: Callable[[int], None] = lambda _: None,
+    levels: Mapping[int, Collection[str]] | None = None,
+) -> Content:
+    """Read a file. Raises: Unreadable, OSError.
+
+    on_rows: receives how many rows have been read. levels: by column, words such as NA that are no gaps.
+    """
     try:
-        return _content(path, how, batches.by_library(path, how), on_rows, None)
+        return _content(path, how, batches.by_library(path, how), on_rows, None, levels or {})
     except batches.Irregular:
         totals: list[list[str]] = []
-        return _content(path, how, batches.by_rows(path, how, totals.append), on_rows, totals)
+        return _content(path, how, batches.by_rows(path, how, totals.append), on_rows, totals, levels or {})
 
 
 def texts_of(path: Path, how: table_formats.Layout, content: Content) -> Iterator[batches.Batch]:
@@ -78,10 +90,14 @@ def _content(
     source: Iterable[batches.Batch],
     on_rows: Callable[[int], None],
     totals: list[list[str]] | None,
+    levels: Mapping[int, Collection[str]],
 ) -> Content:
     """totals: what the reader of rows has left out; None if the library splits the file."""
     is_regular, keeps_empty_rows = totals is None, how.encoding == table_formats.PARQUET
-    parsers = [_Parser(place in how.typed, is_regular) for place in range(len(how.header))]
+    parsers = [
+        _Parser(place in how.typed, is_regular, cells.GAPS.difference(levels.get(place, ())))
+        for place in range(len(how.header))
+    ]
     flags, rows = [np.zeros(0, np.bool_)], 0
     for batch in source:
         filled = [parser.add(texts) for parser, texts in zip(parsers, batch, strict=True)]
@@ -103,6 +119,8 @@ def _content(
         is_regular,
         has_value,
         reader,
+        [set(filter(_PADDED.fullmatch, parser.forms)) for parser in parsers],
+        [parser.gap_words for parser in parsers],
     )
 
 
@@ -112,7 +130,8 @@ class _Parser:
     forms: the texts from which the column's decimal mark follows.
     """
 
-    def __init__(self, is_typed: bool, is_regular: bool) -> None:
+    def __init__(self, is_typed: bool, is_regular: bool, gaps: Collection[str]) -> None:
+        self.gap_words, self._gaps = set[str](), gaps
         self.forms: set[str] = set()
         self.signs: set[str] = set()
         self.is_plain = True
@@ -138,7 +157,7 @@ class _Parser:
             numbers = np.full(len(texts), np.nan)
             is_number = compute.is_not_null(converted)
             numbers[batches.flags(is_number)] = compute.filter(converted, is_number).to_numpy()
-            numbers[np.isinf(numbers)] = np.nan
+            numbers[np.abs(numbers) >= notation.LONG_CODE] = np.nan  # `_meaning` keeps the digits of a code
             part = dataclasses.replace(part, numbers=numbers)
         if (others := np.flatnonzero(is_filled & np.isnan(part.numbers))).size:
             part = self._with_others(part, texts, others, is_filled)
@@ -176,9 +195,12 @@ class _Parser:
         if self._is_regular and cell.startswith(" ") and text.startswith('"'):
             raise batches.Irregular
         self.is_plain &= text == cell
-        with_point, with_comma = (None, None) if _LETTER.search(text) else notation.readings(text)
+        with_point, with_comma = (
+            (None, None) if _LETTER.search(text) or notation.is_long_code(text) else notation.readings(text)
+        )
         if with_point is None and with_comma is None:
-            is_kept = text.lower() not in cells.GAPS
+            is_kept = text.lower() not in self._gaps
+            self.gap_words.update([text.lower()] * (not is_kept and bool(text)))
         else:
             self.signs.update(sign for sign in notation.SIGNS if sign in text)
             self.is_plain = False

@@ -16,6 +16,8 @@ from typing import Final
 
 NOT_MEASURED: Final = frozenset({"", "?", "-", "--", ".", "na", "n/a", "#n/a", "nan", "nil", "null", "none"})
 
+LONG_CODE: Final = 2.0**53
+
 SIGNS: Final = "$€£¥%"
 """A number may have one of these, which says something about its unit."""
 
@@ -35,6 +37,11 @@ def name(text: str) -> str:
 def key(text: str) -> str:
     """Return the name by which settings and tables find a column: GRÖSSE and Größe have the same."""
     return name(text).casefold()
+
+
+def is_long_code(text: str) -> bool:
+    """Whether a whole number has too many digits for a float, as an id or a code of SNOMED CT may."""
+    return len(text) > 15 and text.isascii() and text.isdecimal() and float(text) >= LONG_CODE
 
 
 def readings(text: str) -> tuple[float | None, float | None]:

@@ -15,7 +15,7 @@ from federation.tables import cells, files, measures, notation, table_files, tab
 from federation.tables import settings as table_settings
 from federation.tables.disclosure import columns as person_columns
 from federation.tables.disclosure import headers
-from federation.tables.disclosure.limits import Limits, Withheld
+from federation.tables.disclosure.limits import Limits, TooFewPersons, Withheld
 from federation.tables.disclosure.persons import Persons
 
 _SAMPLED_TEXTS: Final = 2000
@@ -34,6 +34,8 @@ class Table:
     kept: the columns that the owner does not let templates use. The table lacks their cells.
     rewritten: by column, the rows whose cell a setting has replaced.
     identifiers: the rewritten columns that named persons before.
+    matched: the places of the settings' replacements that a cell has, or whose column is not examined.
+    padded, gap_words: by column, see `files.Content`.
     """
 
     label: str = ""
@@ -51,6 +53,9 @@ class Table:
     kept: set[str] = dataclasses.field(default_factory=set)
     rewritten: dict[str, cells.Flags] = dataclasses.field(default_factory=dict)
     identifiers: set[str] = dataclasses.field(default_factory=set)
+    matched: set[int] = dataclasses.field(default_factory=set)
+    padded: dict[str, set[str]] = dataclasses.field(default_factory=dict)
+    gap_words: dict[str, set[str]] = dataclasses.field(default_factory=dict)
 
     def __len__(self) -> int:
         return len(next(iter(self.columns.values()), ()))
@@ -101,13 +106,28 @@ class Table:
             return Counter()
         texts, places = column.categories()
         rows = np.bincount(places, minlength=len(texts)) * ~self.persons.find_small(places, len(texts))
-        spellings = {cells.category(text): text for text, _ in reversed(column.text_counts.most_common())}
+        written = [
+            *sorted(self.padded.get(name, ())),
+            *(text for text, _ in reversed(column.text_counts.most_common())),
+        ]
+        spellings = {cells.category(text): text for text in written}
         return Counter(
             {
                 spellings.get(text, text): int(count)
                 for text, count in zip(texts, rows, strict=True)
                 if text and count
             }
+        )
+
+    def find_doubtful_gaps(self, name: str) -> list[str]:
+        """Return the words of a column of texts that count as gaps, and may be levels."""
+        texts = self[name].text_counts
+        are_codes = all(text.isupper() and len(text) <= 3 for text in texts)  # NA beside EU
+        doubtful = {"nil", "null", "-", "--", *["na"] * are_codes}
+        return (
+            sorted(self.gap_words.get(name, set()) & doubtful)
+            if texts and np.isnan(self[name].numbers).all()
+            else []
         )
 
     def check_label(self, *, is_class: bool) -> None:
@@ -118,12 +138,12 @@ class Table:
                 "it; set label in training.yaml to another column"
             )
 
-    def refuse(self, cause: str, step: str) -> Withheld:
+    def refuse(self, cause: str, step: str) -> TooFewPersons:
         """Return the error with which this edge stays out of a training."""
         counted = f", counted by {self.person}" if self.person else ""
-        return Withheld(
-            f"this edge refuses, because {cause} (its limit is {self.limits.minimum_persons} persons"
-            f"{counted}); {step}, train without this edge, or ask its owner to lower minimum-persons"
+        return TooFewPersons(
+            f"{cause} (its limit is {self.limits.minimum_persons} persons"
+            f"{counted}); {step}, or ask its owner to lower minimum-persons"
         )
 
 
@@ -141,7 +161,8 @@ def read(path: str | Path, settings: table_settings.Settings, *, keeps_all_rows:
     table = _choose_files(layouts, settings, survey.unused)
     originals, parts = [], []
     for file in table.used:
-        content, layout = files.read(file, layouts[file]), layouts[file]
+        layout = layouts[file]
+        content = files.read(file, layout, levels=_find_mapped_words(layout, settings))
         originals.append(
             Table(columns=dict(zip(map(notation.key, layout.header), content.columns, strict=True)))
         )
@@ -186,6 +207,18 @@ def _choose_files(
     return table
 
 
+def _find_mapped_words(
+    layout: table_formats.Layout, settings: table_settings.Settings
+) -> dict[int, set[str]]:
+    """With `values: "region: NA=North America"`, that word is no gap."""
+    return {
+        place: {
+            old.lower() for column, old, new in settings.replacements if new and column == notation.key(name)
+        }
+        for place, name in enumerate(layout.header)
+    }
+
+
 def _join(parts: Sequence[Table], names: Iterable[str]) -> dict[str, cells.Column]:
     return {name: cells.Column.joined([part[name] for part in parts]) for name in names}
 
@@ -194,23 +227,34 @@ def _record_persons(table: Table, originals: Sequence[Table], settings: table_se
     """Look at the cells as the files have them. With `gaps`, the hub could turn one person into several."""
     targets = {column for column, _, _ in settings.replacements}
     rewritten = [name for name in table.columns if {name, table_settings.ALL_COLUMNS} & targets]
-    named = {table.limits.person, settings.person}
-    candidates = _join(
-        originals, (name for name in table.columns if name in named or person_columns.may_be_person(name))
-    )
+    candidates = _join(originals, table.columns)
     table.person = person_columns.choose_person(candidates, table.limits, settings.person)
     if table.person:
         table.person_keys = person_columns.to_persons(candidates[table.person], table.limits).keys
     for name in rewritten:
-        (original,) = _join(originals, [name]).values()
-        matches = [
-            original.equals(old)
-            for column, old, _ in settings.replacements
+        original = candidates[name]
+        matches = {
+            place: original.equals(old)
+            for place, (column, old, _) in enumerate(settings.replacements)
             if column in (name, table_settings.ALL_COLUMNS)
-        ]
-        if (is_rewritten := np.any(matches, axis=0)).any():
+        }
+        is_rewritten = np.any(list(matches.values()), axis=0)
+        is_named = name in targets
+        names_persons = (is_named or is_rewritten.any()) and person_columns.names_persons(
+            original, table.persons
+        )
+        if is_rewritten.any():
             table.rewritten[name] = is_rewritten & ~table[name].is_gap
-            table.identifiers.update([name] * person_columns.names_persons(original, table.persons))
+            table.identifiers.update([name] * bool(names_persons))
+        # Otherwise `gaps: "name: Anna Meier"` would ask whether she is a patient here.
+        is_secret = not table.limits.permits(name) or (
+            names_persons
+            and (original.text_counts or name == table.person or person_columns.may_be_person(name))
+        )
+        named_places = {place for place in matches if settings.replacements[place][0] == name}
+        table.matched |= (
+            named_places if is_secret else {place for place, rows in matches.items() if rows.any()}
+        )
 
 
 def _record_files(table: Table, sizes: Sequence[int], is_used: cells.Flags) -> None:
@@ -236,7 +280,14 @@ def _remove_kept_columns(table: Table, named_by_hub: str) -> None:
         raise Withheld(f"this edge's owner does not let templates use {named_by_hub}; {step}")
     for name in table.kept - {named_by_hub}:
         table.columns[name] = cells.Column.of_gaps(len(table))
-        for facts in (table.guesses, table.problems, table.units, table.spellings, table.rewritten):
+        for facts in (
+            table.guesses,
+            table.problems,
+            table.units,
+            table.spellings,
+            table.rewritten,
+            table.gap_words,
+        ):
             facts.pop(name, None)
 
 
@@ -256,6 +307,8 @@ def columns_of(
                 column = column.with_texts(spelling.plain)
         if units := _units(content.signs[place], stated_units.get(place, ""), settings.limits):
             table.units.setdefault(name, set()).update(units)
+        table.padded.setdefault(name, set()).update(content.padded[place])
+        table.gap_words.setdefault(name, set()).update(content.gap_words[place])
         columns[name] = column
     return columns
 

@@ -68,7 +68,7 @@ class Predictor:
 def _value(cell: Any) -> cells.Value:
     """A category such as 3 may come as the text 3.0."""
     value = cell.decode() if isinstance(cell, bytes) else cell
-    number = notation.number(value) if isinstance(value, str) else None
+    number = notation.number(value) if isinstance(value, str) and not notation.is_long_code(value) else None
     return value if number is None else number
 
 

@@ -10,18 +10,15 @@ from __future__ import annotations
 import csv
 import dataclasses
 import io
-import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
+from federation.api import sentences
 from federation.apps import owner_settings
 from federation.apps.errors import NoResult
 from federation.tables import notation, tasks
 from federation.tables.disclosure.limits import Limits
 
 ALL_COLUMNS = ""
-
-_NO_NAMES = re.compile(r""""[^"]*"|'[^']*'|[\w.]+\s*(?=\(|=)|(?<![\w.])[\d.]+(?:e\d+)?(?![\w.])""")
-_NAME = re.compile(r"`([^`]+)`|([\w.]+)")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -32,7 +29,6 @@ class Settings:
     categories, numbers: columns that the model uses in this way, whatever they look like.
     classes: those that the label may have. positive: of two classes, the one that is looked for.
     replacements: column, old value and new value. An empty new value is a gap.
-    study_columns: for a study, those of its formula. The owner's review lists the same.
     limits: those of the data set's owner.
     """
 
@@ -46,7 +42,6 @@ class Settings:
     positive: str = ""
     replacements: tuple[tuple[str, str, str], ...] = ()
     validation_fraction: float = 0.2
-    study_columns: frozenset[str] = frozenset()
     limits: Limits = dataclasses.field(default_factory=Limits)
 
     @classmethod
@@ -78,9 +73,19 @@ class Settings:
             positive=text("positive"),
             replacements=(*_gaps(text("gaps")), *_values(text("values"))),
             validation_fraction=fraction,
-            study_columns=frozenset(map(name, find_columns(text("formula")))),
             limits=limits,
         )
+
+    def warn_of_unmatched(self, matched: Collection[int]) -> list[str]:
+        """Return a warning if some replacements change no cell. matched: the places of the others."""
+        entries = [
+            f"{column}: {old}".removeprefix(": ") + f"={new}" * bool(new)
+            for place, (column, old, new) in enumerate(self.replacements)
+            if place not in matched and old.lower() not in notation.NOT_MEASURED - {"none"}
+        ]
+        return [
+            f"No edge has a cell for {sentences.listed(entries)} of values or gaps. Check the spelling."
+        ] * bool(entries)
 
     @property
     def named_columns(self) -> dict[str, str]:
@@ -93,13 +98,6 @@ class Settings:
 
 def name(text: str) -> str:
     return notation.key(text)
-
-
-def find_columns(formula: str) -> list[str]:
-    """Return the columns that a study's formula names, as they are typed."""
-    pieces = re.split(r"(`[^`]+`)", formula)
-    text = "".join(piece if piece.startswith("`") else _NO_NAMES.sub(" ", piece) for piece in pieces)
-    return [quoted or plain for quoted, plain in _NAME.findall(text)]
 
 
 def listed(names: Iterable[str]) -> str:

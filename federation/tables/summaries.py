@@ -86,6 +86,7 @@ class Summary:
 
     repeated_ids: ignored columns that may name a person. Only their names leave the edge.
     has_rare_label: some rows are left out, because too few persons have their label.
+    matched: see `reading.Table`; None from an edge of 0.4.0.
     """
 
     label: str
@@ -96,6 +97,7 @@ class Summary:
     files: list[dict[str, Any]]
     repeated_ids: list[str] = dataclasses.field(default_factory=list)
     has_rare_label: bool = False
+    matched: list[int] | None = None
 
 
 JSON: Final = pydantic.TypeAdapter(Summary)
@@ -119,7 +121,16 @@ def summarize(table: reading.Table, settings: table_settings.Settings) -> Summar
         target = _numbers(table, table.label)
         target.stated_units = sorted(table.units.get(table.label, ()))
     names, files = list(table.columns), table.describe_files()
-    return Summary(table.label, classes, target, names, columns, files, has_rare_label=len(table) < rows)
+    return Summary(
+        table.label,
+        classes,
+        target,
+        names,
+        columns,
+        files,
+        has_rare_label=len(table) < rows,
+        matched=sorted(table.matched),
+    )
 
 
 def spellings(counts: Counter[str]) -> dict[str, int]:
@@ -163,7 +174,11 @@ def of_column(table: reading.Table, name: str, *, as_categories: bool = False) -
     if name in table.problems and not as_categories:
         return ColumnSummary(problem=table.problems[name])
     summary = _categories(table, name) if as_categories else _by_content(table, name)
-    summary.remarks = sorted({*summary.remarks, *table.guesses.get(name, ())})
+    words = [
+        f"{word} counts as a gap; if it is a category, map it with values"
+        for word in table.find_doubtful_gaps(name)
+    ]
+    summary.remarks = sorted({*summary.remarks, *table.guesses.get(name, ()), *words})
     summary.stated_units = sorted(table.units.get(name, ()))
     return summary
 
@@ -200,7 +215,10 @@ def _by_content(table: reading.Table, name: str) -> ColumnSummary:
 
 def _categories(table: reading.Table, name: str) -> ColumnSummary:
     counts = table[name].category_counts()
-    by_rows = sorted((-rows, cells.category(text)) for text, rows in table.count_common(name).items())
+    by_rows = sorted(
+        (-rows, text if text.isdecimal() else cells.category(text))
+        for text, rows in table.count_common(name).items()
+    )
     common = {text: -rows for rows, text in by_rows[:MAXIMUM_CATEGORIES]}
     summary = ColumnSummary(categories=common, has_rare=len(common) < len(counts))
     if table.persons[~table[name].is_gap].are_enough:

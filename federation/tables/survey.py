@@ -15,6 +15,7 @@ from flwr.serverapp import Grid
 from federation.api import sentences
 from federation.apps.errors import NoResult
 from federation.tables import agreement, reading, summaries
+from federation.tables.disclosure.limits import TooFewPersons
 from federation.tables.schema import Schema
 from federation.tables.settings import Settings
 
@@ -42,7 +43,10 @@ def edge_names(grid: Grid) -> dict[int, str]:
 
 def answer(table: reading.Table, settings: Settings) -> RecordDict:
     """Return an edge's reply to `ask`. Raises: ValueError."""
-    summary = summaries.summarize(table, settings)
+    try:
+        summary = summaries.summarize(table, settings)
+    except TooFewPersons as refusal:
+        return RecordDict({"refusal": ConfigRecord({"text": str(refusal)})})
     for name in () if settings.person else sorted(table.columns.keys() & set(settings.ignore) - table.kept):
         parts = [summaries.of_column(table, name)]
         if agreement.is_id(name, parts) and agreement.is_repeated(parts):
@@ -63,10 +67,14 @@ def ask(grid: Grid, settings: Settings, columns_file: Path) -> Survey:
                 del columns[name]
         check(schema, settings, columns_file.name)
         return Survey(agreement.Agreement(schema, remarks))
-    names, by_edge = edge_names(grid), {}
+    names, by_edge, refusals = edge_names(grid), {}, []
     for reply in grid.send_and_receive([Message(RecordDict(), node, "query") for node in names]):
         if reply.has_content() and (record := reply.content.config_records.get("summary")):
             by_edge[names[reply.metadata.src_node_id]] = summaries.JSON.validate_json(str(record["json"]))
+        elif reply.has_content() and (record := reply.content.config_records.get("refusal")):
+            refusals.append(f"at {names[reply.metadata.src_node_id]}, {record['text']!s}")
+    if refusals and not by_edge:
+        raise NoResult(f"each edge refuses: {min(refusals)}")
     if not by_edge:
         raise NoResult("no edge has described its table; if their owners forbid it, add app/columns.json")
     by_edge = dict(sorted(by_edge.items()))

@@ -10,11 +10,12 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from federation.tables import table_formats
+from federation.tables import statistics_files, table_formats
 
 TEXT_SUFFIXES: Final = (".csv", ".tsv", ".txt", ".tab", ".data", ".csv.gz", ".tsv.gz", ".txt.gz")
 PARQUET_SUFFIXES: Final = (".parquet", ".pq")
 WORKBOOK_SUFFIXES: Final = (".xlsx", ".xlsm", ".xlsb", ".xls", ".ods")
+NO_TABLE: Final = "only CSV, Parquet and Excel are read"
 MAXIMUM_NAMES: Final = 10
 """More files than this may be one for each person, so their names stay at the edge."""
 
@@ -27,7 +28,7 @@ _UNREAD_TABLE_SUFFIXES: Final = (
 _BOOKKEEPING: Final = (".", "_delta_log", "_SUCCESS", "~$", "lost+found")
 """The starts of names that programs keep beside data, such as Excel's lock of an open workbook."""
 _KNOWN_SUFFIXES: Final = frozenset(mimetypes.MimeTypes().types_map[True]).union(
-    _READ_SUFFIXES, _UNREAD_TABLE_SUFFIXES, (".docx", ".dcm", ".md")
+    _READ_SUFFIXES, _UNREAD_TABLE_SUFFIXES, (".zsav", ".docx", ".dcm", ".md")
 )
 """Any other ending may be part of a person's name."""
 
@@ -103,6 +104,11 @@ def described(
     ]
 
 
+def may_have_rows(file: Path) -> bool:
+    """Whether a file's name is that of a table, also of one that Hanse cannot read."""
+    return file.name.lower().endswith(_READ_SUFFIXES + _UNREAD_TABLE_SUFFIXES)
+
+
 def lines(groups: list[dict[str, Any]]) -> Iterator[str]:
     """Yield a line for each group of `described`."""
     for group in groups:
@@ -141,8 +147,13 @@ def _files_below(directory: Path) -> Iterator[tuple[Path, str]]:
         elif not entry.is_file():
             yield entry, "a link that leads to no file" if entry.is_symlink() else "not a regular file"
         else:
-            is_table = entry.name.lower().endswith(_READ_SUFFIXES)
-            yield entry, "" if is_table else "only CSV, Parquet and Excel are read"
+            yield entry, _why_no_table(entry)
+
+
+def _why_no_table(file: Path) -> str:
+    if file.suffix.lower() in statistics_files.READERS:
+        return "" if statistics_files.is_available() else statistics_files.MISSING
+    return "" if file.name.lower().endswith(_READ_SUFFIXES) else NO_TABLE
 
 
 def _is_workbook(file: Path) -> bool:
@@ -151,10 +162,10 @@ def _is_workbook(file: Path) -> bool:
 
 def _why_copy(file: Path, files: set[Path]) -> str:
     """data.parquet beside data.csv has the same rows. Counted twice, five people would pass as ten."""
-    preferred = TEXT_SUFFIXES + PARQUET_SUFFIXES + WORKBOOK_SUFFIXES
-    if file.suffix.lower() not in PARQUET_SUFFIXES + WORKBOOK_SUFFIXES:
+    preferred = (*_READ_SUFFIXES, *statistics_files.READERS)
+    if (suffix := file.suffix.lower()) not in preferred[len(TEXT_SUFFIXES) :]:
         return ""
-    rivals = TEXT_SUFFIXES if not _is_workbook(file) else preferred[: preferred.index(file.suffix.lower())]
+    rivals = TEXT_SUFFIXES if suffix in PARQUET_SUFFIXES else preferred[: preferred.index(suffix)]
     original = next((suffix for suffix in rivals if file.with_suffix(suffix) in files), "")
     return original and f"taken for a copy of the {original} file with the same name"
 

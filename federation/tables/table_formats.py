@@ -19,7 +19,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, BinaryIO, Final, cast
 
-from federation.tables import notation
+from federation.tables import notation, statistics_files
 
 BLANKS: Final = " "
 SEPARATORS: Final = ",;\t|"
@@ -68,6 +68,9 @@ class Layout:
 
 def layout(path: Path, title: str, columns: Sequence[str]) -> Layout:
     """Find the header: the first row with most of these columns, or else one that looks like names."""
+    if path.suffix.lower() in statistics_files.READERS:
+        sheet = _sheet(path, title)
+        return Layout(title, WORKBOOK, ";", _names(sheet.rows[0][1]), typed=sheet.typed)
     start = Layout(title, _encoding(path, title))
     if start.encoding == PARQUET:
         with _parquet(path, title) as (batches, types):
@@ -229,7 +232,8 @@ def _sheet(path: Path, title: str) -> _Sheet:
 
 @functools.lru_cache(maxsize=1)  # a table is read several times
 def _largest_sheet(path: Path, title: str, _version: tuple[int, int]) -> _Sheet:
-    name, cells, other_sheets = _cells(path, title)
+    is_workbook = path.suffix.lower() not in statistics_files.READERS
+    name, cells, other_sheets = _cells(path, title) if is_workbook else ("", _read_statistics(path, title), 0)
     rows = [(line, [_cell_text(cell) for cell in row]) for line, row in cells]
     typed = {at for _, row in cells for at, cell in enumerate(row) if type(cell) in (int, float)}
     for line, row in cells:
@@ -282,6 +286,25 @@ def _cells(path: Path, title: str) -> tuple[str, list[tuple[int, list[Any]]], in
         ) from None
 
 
+def _read_statistics(path: Path, title: str) -> list[tuple[int, list[Any]]]:
+    """Return the names as row 0, and the rows."""
+    if not statistics_files.is_available():
+        raise Unreadable(
+            f"{title} is a file of SPSS, Stata or SAS; run `pip install pyreadstat`, or save the table as "
+            "CSV, Parquet or Excel"
+        )
+    if path.stat().st_size > statistics_files.MAXIMUM_BYTES:
+        raise Unreadable(f"{title} has more than {statistics_files.MAXIMUM_BYTES >> 20} MiB; save it as CSV")
+    try:
+        return list(enumerate(statistics_files.read(path)))
+    except (PermissionError, MemoryError):
+        raise
+    except Exception:  # the library's texts may quote a cell
+        raise Unreadable(
+            f"{title} is damaged, or no file of SPSS, Stata or SAS; save the table as CSV"
+        ) from None
+
+
 def _unpacked_bytes(path: Path) -> int:
     if not zipfile.is_zipfile(path):
         return path.stat().st_size
@@ -293,6 +316,8 @@ def _cell_text(cell: object) -> str:
     """Return a cell as a CSV file has it. A spreadsheet shows 15 digits, and stores 3 as 3.0."""
     if isinstance(cell, bool):
         return str(cell).lower()
+    if isinstance(cell, float) and 1e15 <= abs(cell) < notation.LONG_CODE:
+        return f"{cell:.0f}"
     return f"{cell:.15g}" if isinstance(cell, float) else str(cell).strip()
 
 

@@ -9,8 +9,9 @@ from pathlib import Path
 from typing import Any
 
 from federation.api import sentences, untrusted_text
-from federation.models import app_metrics, data_use
+from federation.models import data_use
 from federation.tables import reading, survey, table_files
+from federation.tables.disclosure import training
 from federation.tables.schema import Schema
 from federation.tables.settings import Settings
 
@@ -67,26 +68,32 @@ def document(
 def warn_of_withholding(
     use: dict[str, Any], schema: Schema, flags_by_edge: Mapping[str, Sequence[Any]]
 ) -> None:
-    """Add to `document` which edge withholds what. flags_by_edge: its `disclosure.training.METRIC`."""
+    """Add to `document` which edge withholds what. flags_by_edge: its `Division.withheld`."""
     for edge, flags in sorted(flags_by_edge.items()):
         for sentence in describe_withheld(schema, flags):
-            if (warning := f"At {edge}, {sentence}") not in use["warnings"]:
-                use["warnings"].append(warning)
+            is_absent = list(flags) == [training.STAYS_OUT]
+            warning = f"The model is without {edge}: {sentence}" if is_absent else f"At {edge}, {sentence}"
+            if warning not in use["warnings"]:
+                use["warnings"].insert(0 if is_absent else len(use["warnings"]), warning)
 
 
-def note_joined_scores(use: dict[str, Any], counted_rows: int, metrics: Sequence[Mapping[str, Any]]) -> None:
-    """Add to `document` why the AUC is approximate. counted_rows: in the edges' histograms of scores."""
-    note = "AUC, ROC curve and calibration are approximate: edges join scores that too few persons share."
-    if counted_rows < sum(own.get(app_metrics.ROWS, 0) for own in metrics):
-        note += " They lack a class at each edge where too few held-out persons have it."
-    use["notes"] = [*(other for other in use["notes"] if not other.startswith("AUC, ")), note]
+def note_joined_scores(use: dict[str, Any]) -> None:
+    """Add to `document` why the AUC is approximate."""
+    note = (
+        "An edge joins scores that too few persons share. With few held-out rows, the AUC is then nearer "
+        "to 0.5."
+    )
+    use["notes"] += [note] * (note not in use["notes"])
 
 
 def describe_withheld(schema: Schema, flags: Sequence[Any]) -> Iterator[str]:
-    if any(flags[:1]):
+    if list(flags) == [training.STAYS_OUT]:
+        yield "no row is used, because too few persons would remain. The client's log there names the cause."
+    elif any(flags[:1]):
+        kind = "a rare" if schema.classes else "an extreme"
         yield (
-            f"some rows are left out: too few persons have their {schema.label}, or the columns set them "
-            "apart. To use them, merge values, or ask the owner to lower minimum-persons."
+            f"the rows of a few persons are left out: they have {kind} {schema.label}, or the columns set "
+            "them apart. The owner's minimum-persons decides that."
         )
     if names := [name for name, flag in zip(schema.inputs, flags[1:], strict=False) if flag]:
         yield (

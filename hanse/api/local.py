@@ -46,6 +46,10 @@ def new(
     formula: str = "",
     family: str = "",
     group: str = "",
+    derive: str = "",
+    include: str = "",
+    models: str = "",
+    table_one: str = "",
 ) -> Path:
     """Create a federation in a new directory, and return that directory.
 
@@ -58,6 +62,7 @@ def new(
     private: with the template torch, a trainer that clips each person's gradient, and edges that add noise.
     person: the column that names a row's person. A template holds out all rows of a person, or none.
     formula, family, group: for a study, such as "death ~ age + sex", "binomial" and "sex".
+    derive, include, models, table_one: the rest of its plan, as in its training.yaml.
     """
     with calls.session() as session, scratch.directory("table") as temporary:
         if template is not None and template not in list(templates.Template):
@@ -73,7 +78,7 @@ def new(
             schemes.Scheme(edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed, person=person),
             reporter=session.reporter,
             is_private=private,
-            question=study_template.Question(formula, family, group),
+            question=study_template.Question(formula, family, group, derive, include, models, table_one),
         )
         if parts := created.partition:
             task = [f"the template predicts {parts.label!r} by {parts.task}"] if parts.task else []

@@ -38,6 +38,7 @@ MAXIMUM_EXHIBIT_ROWS: Final = 200
 
 _LONG_NUMBER: Final = re.compile(r"-?\d+\.\d{5,}(e[-+]\d+)?")
 
+_DOWNLOADS: Final = (".csv", ".docx")
 _Section = Iterator[ET.Element]
 
 
@@ -149,13 +150,17 @@ def _exhibit(run: Record, exhibit: data_use.Exhibit) -> _Section:
     elif path.suffix == ".txt":
         text = path.read_text("utf-8", "replace").replace("{app digest}", run.card.get("app_digest", ""))
         yield element("p", text.replace("{hanse version}", run.card.get("hanse_version", "")))
-    elif rows := app_files.rows_of(path, MAXIMUM_EXHIBIT_ROWS + 2):
+    elif path.suffix != ".docx" and (rows := app_files.rows_of(path, MAXIMUM_EXHIBIT_ROWS + 2)):
         cells = [[label, *map(_shortened, values)] for label, *values in rows[1 : MAXIMUM_EXHIBIT_ROWS + 1]]
         yield element("div", table_of(rows[0], cells), look="exhibit")
         if rows[MAXIMUM_EXHIBIT_ROWS + 1 :]:
             yield element("p", f"These are the first {len(cells)} rows of {exhibit.file}.", look="note")
     if exhibit.note:
         yield element("p", exhibit.note, look="note")
+    if path.suffix in _DOWNLOADS and path.stat().st_size <= app_files.MAXIMUM_IMAGE_BYTES:
+        # The report is handed on alone, so it contains the file. A browser saves it, and never opens it.
+        address = f"data:application/octet-stream;base64,{base64.b64encode(path.read_bytes()).decode()}"
+        yield element("p", element("a", f"Save {path.name}", href=address, download=path.name), look="note")
 
 
 def _shortened(cell: str) -> str:

@@ -46,10 +46,11 @@ def examine(directory: Path, node_config: Mapping[str, object], declared: datase
     warnings = [
         f"spec.columns names {name}, and no table has that column" for name in sorted(named - sample.keys())
     ]
+    limits = limits if limits.person in sample else dataclasses.replace(limits, person="")
     person = limits.person or columns.choose_person(sample, limits, must_repeat=False)
     if person and not limits.person:
         warnings.append(
-            f"the column {person} seems to say who a person is, and spec.columns.person is not set"
+            f"the column {person} seems to say who a person is, and spec.columns.person does not name it"
         )
     undecided = [
         name for name in sample if name != person and limits.permits(name) and not limits.vouches_for(name)
@@ -60,7 +61,9 @@ def examine(directory: Path, node_config: Mapping[str, object], declared: datase
     if kinds:
         listed = sentences.listed([f"{name} ({kind})" for name, kind in kinds.items()], 12)
         warnings.append(f"templates may use these columns, which look personal: {listed}")
-    proposal = declared.manifest(defaults=False) | ({"person": person} if person else {})
+    proposal = declared.model_copy(update={"person": None}).manifest(defaults=False) | (
+        {"person": person} if person else {}
+    )
     proposal |= {"deny": [*declared.deny, *kinds]} if kinds else {}
     return Advice(tuple(map(visible, warnings)), json.dumps(proposal, ensure_ascii=False) if warnings else "")
 

@@ -14,6 +14,7 @@ from typing import Any, Final
 from federation.api import approvals, sentences
 from federation.apps import bundle, config, errors, owner_settings
 from federation.apps.comparison.dataset_statistics import grouping
+from federation.tables import plans
 from federation.tables import settings as table_settings
 from federation.tables.disclosure.limits import Limits
 from hanse.edge.hidden_text import visible
@@ -46,7 +47,8 @@ _SENDS: Final = {
     ],
     "study": [
         "It sends the names of levels that {n} or more persons have, each column's mean and variance, sums "
-        "for the regression, the counts of Table 1 and of survival curves, and this site's own estimates.",
+        "for each regression, the counts of the flow chart, of Table 1 and of survival curves, and this "
+        "site's own estimates.",
         "It refuses a model in which fewer persons have a level, or decide a sum almost alone. A count of "
         "gaps, or of persons who share two values, can be smaller.",
     ],
@@ -96,14 +98,17 @@ def describe(
         return [
             "This edge's agent does not report a check of disclosure, so nothing is promised; upgrade it."
         ]
+    if request is None and template == "study":  # its defaults have no formula
+        return [*(text.format(n=Limits().minimum_persons) for text in _SENDS[template]), _TOGETHER]
     try:
         node_config = {} if request is None or request.check is None else _to_node_config(request.check)
         run_config = _read_run_config(files, "{}" if request is None else request.terms.run_config)
         settings = table_settings.Settings.of(run_config, node_config)
+        plan = _describe_plan(plans.parse(run_config)) if template == "study" else []
     except (ValueError, errors.AppError):
         return ["Its settings or your limits cannot be read here, so nothing is promised.", _TOGETHER]
     limits = settings.limits
-    lines = [_describe_use(template, run_config, settings), *_describe_rewriting(run_config)]
+    lines = [_describe_use(template, run_config, settings), *plan, *_describe_rewriting(run_config)]
     if node_config.get(owner_settings.PRIVATE):
         return [*map(visible, lines), "The gate's noise protects the persons, so the check applies no limit."]
     if not limits.is_active:
@@ -147,13 +152,10 @@ def _describe_use(template: str, run_config: Mapping[str, Any], settings: table_
     if template == "comparison":
         return f"It reads {_list_all_but(limits, ())}."
     if template == "study":
-        outcome, _, _ = (formula := str(run_config.get("formula", ""))).partition("~")
-        names = [*table_settings.find_columns(formula), str(run_config.get("group", "")), settings.person]
-        columns = [name for name in dict.fromkeys(map(table_settings.name, names)) if name]
-        text = f"It reads the columns {_list(columns)}. The outcome is {outcome.strip()}."
-        kept = [
-            name for name in columns if not limits.permits(name) and name not in (settings.person, "site")
-        ]
+        plan = plans.parse(run_config)
+        columns = [name for name in dict.fromkeys([*plan.columns, settings.person]) if name]
+        text = f"It reads the columns {_list(columns)}. The outcome is {plan.main.outcome.label}."
+        kept = [name for name in plan.columns if not limits.permits(name) and name != plans.SITE]
     else:
         label = (
             f"the column {settings.label}" if settings.label else "the last column, or one that the hub names"
@@ -161,6 +163,21 @@ def _describe_use(template: str, run_config: Mapping[str, Any], settings: table_
         text = f"It reads {_list_all_but(limits, settings.ignore)}, and predicts {label}."
         kept = [settings.label] * bool(settings.label and not limits.permits(settings.label))
     return text + f" Your data set does not allow {_list(kept)}, so this edge will refuse." * bool(kept)
+
+
+def _describe_plan(plan: plans.Plan) -> list[str]:
+    lines = [f"It computes {name} as {expression.label}." for name, expression in plan.derived]
+    if plan.criteria:
+        lines.append(f"It includes the rows with {', then '.join(own.label for own in plan.criteria)}.")
+    for model in plan.models:
+        subset = f", in the rows with {model.subset.label}" if model.subset else ""
+        lines.append(f"The model {model.name} is {model.formula.text}{subset}.")
+    if len(plan.models) > 1:
+        lines.append(
+            "This site withholds a model whose rows differ from those of the others by too few persons."
+        )
+    divided = f", for each {plan.group}" * bool(plan.group)
+    return [*lines, f"Table 1 describes {_list([factor.label for factor in plan.table_one])}{divided}."]
 
 
 def _describe_rewriting(run_config: Mapping[str, Any]) -> list[str]:
@@ -176,13 +193,13 @@ def _describe_persons(template: str, settings: table_settings.Settings) -> str:
         unit = "folder below that of a class" if settings.limits.person else "image"
         return f"Each {unit} counts as a person."
     if settings.limits.person:
-        return f"Your column {settings.limits.person} says who a person is."
+        return f"Persons are counted by your column {settings.limits.person}, which must exist."
     otherwise = (
         f"the hub's column {settings.person} does" if settings.person else "each row counts as a person"
     )
     return (
-        "Your data set has no spec.columns.person. If a column such as patient_id repeats, it says who a "
-        f"person is; otherwise {otherwise}."
+        "Your data set has no spec.columns.person. If Hanse recognises a repeating column such as "
+        f"patient_id, it says who a person is; otherwise {otherwise}."
     )
 
 

@@ -121,7 +121,9 @@ def create(
         template = template or templates.Template.STUDY
     is_study = template is templates.Template.STUDY
     if (question != study_template.Question() and not is_study) or (is_study and scheme.label):
-        raise Refused("--formula, --family and --group are for --template study, and --label is not")
+        raise Refused(
+            "--formula and the other options of a plan are for --template study, and --label is not"
+        )
     if is_private and template is not templates.Template.TORCH:
         raise Refused(
             "--private creates a reviewed trainer, and needs --template torch; any other app trains with "

@@ -8,10 +8,11 @@ import json
 from collections.abc import Sequence
 
 from federation.api import sentences
-from federation.tables import settings
+from federation.apps.errors import NoResult
+from federation.tables import formulas, plans, settings
 from hanse.session.errors import Refused
 
-FAMILIES = ("gaussian", "binomial", "poisson", "cox")
+FAMILIES = formulas.FAMILIES
 _METRICS = "[hanse.rows, hanse.gaps, hanse.refused, hanse.withheld]"
 RELEASE = f'{{arrays: ["*"], metrics: EachRound, metricNames: {_METRICS}}}'
 """It lets the sums leave, and neither a site's summary nor its own estimates."""
@@ -34,8 +35,14 @@ _RUN_CONFIG = """
       family: {family}  # gaussian, binomial, poisson or cox
       group: {group}  # a column by which Table 1 and the survival curves are divided
       person: {person}  # a column such as a patient's number, if a person has several rows
+      derive: {derive}  # such as "days = last_seen - surgery; old = age >= 65"
+      include: {include}  # criteria in order, such as "age >= 18; stage %in% c(1, 2)"
+      models: {models}  # further ones, such as "crude: died ~ drug; women: died ~ drug if sex == 'f'"
+      table-one: {table_one}  # its columns (default: those of the formula)
+      # labels: "sbp: Systolic pressure (mmHg); arm: Treatment"  # the names in tables and figures
+      # robust: true  # standard errors that allow for overdispersion
       # event: "dead"  # the value that counts as the event (default: one such as yes, or the later one)
-      # times: "7, 14, 21, 28"  # the grid of the survival curves (default: about 30 equal steps)
+      # times: "7, 14, 21, 28"  # the grid of the survival curves (default: up to 50 times, from the data)
       # leave-out: "zurich"  # sites that refuse the model; the result then says that it lacks them
       # gaps: "-999; glucose: 0"  # values that mean "not measured", in all columns or in one
       # values: "stage: 4=3; sex: w=f"  # merges levels, or spellings"""
@@ -48,29 +55,29 @@ class Question:
     formula: str = ""
     family: str = ""
     group: str = ""
+    derive: str = ""
+    include: str = ""
+    models: str = ""
+    table_one: str = ""
 
     def checked(self, header: Sequence[str]) -> Question:
-        """Return it with its family. header: the table's columns. Raises: Refused.
-
-        The app itself judges the rest of the formula, because Hanse does not have its library.
-        """
-        left, tilde, right = self.formula.partition("~")
-        if not (left.strip() and tilde and right.strip()):
+        """Return it with its family, or raise Refused if the plan is faulty. header: the table's columns."""
+        if "~" not in self.formula:
             raise Refused('a study needs --formula with two sides, such as "death ~ age + sex"')
-        has_times = left.strip().startswith("Surv(")
-        family = self.family.lower() or "cox" * has_times
-        if family not in FAMILIES:
+        if not self.family and not self.formula.strip().startswith("Surv("):
             raise Refused(f"a study needs --family with one of {', '.join(FAMILIES)}")
-        if (family == "cox") != has_times:
-            raise Refused('--family cox goes with a formula such as "Surv(days, died) ~ age"; change one')
-        typed = [("--formula", name) for name in settings.find_columns(self.formula)]
-        columns = [*map(settings.name, header), "site"]
-        for option, name in typed + [("--group", self.group)] * bool(self.group):
-            if settings.name(name) not in columns:
-                nearest = difflib.get_close_matches(settings.name(name), columns, 1)
-                hint = f"did you mean {nearest[0]}?" if nearest else f"it has {sentences.listed(header, 30)}"
-                raise Refused(f"{option}: the table has no column {name}; {hint}")
-        return dataclasses.replace(self, family=family)
+        try:
+            plan = plans.parse(
+                {key.replace("_", "-"): text for key, text in dataclasses.asdict(self).items()}
+            )
+        except NoResult as error:
+            raise Refused(str(error).removesuffix(" in training.yaml")) from None
+        columns = [*map(settings.name, header), plans.SITE]
+        for name in (name for name in plan.columns if name not in columns):
+            nearest = difflib.get_close_matches(name, columns, 1)
+            hint = f"did you mean {nearest[0]}?" if nearest else f"it has {sentences.listed(header, 30)}"
+            raise Refused(f"the table has no column {name}; {hint}")
+        return dataclasses.replace(self, family=plan.main.family)
 
     def run_config(self, person: str) -> str:
         """Return the lines below spec.app.runConfig."""

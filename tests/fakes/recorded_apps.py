@@ -110,7 +110,7 @@ def _run(app: Path, training: dict) -> dict:
         changed = [_sums_in(start(2, files).answer(message).reply) for files in training["traced"]]
         if all(own is not None for own in changed):
             sensitivity = [((own - sums) / STEP).tolist() for own in changed]
-    files = {path.name: path.read_text() for path in Path().iterdir()}
+    files = {path.name: path.read_text() for path in Path().iterdir() if path.suffix != ".docx"}
     return {"texts": texts, "files": files, "error": error, "sensitivity": sensitivity}
 
 

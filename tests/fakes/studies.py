@@ -66,8 +66,11 @@ def _run(tables: dict[str, str], node_config: dict, config: dict) -> dict:
 
     run_config, nodes, sent = app_config.merge(app_config.load(APP).defaults, config), {}, {}
 
+    rounds = []
+
     def recorded(message, context):
         reply = client_app.app(message, context)
+        rounds.append(context.node_id == 2 and message.metadata.message_type == "train")
         if context.node_id == 2 and "sums" in reply.content:
             sent.update({name: array.numpy().tolist() for name, array in reply.content["sums"].items()})
         return reply
@@ -75,7 +78,9 @@ def _run(tables: dict[str, str], node_config: dict, config: dict) -> dict:
     for node, (name, text) in enumerate(tables.items(), start=2):
         (table := Path(name).resolve()).mkdir()
         for file, content in (text if isinstance(text, dict) else {"data.csv": text}).items():
-            (table / file).write_text(content)
+            (table / file).write_bytes(
+                content.encode("latin-1" if file.endswith((".sav", ".dta", ".xpt")) else "utf-8")
+            )
         context = host.make_context(grid.RUN_ID, node, {"data": str(table), **node_config}, run_config)
         nodes[node] = edges.plain(worker.Worker(recorded, context))
     sites = grid.DirectGrid(nodes, dict(zip(nodes, tables, strict=True)))
@@ -86,8 +91,21 @@ def _run(tables: dict[str, str], node_config: dict, config: dict) -> dict:
         outcome = {"error": str(refusal)}
     return (
         outcome
-        | {"sent": sent}
-        | {path.name: path.read_text() for path in Path().iterdir() if path.is_file()}
+        | {"sent": sent, "rounds": sum(rounds)}
+        | {path.name: _read(path) for path in Path().iterdir() if path.is_file()}
+    )
+
+
+def _read(path: Path) -> str:
+    """Return a file's text. Of a Word document, that is its paragraphs, cells and number of pictures."""
+    if path.suffix != ".docx":
+        return path.read_text()
+    import docx
+
+    document = docx.Document(str(path))
+    cells = [cell.text for table in document.tables for row in table.rows for cell in row.cells]
+    return "\n".join(
+        [*(own.text for own in document.paragraphs), *cells, f"{len(document.inline_shapes)} pictures"]
     )
 
 

@@ -21,7 +21,7 @@ def test_a_regression_names_its_inputs_except_those_behind_a_release(tmp_path: P
     rows = "".join(f"person-{row},{50 + row / 2} kg,{1000 + 7 * row}\n" for row in range(100))
     (tmp_path / "costs.csv").write_text(f"name,weight,cost\n{rows}")
     study = hanse.new(tmp_path / "study", partition=tmp_path / "costs.csv", edges=2)
-    (study / "edges/edge-1/data/june.sav").write_text("x")
+    (study / "edges/edge-1/data/june.rds").write_text("x")
     (study / "edges/edge-2/data/secret.dta").write_text("x")
     site = study / "edges/edge-2/site.yaml"
     declared = site.read_text().replace("  volume:", "  declare: {examples: 40}\n  volume:")
@@ -39,7 +39,7 @@ def test_a_regression_names_its_inputs_except_those_behind_a_release(tmp_path: P
             "egression: predicts cost, a number",
             "numbers in kg",
             "as with ids and free text",
-            "1 file *.sav",
+            "1 file *.rds",
             "only CSV, Parquet and Excel are read",
             "No description of files and columns has left edge-2",
         ):

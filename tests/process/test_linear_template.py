@@ -141,6 +141,24 @@ def test_under_a_release_it_averages_and_weighs_by_evaluation_rows(
     assert "the number of evaluation rows is unknown" in page
 
 
+@pytest.mark.promise("An edge with too few persons does not end a training, and the result names it")
+@pytest.mark.parametrize("has_masks", [False, True])
+def test_the_others_go_on_without_a_tiny_edge(
+    plain: tuple, study: Path, tmp_path: Path, has_masks: bool
+) -> None:
+    (study / "edges/edge-3/data/data.csv").write_text(f"age,ward,outcome\n{rows(4, 1)}")
+    if has_masks:
+        shutil.copy(plain[1] / "files/found-columns.json", study / "app/columns.json")
+        for site in study.glob("edges/*/site.yaml"):
+            declare_examples(site)
+    masks = ("--set", "spec.privacy.secureAggregation=Required") * has_masks
+
+    results, card = simulate(tmp_path, study, "--set", "spec.clusters.minimum=3", *masks)
+
+    assert card["data_use"]["warnings"][0].startswith("The model is without edge-3")
+    assert coefficients(results)[0, 0] == pytest.approx(coefficients(plain[1])[0, 0], rel=0.3)
+
+
 def test_a_label_in_two_spellings_ends_with_one_sentence(study: Path, tmp_path: Path) -> None:
     table = study / "edges/edge-3/data/data.csv"
     table.write_text(table.read_text().replace(",ill", ",1").replace(",well", ",0"))

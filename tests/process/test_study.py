@@ -108,20 +108,22 @@ def test_table_one_the_curves_and_the_sites_own_estimates(study) -> None:
 
     drug, described = table["arm"] == "Drug", rows_of(result["table-1.csv"])
     ages = table["age"][30:][drug[30:]].astype(float)
-    assert described[""] == ["all", "arm Drug", "arm placebo"]
+    assert described[""] == ["all", "arm Drug", "arm placebo", "SMD"]
     assert described["age: mean (SD)"][1] == f"{ages.mean():.2f} ({ages.std(ddof=1):.2f})"
     quartiles = map(float, re.findall(r"[\d.]+", described["age: median (quartiles)"][1]))
     assert list(quartiles) == pytest.approx(np.percentile(ages, [50, 25, 75]), abs=1.5)
-    assert (described["age: gaps"][0], rows_of(result["sites.csv"])["bern"]) == ("30", ["290", "10"])
+    assert (described["rows"][0], rows_of(result["sites.csv"])["bern"]) == ("870", ["290", "10"])
+    assert rows_of(result["flow.csv"])["have a gap in age"] == ["900", "30"]
     days, died = table["days"][30:][drug[30:]], table["died"][30:][drug[30:]] == 2
     survival = np.prod(
         [1 - died[(days > start) & (days <= start + 50)].sum() / (days > start).sum() for start in (0, 50)]
     )
     second = list(csv.DictReader(result["survival.csv"].splitlines()))[1]
     assert (float(second["survival"]), int(second["at_risk"])) == (pytest.approx(survival), (days > 50).sum())
-    assert "Log-rank test on these times" in result["data-use.json"]
+    assert "Log-rank test on the exact times, stratified by site" in result["data-use.json"]
     alone = study({"bern": tables(table)["bern"]}, **config)
-    assert rows_of(result["site-estimates.csv"])["age"][0] == f"{np.exp(numbers(alone, 0)[0]):#.4g}"
+    own = next(csv.DictReader(result["site-coefficients.csv"].splitlines()))
+    assert (own["site"], float(own["estimate"])) == ("bern", pytest.approx(numbers(alone, 0)[0]))
 
 
 def test_many_levels_are_agreed_and_stay_text(study) -> None:
@@ -188,7 +190,7 @@ def test_a_model_without_a_result_gets_a_sentence_and_no_table(study, formula, c
         "I([open('made', 'w') for _ in age])",
         "offset(__import__('os').mkdir('made'))",
         "C(open('made', 'w'))",
-        "I(age == 83)",
+        "I(income + (age == 83))",
         "I(age ** 99)",
     ],
 )
@@ -223,7 +225,7 @@ def test_a_site_refuses_what_would_show_a_few_persons(study, formula, column, pe
     result = study(
         changed(**{"x": column} if column else {}), formula=formula, family="gaussian", person=person
     )
-    assert result["error"].startswith("bern")
+    assert result["error"].startswith(("site bern", "sites bern"))
     assert subject in result["error"]
     assert not np.any(result["sent"].get("moments", 0))
     assert int.from_bytes(b"secr") not in np.ravel(result["sent"].get("levels", []))
@@ -238,8 +240,8 @@ def test_small_counts_leave_only_under_masks_that_the_owner_demands(study, rare,
 
     plain, masked = study(sites, **config), study(sites, {"hanse.masked": True}, **config)
 
-    assert rows_of(plain["table-1.csv"])[row][1:] == ["hidden", "hidden"]
-    counts = np.concatenate([np.array(plain["sent"][f"counts-{place}"])[:, :-1].ravel() for place in (0, 1)])
+    assert int(rows_of(plain["table-1.csv"])["x: withheld"][2]) > 0
+    counts = np.concatenate([np.ravel(plain["sent"][f"counts-{place}"]) for place in (0, 1)])
     assert counts[counts > 0].min() >= 5
     is_placebo = patients()["arm"] == "placebo"
     small = is_placebo[:12].sum()
@@ -257,7 +259,9 @@ def test_each_step_after_a_site_with_three_events_works(study) -> None:
 
     error = study(sites, **config)["error"]
 
-    assert error.startswith("sion refused: died singles out too few persons; have the owners demand masks")
+    assert error.startswith(
+        "site sion refused: died singles out too few persons; have the owners demand masks"
+    )
     assert "lower minimum-persons" in error
     assert 'leave-out: "sion"' in error
     masked, lowered = (
@@ -278,7 +282,7 @@ def test_each_step_after_a_site_with_three_events_works(study) -> None:
 )
 def test_masks_lift_nothing_for_a_sum_that_may_be_one_sites(study, config: dict) -> None:
     result = study(with_three_events(), {"hanse.masked": True}, family="binomial", **config)
-    assert result["error"].startswith("sion refused")
+    assert result["error"].startswith("site sion refused")
 
 
 @pytest.mark.parametrize("values", ["age: 93=3000", "age: 93=60.001"])
@@ -293,9 +297,10 @@ def test_a_setting_cannot_mark_one_person(study, values: str, node_config: dict)
 
 def test_one_persons_dose_is_in_no_sum_of_a_column(study) -> None:
     sites = changed(x=lambda t, n: np.where(n % 3, n % 4 * 50, 8750 * (n == 0)))
-    result = study(sites, formula="days ~ I(x + income)", family="gaussian")
-    assert not np.any(result["sent"]["columns"][1])
-    assert rows_of(result["table-1.csv"])["x: mean (SD)"] == ["hidden"]
+    result = study(sites, formula="days ~ I(x + income)", family="gaussian", **{"table-one": "days, x"})
+    assert not np.any(result["sent"]["columns"][1][1:])
+    assert not np.any(result["sent"]["moments-1"])
+    assert rows_of(result["table-1.csv"])["x: withheld"] == ["120"]
     assert "at bern" not in result["data-use.json"]
 
 
@@ -309,7 +314,7 @@ def test_one_death_follows_neither_from_table_one_nor_from_a_curve(study) -> Non
     masked, plain = study(sites, {"hanse.masked": True}, **config), study(sites, **config)
 
     table = rows_of(masked["table-1.csv"])
-    assert (table["rows"], table["died: 1"][1:], table["died: 2"][1:]) == (
+    assert (table["rows"][:3], table["died: 1"][1:3], table["died: 2"][1:3]) == (
         ["360", "300", "60"],
         ["hidden"] * 2,
         ["hidden"] * 2,
@@ -347,7 +352,7 @@ def test_an_event_in_words_is_known_or_gets_a_warning(study, dead, other, warnin
     use = json.loads(result["data-use.json"])
     assert f"The event is x = {dead}" in use["summary"]
     assert sum("only because it sorts" in text for text in use["warnings"]) == warnings
-    assert len(set(rows_of(result["effects.csv"])["income"][1].split(" to "))) == 2
+    assert len(set(rows_of(result["effects.csv"])["income"][2].split(" to "))) == 2
 
 
 def test_files_and_sites_that_add_nothing_are_named(study) -> None:
@@ -355,8 +360,8 @@ def test_files_and_sites_that_add_nothing_are_named(study) -> None:
     without_last = "\n".join(line.rpartition(",")[0] for line in sites["bern"].splitlines())
     sites["bern"] = {"a.csv": sites["bern"], "b.csv": without_last, "c.csv": "ward,beds\nnorth,20\nsouth,30"}
     use = json.loads(study(sites, formula="days ~ age", family="gaussian")["data-use.json"])
-    assert "of 360 rows at 2 sites" in use["summary"]
-    assert "At 1 of the sites, files without the outcome are left out" in " ".join(use["warnings"])
+    assert "of 360 rows at 2 sites, without sion." in use["summary"]
+    assert "leaves out 1 file without the outcome" in " ".join(use["warnings"])
     assert "At 1 of the sites, each row has a gap" in " ".join(use["warnings"])
 
 
@@ -396,7 +401,7 @@ def test_masks_a_release_and_a_restart_change_no_estimate(study, trial: Path, tm
 
     assert ended.returncode == 0, ended.stdout + ended.stderr
     plain = study(changed(), formula="died ~ age + arm + income", family="binomial")
-    files = {path.name: path.read_text() for path in (tmp_path / "run/files").iterdir()}
+    files = {path.name: path.read_text(errors="replace") for path in (tmp_path / "run/files").iterdir()}
     assert numbers(files, 0) == pytest.approx(numbers(plain, 0), rel=1e-10)
     assert files["sites.csv"] == plain["sites.csv"]
     assert "site-estimates.csv" not in files
@@ -410,7 +415,8 @@ def test_masks_a_release_and_a_restart_change_no_estimate(study, trial: Path, tm
         "Odds ratios",
         "Table 1",
         "image/svg+xml",
-        f"digest is {digest}",
+        digest,
+        "Save study.docx",
     ):
         assert text in page
 

@@ -12,7 +12,8 @@ The check counts persons, and applies three rules after the hub's settings have 
     headers     the names and units of a file, which may be a patient's row
     errors      the text of an exception
     training    the rows from which a template computes its model and its metrics
-    studies     a study's levels, terms, Table 1 and curves
+    studies     a study's columns, levels and models
+    descriptions    its flow chart, Table 1 and curves
     bins        histograms
     outputs     at the hub: the finished tables and curves
 

@@ -16,17 +16,19 @@ OWN_SHARE: Final = 0.8
 """If this share of the persons have a value that nobody else has, the column names them."""
 
 _LEAST_PERSONS: Final = 10
-"""A column with fewer values is no guess for the person: `subject` may be that of an exam."""
-_PERSON_NAME: Final = re.compile(
-    r"(patient|pat|person|subject|subj|participant|customer|employee|user|study)[\W_]?"
-    r"(id|no|nr|num|number|code|key|name)|patient|person|subject|participant|p?id|usubjid|mrn|ssn|pseudonym"
-    r"|(full[\W_]?)?name"
+"""A column with a vague name and fewer values is no guess for the person: `subject` may be that of an exam.
+"""
+_CLEAR_NAME: Final = re.compile(
+    r"(patient|pat|person|subject|subj|participant|customer|employee|user|record)[\W_]?"
+    r"(id|no|nr|num|number|code|key|name)|usubjid|mrn|ssn|pseudonym|(last|sur|family|full|nach)[\W_]?name"
 )
+_VAGUE_NAME: Final = re.compile(r"patient(in)?|person|subject|participant|(p|study[\W_]?)?id|name")
+_AGE_NAME: Final = re.compile(r"(.*[\W_])?(age|alter|dob|birth.*|geburt.*)([\W_].*)?")
 
 
 def may_be_person(name: str) -> bool:
     """Whether a column's name is one such as `patient_id`."""
-    return bool(_PERSON_NAME.fullmatch(name))
+    return bool(_CLEAR_NAME.fullmatch(name) or _VAGUE_NAME.fullmatch(name))
 
 
 def choose_person(
@@ -34,10 +36,11 @@ def choose_person(
 ) -> str:
     """Return the column by which persons are counted; empty if each row counts as one.
 
-    The owner's column comes first. Then comes one such as `patient_id` whose values repeat, because the hub
-    could name none, or a wrong one. originals: the columns before any setting has rewritten them.
-    must_repeat: False for the first rows of a table, whose persons may come again later.
+    The owner's column comes first. Then comes one that looks like a person's and whose values repeat, because
+    the hub could name none, or a wrong one. The hub's column wins if it joins values of that one.
 
+    originals: the columns before any setting has rewritten them.
+    must_repeat: False for the first rows of a table, whose persons may come again later.
     Raises: Withheld if the owner's column is missing.
     """
     if limits.person and limits.person not in originals:
@@ -47,13 +50,35 @@ def choose_person(
         )
     if limits.person:
         return limits.person
-    repeating = [
-        (values, name)
-        for name, column in originals.items()
-        if may_be_person(name) and not limits.vouches_for(name)
-        if _LEAST_PERSONS <= (values := len(column.category_counts())) <= (~column.is_gap).sum() - must_repeat
-    ]
-    return min(repeating)[1] if repeating else named_by_hub * (named_by_hub in originals)
+    ages, guesses = [column for name, column in originals.items() if _AGE_NAME.fullmatch(name)], []
+    for name, column in originals.items():
+        has_texts = bool(ages and column.texts) and not _AGE_NAME.fullmatch(name)
+        if limits.vouches_for(name) or not (may_be_person(name) or has_texts):
+            continue
+        least, values = 2 if _CLEAR_NAME.fullmatch(name) else _LEAST_PERSONS, len(column.category_counts())
+        if not least <= values <= (~column.is_gap).sum() - must_repeat:
+            continue
+        # Whatever its name, a text that always has the same age is a person.
+        is_visit = 2 * values <= len(column) and any(
+            _determines(column, age) for age in ages if len(age.category_counts()) >= 5
+        )
+        if may_be_person(name) or is_visit:
+            guesses.append((values, "name" in name or not may_be_person(name), name))
+    if named_by_hub not in originals:
+        return min(guesses)[-1] if guesses else ""
+    if guesses and not _determines(originals[guess := min(guesses)[-1]], originals[named_by_hub], 1):
+        return guess
+    return named_by_hub
+
+
+def _determines(column: cells.Column, other: cells.Column, share: float = OWN_SHARE) -> bool:
+    """Whether this share of a column's repeated values go with only one value of another column."""
+    if len(column) != len(other):
+        return False
+    places, (texts, other_places) = column.categories()[1], other.categories()
+    pairs = np.unique(places.astype(np.int64) * len(texts) + other_places)
+    is_repeated = np.bincount(places) > 1
+    return bool(is_repeated.any() and np.mean(np.bincount(pairs // len(texts))[is_repeated] == 1) >= share)
 
 
 def to_persons(column: cells.Column, limits: Limits) -> Persons:

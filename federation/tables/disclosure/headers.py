@@ -64,7 +64,7 @@ def to_category(text: str) -> str:
 
 def _is_confirmed(path: Path, layout: table_formats.Layout, limits: Limits) -> bool:
     named_by_owner = {limits.person, *(limits.allowed or ()), *limits.denied}
-    if not limits.is_active or layout.encoding == table_formats.PARQUET:
+    if not limits.is_active or not layout.lines_above:  # the format stores the names
         return True
     if named_by_owner.intersection(map(notation.key, layout.header)):
         return True
@@ -99,5 +99,5 @@ def _read_first_rows(path: Path, layout: table_formats.Layout, rows: int) -> lis
 
 
 def _to_value(text: str) -> cells.Value:
-    number = notation.number(text)
+    number = None if notation.is_long_code(text) else notation.number(text)
     return number if number is not None else None if text.lower() in cells.GAPS else text

@@ -18,6 +18,10 @@ class Withheld(ValueError):
     """The check lets no answer leave. The text quotes no cell, and ends with the next step."""
 
 
+class TooFewPersons(Withheld):
+    """This edge has no rows that it may use. The other edges can go on."""
+
+
 @dataclasses.dataclass(frozen=True)
 class Limits:
     """Holds the owner's limits. Names of columns are as `notation.key` writes them.

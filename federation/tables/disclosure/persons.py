@@ -70,9 +70,14 @@ class Persons:
         return self.find_small(places, len(different))[places]
 
     def count_in_bins(self, places: Indices, size: int) -> Indices:
-        """Return a histogram whose neighbouring bins are joined until each has enough persons.
+        """Return the histogram of `join_bins`. All counts are 0 if there are too few persons."""
+        joined = self.join_bins(places, size)
+        return np.bincount(joined[joined >= 0], minlength=size)
 
-        The rows of joined bins count in their mean bin. All counts are 0 if there are too few persons.
+    def join_bins(self, places: Indices, size: int) -> Indices:
+        """Return each row's bin, after neighbouring bins are joined until each has enough persons.
+
+        The rows of joined bins get their mean bin. All get -1 if there are too few persons.
         """
         counts = np.bincount(places, minlength=size)
         pairs = np.unique(places.astype(np.int64) << 32 | self.keys)
@@ -81,11 +86,11 @@ class Persons:
             place: (own[: self.minimum] & 0xFFFFFFFF).tolist()
             for place, own in zip(filled.tolist(), np.split(pairs, starts)[1:], strict=True)
         }
-        joined = np.zeros_like(counts)
+        joined = np.full(size, -1)
         for first, last in bins.join(members, self.minimum):
             run = np.arange(first, last + 1)
-            joined[round(np.average(run, weights=counts[run]))] = counts[run].sum()
-        return joined
+            joined[run] = round(np.average(run, weights=counts[run]))
+        return joined[places]
 
     # ---- dominance ----
 

@@ -13,7 +13,7 @@ The check runs on all rows, and again on the training rows, because the hub read
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 import numpy as np
@@ -21,13 +21,14 @@ import numpy.typing as npt
 
 from federation.tables import holding_out, measuring, newton, reading
 from federation.tables.cells import Flags, Floats, Indices
-from federation.tables.disclosure.limits import Withheld
+from federation.tables.disclosure.limits import TooFewPersons, Withheld
 from federation.tables.disclosure.persons import Persons, find_varying
 from federation.tables.schema import Schema
 from federation.tables.settings import Settings
 
-METRIC: Final = "hanse.withheld"
-"""A list in a reply. For the label and then each input, 1 if the edge has left out or replaced values."""
+METRIC: Final = "hanse.withheld."
+"""Begins the name of a metric for each flag of `Division.withheld` that is set. Masks let no list leave."""
+STAYS_OUT: Final = 2
 GAP: Final = -1
 
 _MOST_SET_APART: Final = 0.25
@@ -43,23 +44,38 @@ class Examples:
     persons: Persons
 
     def count_scores(self, probabilities: Floats, schema: Schema) -> Indices:
-        """Return `measuring.histograms` with enough persons in each bin."""
-        places = measuring.bin_scores(probabilities, schema)
-        sides = (self.targets == target for target in (0, 1))
-        return np.array([self.persons[rows].count_in_bins(places[rows], measuring.BINS) for rows in sides])
+        """Return `measuring.histograms` with enough persons in each bin.
+
+        Both classes have the same bins. Bins that were joined for each class alone would separate them.
+        """
+        places = self.persons.join_bins(measuring.bin_scores(probabilities, schema), measuring.BINS)
+        cells = (self.targets * measuring.BINS + places)[places >= 0]
+        return np.bincount(cells, minlength=2 * measuring.BINS).reshape(2, measuring.BINS)
 
 
 @dataclasses.dataclass(frozen=True)
 class Division:
     """clusters: for each held-out row, the number of the person whom the training's settings name.
 
-    withheld: the value of METRIC.
+    withheld: for the label and then each input, 1 if values are left out or replaced; or `[STAYS_OUT]`.
+    refusal: why the edge uses no row; empty if it does.
     """
 
     training: Examples
     held_out: Examples
     clusters: Indices
     withheld: list[int]
+    refusal: str = ""
+
+
+def to_metrics(flags: Sequence[int]) -> dict[str, int]:
+    return {f"{METRIC}{place}": flag for place, flag in enumerate(flags) if flag}
+
+
+def read_flags(metrics: Mapping[str, Any], schema: Schema) -> list[int]:
+    """Return `Division.withheld` from the metrics of a reply."""
+    flags = [round(metrics.get(f"{METRIC}{place}", 0)) for place in range(len(schema.inputs) + 1)]
+    return flags[:1] if flags[0] == STAYS_OUT else flags
 
 
 def divide(
@@ -71,11 +87,28 @@ def divide(
     *,
     sends_products: bool,
 ) -> Division:
-    """Return the rows to train on and the held-out ones, or raise ValueError if too few remain.
+    """Return the rows to train on and the held-out ones; both empty if too few remain. Raises: ValueError.
 
     sends_products: the edge sends sums of the products of two features, as for Newton's method.
     """
     _check_columns(table, schema, settings)
+    try:
+        return _divide(table, schema, settings, seed, to_features, sends_products=sends_products)
+    except TooFewPersons as refusal:
+        nobody = table.rows(np.zeros(0, np.intp))
+        examples = Examples(to_features(nobody, schema), schema.targets(nobody), nobody.persons)
+        return Division(examples, examples, np.zeros(0, np.intp), [STAYS_OUT], str(refusal))
+
+
+def _divide(
+    table: reading.Table,
+    schema: Schema,
+    settings: Settings,
+    seed: object,
+    to_features: Callable[[reading.Table, Schema], Floats],
+    *,
+    sends_products: bool,
+) -> Division:
     changed = table.kept & {*schema.inputs}
     table = _blend(table.rows(_keep_labels(table, schema, changed)), schema, changed)
     split = holding_out.split(

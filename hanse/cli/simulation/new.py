@@ -103,6 +103,33 @@ def new(
     group: Annotated[
         str, typer.Option(metavar="COLUMN", help="For a study: divides Table 1 and the survival curves.")
     ] = "",
+    derive: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="NAME=EXPRESSION",
+            help='For a study: a new column, such as "old = age >= 65"; can be repeated.',
+        ),
+    ] = None,
+    include: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="CONDITION", help='For a study: a criterion, such as "age >= 18"; can be repeated.'
+        ),
+    ] = None,
+    models: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--model",
+            metavar="NAME: FORMULA",
+            help='For a study: a further model, such as "old: death ~ sex if age > 65"; can be repeated.',
+        ),
+    ] = None,
+    table_one: Annotated[
+        str,
+        typer.Option(
+            metavar="COLUMNS", help="For a study: the columns of Table 1 (default: those of the formula)."
+        ),
+    ] = "",
     seed: Annotated[int, typer.Option(help="The same seed gives the same parts.")] = 0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
@@ -127,7 +154,15 @@ def new(
         scheme,
         reporter=options.session().reporter,
         is_private=private,
-        question=study_template.Question(formula, family, group),
+        question=study_template.Question(
+            formula,
+            family,
+            group,
+            "; ".join(derive or ()),
+            "; ".join(include or ()),
+            "; ".join(models or ()),
+            table_one,
+        ),
     )
     template, partition = created.template, created.partition
     document: dict[str, object] = {"path": str(directory), "training": created.name}

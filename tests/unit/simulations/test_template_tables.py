@@ -112,7 +112,7 @@ def test_each_file_is_used_or_has_a_reason_and_no_person_is_named(tmp_path: Path
     (north / "notes.txt").write_text("column;meaning\nage;in years\n")
     saved_tables.write_workbook(north / "b.xlsx", {"One": [["May"], ["age", "y"], [3, "ill"], [4, "ill"]]})
     saved_tables.write_workbook(north / "a.xlsx", {"One": [["age", "y"], [3, "ill"]]})
-    for name in ("june.sav", "erika-mustermann.pdf", "hans.meier", ".DS_Store", "~$b.xlsx"):
+    for name in ("june.rds", "erika-mustermann.pdf", "hans.meier", ".DS_Store", "~$b.xlsx"):
         (north / name).write_text("x")
     for number in range(11):
         write(tmp_path / f"south/patient-{number}.csv", {})
@@ -124,7 +124,7 @@ def test_each_file_is_used_or_has_a_reason_and_no_person_is_named(tmp_path: Path
         (("1 file *.xlsx",), True, "the header is in row 2, and what is above it is not used"),
         (("1 file *.xlsx",), False, "taken for a copy of the .csv file with the same name"),
         (("1 file *.txt",), False, "no column y"),
-        (("1 file", "1 file *.pdf", "1 file *.sav"), False, "only CSV, Parquet and Excel are read"),
+        (("1 file", "1 file *.pdf", "1 file *.rds"), False, "only CSV, Parquet and Excel are read"),
         (("11 files *.csv",), True, ""),
     }
     assert len(study.tables["north"]) == 30

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import strategies as st
 from hypothesis.extra import numpy as arrays
 
-from federation.tables import histograms, reading, summaries
+from federation.tables import histograms, measuring, reading, summaries
 from federation.tables.disclosure import errors, headers, images, outputs, training
 from federation.tables.disclosure.limits import Limits, Withheld
 from federation.tables.disclosure.persons import Persons
@@ -235,3 +235,31 @@ def test_an_error_loses_its_values_and_its_cause(fail) -> None:
         errors.redact(None, None, app)
     assert not any(secret in str(caught.value) for secret in ("Meier", "8750"))
     assert caught.value.__context__ is None
+
+
+@pytest.mark.parametrize(("header", "persons"), [("patient_id", 9), ("Surname", 4), ("betreute", 25)])
+def test_visits_are_found_at_a_small_site_and_under_an_unknown_name(
+    tmp_path, header: str, persons: int
+) -> None:
+    rows = [
+        f"N{chr(97 + person)},{40 + person},{visit % 2}" for person in range(persons) for visit in range(6)
+    ]
+    table, _ = read(tmp_path, [f"{header},age,y", *rows])
+    assert table.persons.count == persons
+    assert not table.count_common(header.lower())
+
+
+def test_the_hubs_person_counts_if_it_joins_the_guessed_ones(tmp_path: Path) -> None:
+    lines = ["patient_id,who,day,y", *(f"{row // 2},{row // 10},{row % 7},{row % 2}" for row in range(100))]
+    assert [read(tmp_path, lines, person=name)[0].persons.count for name in ("who", "day")] == [10, 50]
+
+
+def test_joined_scores_do_not_separate_the_classes() -> None:
+    schema, draw, aucs = Schema(label="y", classes=["0", "1"]), np.random.default_rng(0), []
+    for _ in range(100):
+        targets, chances = np.arange(16) % 2, draw.uniform(0.3, 0.7, 16)
+        examples = training.Examples(np.zeros((16, 1)), targets, Persons.one_per_row(16, 5))
+        counts = examples.count_scores(np.column_stack([1 - chances, chances]), schema)
+        assert counts.sum(axis=0)[counts.any(axis=0)].min() >= 5
+        aucs.append(measuring.of_histograms(counts, schema, 1)["auc"])
+    assert np.std(aucs) < 0.16  # the exact AUC of a coin has 0.15

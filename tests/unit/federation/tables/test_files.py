@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from federation.tables import cells, files, row_reader
+from federation.tables import cells, files, notation, row_reader
 
 KINDS = [
     ["1", "007", "-3", "+4", "12345678901234567890123", "", "NA"],
@@ -29,7 +29,7 @@ def by_rows(path: Path) -> list[list]:
     reader = row_reader.NumberReader(path, layout)
 
     def value(text: str, place: int) -> object:
-        number = reader.read(text, place)
+        number = None if notation.is_long_code(text) else reader.read(text, place)
         return number if number is not None else None if text.lower() in cells.GAPS else text
 
     return [

@@ -79,7 +79,7 @@ def review(files: dict[str, bytes], run_config: dict | str, check: dict | None) 
 
 
 OWNER = {"columns": {"person": "Patient", "deny": ["name"]}, "minimumPersons": "8"}
-STUDY = {"formula": "died ~ log(`body weight`) + C(arm, ref='a')", "group": "ward"}
+STUDY = {"formula": "died ~ log(`body weight`) + C(arm, ref='a')", "family": "binomial", "group": "ward"}
 
 
 @pytest.mark.promise("A review of a template follows from the run config and the edge's own limits")
@@ -97,7 +97,7 @@ STUDY = {"formula": "died ~ log(`body weight`) + C(arm, ref='a')", "group": "war
             "sklearn",
             {},
             OWNER,
-            "Your column patient says who a person is. The limit here is 8 persons.",
+            "by your column patient, which must exist. The limit here is 8 persons.",
             "masks",
         ),
         ("sklearn", {"label": "name"}, OWNER, "does not allow name, so this edge will refuse", "noise"),
@@ -111,7 +111,13 @@ STUDY = {"formula": "died ~ log(`body weight`) + C(arm, ref='a')", "group": "war
         ("study", STUDY, {}, "the columns died, body weight, arm, ward. The outcome is died.", "masks"),
         ("study", STUDY, {"masked": True}, "adds even its smallest counts", "leaves out"),
         ("study", STUDY | {"leave-out": "a"}, {"masked": True}, "The study leaves out a", "smallest counts"),
-        ("study", {"formula": "a\u202e ~ b", "values": "a: 1=2"}, {}, "rewrites cells with values", "\u202e"),
+        (
+            "study",
+            {"formula": "`a\u202e` ~ b", "family": "gaussian", "values": "a: 1=2"},
+            {},
+            "rewrites cells with values",
+            "\u202e",
+        ),
     ],
 )
 def test_the_review_says_what_this_training_does_here(

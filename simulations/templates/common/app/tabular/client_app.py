@@ -41,7 +41,7 @@ def train(message: Message, context: Context) -> Message:
     weights, schema = records.unpack(message.content.array_records["arrays"])
     config: Mapping[str, Any] = message.content.config_records["config"]
     examples, withheld = _training_examples(context, schema)
-    metrics = MetricRecord({"num-examples": len(examples.targets), training.METRIC: withheld})
+    metrics = MetricRecord({"num-examples": len(examples.targets), **training.to_metrics(withheld)})
     reply = RecordDict({"metrics": metrics})
     if config["wants-sums"] and (sums := getattr(model, "sums", None)):
         reply[survey.SUMS] = records.of(sums(weights, examples.features, examples.targets))
@@ -112,6 +112,8 @@ def _divide_once(path: str, seed: str, settings: Settings, schema_json: str) -> 
     print(*usage.for_log(table, schema), sep="\n", flush=True)
     sends_products = hasattr(model, "sums")
     division = training.divide(table, schema, settings, seed, features.matrix, sends_products=sends_products)
-    for sentence in usage.describe_withheld(schema, division.withheld):
+    for sentence in (
+        [division.refusal] if division.refusal else usage.describe_withheld(schema, division.withheld)
+    ):
         print(sentence, flush=True)
     return division

@@ -11,6 +11,7 @@ from flwr.app import ArrayRecord, ConfigRecord, Context, Message, MetricRecord, 
 from flwr.serverapp import Grid, ServerApp
 from flwr.serverapp.strategy import FedAvg
 
+from federation.apps.errors import NoResult
 from federation.tables import measuring, reading, records, survey, usage
 from federation.tables.disclosure import limits, training
 from federation.tables.settings import Settings
@@ -88,10 +89,15 @@ class Strategy(FedAvg):
             reply.content.metric_records.get("metrics", {}) for reply in replies
         ]
         withheld = {
-            self.names[reply.metadata.src_node_id]: own.get(training.METRIC, ())
+            self.names[reply.metadata.src_node_id]: training.read_flags(own, self.schema)
             for reply, own in zip(replies, metrics, strict=True)
         }
         usage.warn_of_withholding(self.use, self.schema, withheld)
+        if all(list(flags) == [training.STAYS_OUT] for flags in withheld.values()):
+            raise NoResult(
+                "each edge refuses, because too few persons would remain for these columns and classes; list "
+                "columns in ignore, merge classes with values, or ask the owners to lower minimum-persons"
+            )
         if self.fit and (stepped := self.fit.step(self.weights, survey.total(replies), nodes)):
             self.weights = stepped
         else:
@@ -130,7 +136,7 @@ class Strategy(FedAvg):
             nodes = [reply.metadata.src_node_id for reply in replies]
             replies = grid.send_and_receive([Message(question, node, "query.scores") for node in nodes])
         if (sums := survey.total(replies)) and self.positive is not None:
-            usage.note_joined_scores(self.use, int(sums["scores"].sum()), measured)
+            usage.note_joined_scores(self.use)
             metrics |= measuring.of_histograms(sums["scores"], self.schema, self.positive)
         return MetricRecord(metrics) if metrics else None
 

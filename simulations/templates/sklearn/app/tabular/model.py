@@ -154,6 +154,8 @@ class Fit:
 def train(weights: Weights, examples: Examples, settings: Mapping[str, Any], seed: int) -> Weights:
     """Take gradient steps on one edge's rows. This is only for edges that let no sums leave."""
     features, targets = examples.features, examples.targets
+    if not len(targets):
+        return weights
     direction = np.ones(features.shape[1])
     for _ in range(10):  # the largest curvature bounds a step that cannot overshoot
         direction = features.T @ (features @ direction / (np.linalg.norm(direction) or 1))

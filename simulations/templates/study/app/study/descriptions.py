@@ -1,63 +1,139 @@
-"""Puts one site's rows into the cells of Table 1 and of the survival curves."""
+"""Asks for Table 1 and the survival curves. Each round moves the bins to where the values are."""
 
-from collections.abc import Sequence
+import dataclasses
+import math
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 import numpy as np
 
+from federation.apps.errors import NoResult
+from federation.tables import notation, plans
 from federation.tables.cells import Floats, Indices
 from federation.tables.disclosure import studies
+from federation.tables.formulas import Factor
 
-from . import families
-from .site import Site
+from . import fitting
+from .rounds import Request, Sums, Task
 
-BINS = 200
-
-Scale = Sequence[float]
-"""Mean and spread."""
-Column = tuple[Sequence[str] | None, Scale]
-"""The levels, or None for numbers, and the scale."""
+BINS, PASSES = 200, 3
+_EQUAL_STEPS = 25
 
 
-def bounds(mean: float, spread: float) -> Floats:
-    """Return the bounds of a histogram. Its bins are finest near the mean."""
-    return mean + spread * np.sinh(np.linspace(-4, 4, BINS + 1)) / 4
+@dataclasses.dataclass
+class Variable:
+    """A variable has levels, or else bins. counts, moments: see `disclosure.descriptions.count_numbers`."""
+
+    factor: Factor
+    levels: Sequence[str] | None
+    centre: float
+    bounds: Floats
+    is_whole: bool
+    counts: Indices = dataclasses.field(init=False)
+    moments: Floats = dataclasses.field(init=False)
+
+    def find_quantiles(self, counts: Indices | Floats, ranks: Floats) -> tuple[Floats, Floats]:
+        """Return the bounds of the bins with these ranks, from 0."""
+        places = np.searchsorted(
+            np.cumsum(counts[:BINS]), ranks.clip(0, counts[:BINS].sum() - 1), side="right"
+        )
+        return self.bounds[places], self.bounds[places + 1]
 
 
-def groups_of(site: Site, levels: Sequence[str]) -> Indices:
-    """Return each row's group. The last is for a gap and for any other value. Raises: Refusal."""
-    if site.group:
-        site.check.list_groups(site.group, site.formula.outcome.label)  # the hub may have skipped that step
-    places = site.table[site.group].indices_in(levels) if site.group else np.full(len(site.table), -1)
-    return np.where(places < 0, len(levels), places)
+@dataclasses.dataclass(frozen=True)
+class Description:
+    """left_out: the sum of `compare_left_out`. curves: that of `count_survival`, if there are times."""
+
+    variables: list[Variable]
+    left_out: Floats
+    times: list[float]
+    curves: Sums
 
 
-def table_one(
-    site: Site, name: str, column: Column, groups: Indices, group_count: int
-) -> tuple[Indices, Floats]:
-    """Return counts and moments of a column: one row for all patients, and one for each group.
-
-    The counts are those of the levels or bins, of other values and of gaps, and 1 for a withheld row.
-    """
-    cells, (levels, scale) = site.table[name], column
-    if levels is None:
-        places = np.where(np.isnan(cells.numbers), -1, np.searchsorted(bounds(*scale)[1:-1], cells.numbers))
-    else:
-        places = cells.indices_in(levels)
-    size, centre = (BINS, scale[0]) if levels is None else (len(levels), None)
-    places = np.where(cells.is_gap, size + 1, np.where(places < 0, size, places))
-    return site.check.count_table_one(name, places, size, centre, groups, group_count)
-
-
-def survival(
-    site: Site, rows: families.Rows, times: Sequence[float], groups: Indices, group_count: int
-) -> Indices | None:
-    """Return groups x (events, censored) x intervals; None if the site withholds its curves.
-
-    An interval ends with its time of the grid. The last one is beyond the grid.
-    """
-    if rows.time is None or len(times) > studies.MAXIMUM_TIMES:
-        return None
-    intervals, events = np.searchsorted(times, rows.time), rows.outcome > 0
-    return site.check.count_survival(
-        intervals, len(times) + 1, events, groups[site.included], group_count or 1
+def describe(
+    plan: plans.Plan, levels: Mapping[str, Sequence[str]], group_count: int, typed_times: str
+) -> Task[Description]:
+    """levels: by column."""
+    factors, times = list(filter(None, [*plan.table_one, plan.main.time])), _read_times(typed_times)
+    first = yield Request("variables", {}, reals={"columns": (len(factors), 4), "left-out": (3,)})
+    variables = [
+        _start(factor, levels.get(factor.column), *own)
+        for factor, own in zip(factors, first["columns"], strict=True)
+    ]
+    if plan.main.time:  # even a time of 0 and 1 has bins
+        variables[-1].levels = None
+    for number in range(PASSES):
+        for variable in variables if number else ():
+            variable.bounds = _refine(variable)
+        sums = yield _ask_for_counts(variables, group_count)
+        for place, variable in enumerate(variables):
+            variable.counts, variable.moments = (
+                sums[f"counts-{place}"],
+                sums.get(f"moments-{place}", np.zeros(0)),
+            )
+    if not plan.main.time:
+        return Description(variables, first["left-out"], [], {})
+    times, count = times or _choose_times(variables[-1]), group_count or 1
+    curves = yield Request(
+        "survival",
+        {"times": times},
+        {"survival": (count, 2, len(times) + 1)},
+        {"log-rank": (count + 1, count)},
     )
+    return Description(variables[:-1], first["left-out"], times, curves)
+
+
+def _start(
+    factor: Factor, levels: Sequence[str] | None, rows: float, total: float, squares: float, fractions: float
+) -> Variable:
+    """The first bins are finest near the mean."""
+    if levels is None and rows and total == squares and not fractions:
+        levels = ["0", "1"]
+    (mean,), (spread,) = fitting.mean_and_spread(np.array([[total, squares]]), max(round(rows), 1))
+    return Variable(
+        factor, levels, float(mean), mean + spread * np.sinh(np.linspace(-4, 4, BINS + 1)) / 4, not fractions
+    )
+
+
+def _refine(variable: Variable) -> Floats:
+    """Keep every second bound, and divide the rows evenly with the others."""
+    if variable.levels is not None or not (counts := variable.counts[:, :BINS].sum(axis=0)).any():
+        return variable.bounds
+    below = np.append(0, np.cumsum(counts + 1e-9))
+    even = np.interp((np.arange(BINS // 2) + 0.5) / (BINS // 2) * below[-1], below, variable.bounds)
+    return np.sort(np.append(variable.bounds[::2], even))
+
+
+def _ask_for_counts(variables: Sequence[Variable], group_count: int) -> Request:
+    questions: list[dict[str, Any]] = []
+    counts, reals = {}, {}
+    for place, own in enumerate(variables):
+        counts[f"counts-{place}"] = group_count + 1, (BINS if own.levels is None else len(own.levels)) + 3
+        if own.levels is None:
+            reals[f"moments-{place}"] = group_count + 1, 3
+        questions.append(
+            {"bounds": own.bounds.tolist(), "centre": own.centre}
+            if own.levels is None
+            else {"levels": own.levels}
+        )
+    return Request("table-one", {"variables": questions}, counts, reals)
+
+
+def _read_times(text: str) -> list[float]:
+    times = [notation.number(word.strip()) for word in text.split(",") if text]
+    if None in times or len(times) > studies.MAXIMUM_TIMES:
+        raise NoResult(f'times needs up to {studies.MAXIMUM_TIMES} numbers; write "7, 14, 21, 28"')
+    return sorted({time for time in times if time is not None})
+
+
+def _choose_times(time: Variable) -> list[float]:
+    """Return equal steps, and further times where many patients have their event or leave."""
+    counts = time.counts.sum(axis=0)
+    if not (rows := counts[:BINS].sum()):
+        return [float(f"{time.bounds[-1] * step / _EQUAL_STEPS:.3g}") for step in range(1, _EQUAL_STEPS + 1)]
+    others = studies.MAXIMUM_TIMES - _EQUAL_STEPS
+    _, quantiles = time.find_quantiles(counts, np.arange(1, others + 1) / others * rows)
+    unit = 10.0 ** math.floor(math.log10(width := max(quantiles[-1], 1e-9) / _EQUAL_STEPS))
+    step = next(unit * factor for factor in (1, 2, 5, 10) if unit * factor >= width)
+    equal = {float(f"{step * number:.6g}") for number in range(1, math.ceil(quantiles[-1] / step) + 1)}
+    return sorted(equal | {float(f"{own:.2g}") for own in quantiles[:-1] if 0 < own < max(equal, default=1)})

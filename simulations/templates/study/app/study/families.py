@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 from scipy import special
 
-from federation.tables.cells import Floats, Indices
+from federation.tables.cells import Flags, Floats, Indices
 
 
 @dataclasses.dataclass(frozen=True)
@@ -29,6 +29,7 @@ class Rows:
         return {
             "sizes": [len(self.outcome), persons],
             "moments": [[column.sum(), column @ column] for column in columns],
+            "events": self.outcome @ self.matrix,
             "exposure": [np.exp(self.offset.clip(-60, 60)).sum()],
         }
 
@@ -70,9 +71,29 @@ def sums(family: str, rows: Rows, point: Floats, time_scale: float | None = None
         "gradient": (means - outcome) @ rows.matrix,
         "curvature": rows.matrix.T @ (rows.matrix * variances),
     }
+    if time_scale and family == "poisson":
+        result["pearson"] = [np.sum(np.square(outcome - means) / means)]
     if time_scale and rows.persons is not None:
         result["products"] = _products(rows.matrix * (means - outcome)[:, None], rows.persons)
     return result
+
+
+def sum_log_rank(times: Floats, events: Flags, groups: Indices, count: int) -> Floats:
+    """Return each group's events beyond the expected ones, and below that their covariance matrix."""
+    moments, places = np.unique(times, return_inverse=True)
+    leaving, failing = (
+        np.bincount(places * count + groups, own, len(moments) * count).reshape(-1, count)
+        for own in (None, events)
+    )
+    at_risk = np.cumsum(leaving[::-1], axis=0)[::-1]
+    total, failures = at_risk.sum(axis=1), failing.sum(axis=1)
+    shares, weights = at_risk / total[:, None], failures * (total - failures) / np.maximum(total - 1, 1)
+    return np.vstack(
+        [
+            failing.sum(axis=0) - failures @ shares,
+            np.diag(weights @ shares) - shares.T @ (shares * weights[:, None]),
+        ]
+    )
 
 
 def _products(gradients: Floats, persons: Indices) -> Floats:

@@ -1,103 +1,155 @@
-"""Draws the forest plot and the survival curves as SVG. All texts become text nodes."""
+"""Draws the flow chart, the forest plots and the survival curves with matplotlib."""
 
+import contextlib
+import io
 import math
-from collections.abc import Iterable, Sequence
-from xml.etree import ElementTree as ET
+import textwrap
+import warnings
+from collections.abc import Iterator, Sequence
+from typing import Any
 
+import matplotlib as mpl
 import numpy as np
+from matplotlib import ticker
+from matplotlib.figure import Figure
 
-from federation.tables.cells import Floats, Indices
+from .curves import Curves
+from .effects import Effect
 
 COLOURS = ("#1769aa", "#d55e00", "#009e73", "#8e44ad", "#b8860b", "#555555")
-WIDTH, LEFT, RIGHT, LINE = 640, 220, 610, 22
-
-Point = tuple[float, float]
-
-
-def forest(effects: Sequence[tuple[str, float, float, float]], measure: str, is_ratio: bool) -> str:
-    """effects: name, value, lower and upper limit."""
-    values = np.array([row[1:] for row in effects])
-    values, bottom = np.log(values) if is_ratio else values, LINE * (len(effects) + 0.5)
-    low, high = min(values.min(), 0), max(values.max(), 0)
-    picture = _picture(bottom + 45)
-
-    def x(value: float) -> float:
-        return LEFT + (RIGHT - LEFT) * (value - low) / (high - low or 1)
-
-    _line(picture, [(x(0), 5), (x(0), bottom)], "#999")
-    _line(picture, [(LEFT, bottom), (RIGHT, bottom)], "#000")
-    for tick in (0, *(own for own in np.linspace(low, high, 5) if abs(x(own) - x(0)) > 45)):
-        _line(picture, [(x(tick), bottom), (x(tick), bottom + 4)], "#000")
-        _text(picture, x(tick), bottom + 17, f"{math.exp(tick) if is_ratio else tick:.3g}")
-    _text(picture, (LEFT + RIGHT) / 2, bottom + 37, f"{measure} (95 % interval)")
-    for place, ((name, *_), (value, lower, upper)) in enumerate(zip(effects, values, strict=True), start=1):
-        y = LINE * place - 5
-        _text(picture, LEFT - 12, y + 4, name, "end")
-        _line(picture, [(x(lower), y), (x(upper), y)], COLOURS[0])
-        ET.SubElement(picture, "circle", cx=f"{x(value):.1f}", cy=str(y), r="3.5", fill=COLOURS[0])
-    return ET.tostring(picture, "unicode")
+WIDTH, LINE = 6.6, 0.24  # in inches
+MAXIMUM_LINES = 60
+_STYLE = {"font.size": 9, "svg.fonttype": "none", "svg.hashsalt": "study", "text.parse_math": False}
 
 
-def survival(
-    groups: Sequence[str],
-    times: Sequence[float],
-    estimates: Sequence[Floats],
-    at_risk: Indices,
-    time_label: str,
-) -> str:
-    """estimates: the curves and their two limits, each groups x times. at_risk: before each time."""
-    left, top, bottom = 130, 10, 290
-    picture, starts = _picture(bottom + 65 + LINE * len(groups)), [0, *times]
-
-    def x(time: float) -> float:
-        return left + (RIGHT - left) * time / (times[-1] or 1)
-
-    def steps(shares: Floats, count: int) -> list[Point]:
-        heights = bottom - (bottom - top) * np.append(1, shares)
-        return [
-            (x(starts[at + 1]) if later else x(starts[at]), heights[at])
-            for at in range(count)
-            for later in (0, 1)
-        ] + [(x(starts[count]), heights[count])]
-
-    _line(picture, [(left, top), (left, bottom), (RIGHT, bottom)], "#000")
-    for share in (0, 0.25, 0.5, 0.75, 1):
-        _text(picture, left - 8, bottom + 4 - (bottom - top) * share, f"{share:.0%}", "end")
-    _text(picture, 40, (top + bottom) / 2, "no event")
-    _text(picture, (left + RIGHT) / 2, bottom + 35, time_label)
-    _text(picture, left - 30, bottom + 52, "at risk", "end")
-    ticks = range(0, len(times), math.ceil(len(times) / 8))
-    for at in ticks:
-        _text(picture, x(starts[at]), bottom + 17, f"{starts[at]:g}")
-    for place, group in enumerate(groups):
-        colour, count = COLOURS[place % len(COLOURS)], int((at_risk[place] > 0).sum())
-        curve, lower, upper = (steps(own[place], count) for own in estimates)
-        ET.SubElement(picture, "polygon", points=_points(lower + upper[::-1]), fill=colour, opacity="0.15")
-        _line(picture, curve, colour)
-        y = bottom + 52 + LINE * (place + 1)
-        _text(picture, left - 30, y, group[:15], "end", colour)
-        for at in ticks:
-            _text(picture, x(starts[at]), y, f"{at_risk[place, at]:,}", colour=colour)
-    return ET.tostring(picture, "unicode")
+@contextlib.contextmanager
+def style() -> Iterator[None]:
+    """Texts stay texts, and the same numbers give the same file."""
+    with mpl.rc_context(_STYLE), warnings.catch_warnings():
+        warnings.filterwarnings("ignore", "Glyph .* missing")
+        yield
 
 
-def _picture(height: float) -> ET.Element:
-    size = {"viewBox": f"0 0 {WIDTH} {height}", "font-size": "12", "font-family": "sans-serif"}
-    return ET.Element("svg", size, xmlns="http://www.w3.org/2000/svg")
-
-
-def _points(points: Iterable[Point]) -> str:
-    return " ".join(f"{x:.1f},{y:.1f}" for x, y in points)
-
-
-def _line(picture: ET.Element, points: Iterable[Point], colour: str) -> None:
-    ET.SubElement(
-        picture, "polyline", {"stroke-width": "1.5"}, points=_points(points), stroke=colour, fill="none"
+def render(figure: Figure, form: str) -> bytes:
+    """form: svg or png."""
+    figure.savefig(
+        content := io.BytesIO(), format=form, dpi=150, metadata={"Date": None} if form == "svg" else {}
     )
+    return content.getvalue()
 
 
-def _text(
-    picture: ET.Element, x: float, y: float, text: str, anchor: str = "middle", colour: str = "#000"
-) -> None:
-    node = ET.SubElement(picture, "text", {"text-anchor": anchor}, x=f"{x:.1f}", y=f"{y:.1f}", fill=colour)
-    node.text = "".join(filter(str.isprintable, text if len(text) < 34 else f"{text[:16]}…{text[-16:]}"))
+def draw_flow(steps: Sequence[tuple[str, str]], last: str) -> Figure:
+    """steps: the text of a box, and what is removed after it."""
+    figure = Figure((WIDTH, 0.8 * len(steps) + 0.5))
+    axes = figure.add_axes((0, 0, 1, 1), xlim=(0, 1), ylim=(len(steps) + 0.3, -0.3))
+    axes.set_axis_off()
+    box, arrow = (
+        {"boxstyle": "round,pad=0.4", "facecolor": "white", "edgecolor": "#555"},
+        {"arrowstyle": "-|>", "color": "#555"},
+    )
+    for place, (text, removed) in enumerate([*steps, (last, "")]):
+        axes.text(0.2, place, _shorten(text, 40), ha="center", va="center", bbox=box)
+        if removed:
+            axes.annotate("", (0.2, place + 0.83), (0.2, place + 0.15), arrowprops=arrow)
+            axes.annotate("", (0.39, place + 0.5), (0.2, place + 0.5), arrowprops=arrow)
+            axes.text(0.4, place + 0.5, textwrap.fill(_shorten(removed, 150), 55), va="center", bbox=box)
+    return figure
+
+
+def draw_forest(effects: Sequence[Effect], measure: str, *, is_ratio: bool, pooled: int = 0) -> Figure:
+    """pooled: so many of the last effects are drawn as diamonds."""
+    effects = effects[-MAXIMUM_LINES:] if pooled else effects[:MAXIMUM_LINES]
+    height = LINE * len(effects) + 0.7
+    figure = Figure((WIDTH, height))
+    axes = figure.add_axes(
+        (0.33, 0.55 / height, 0.39, 1 - 0.6 / height), ylim=(len(effects) - 0.4, -0.6), yticks=[]
+    )
+    axes.spines[["left", "right", "top"]].set_visible(False)
+    axes.axvline(int(is_ratio), color="#999", linewidth=1)
+    for place, effect in enumerate(effects):
+        if effect.values:
+            estimate, *limits = np.clip(effect.values, 1e-6, 1e6) if is_ratio else effect.values
+            is_pooled = place >= len(effects) - pooled
+            axes.plot(limits, [place] * 2, color=COLOURS[is_pooled])
+            axes.plot(estimate, place, "D" if is_pooled else "o", color=COLOURS[is_pooled], markersize=5)
+        numbers = "{} ({})".format(*effect.format_cells()[:2]) if effect.values else "reference"
+        axes.text(
+            -0.04,
+            place,
+            _shorten(effect.label, 32),
+            transform=axes.get_yaxis_transform(),
+            ha="right",
+            va="center",
+        )
+        axes.text(1.04, place, numbers, transform=axes.get_yaxis_transform(), va="center")
+    axes.xaxis.set_major_locator(ticker.MaxNLocator(4, steps=[1, 2, 5, 10]))
+    if is_ratio:
+        axes.set_xscale("log")
+        axes.set_xticks(_choose_ratio_ticks(*axes.get_xlim()))
+        axes.minorticks_off()
+    axes.xaxis.set_major_formatter(ticker.StrMethodFormatter("{x:g}"))
+    axes.set_xlabel(f"{measure} (95 % interval)")
+    return figure
+
+
+def draw_survival(curves: Curves, time_label: str) -> Figure:
+    below = 0.85 + LINE * len(curves.groups)
+    figure, starts = Figure((WIDTH, 3 + below)), np.append(0, curves.times)
+    axes = figure.add_axes(
+        (0.2, below / (3 + below), 0.76, 2.9 / (3 + below)), xlim=(0, starts[-1] or 1), ylim=(0, 1.01)
+    )
+    axes.spines[["right", "top"]].set_visible(False)
+    axes.set(xlabel=_shorten(time_label, 60), ylabel="without the event")
+    axes.yaxis.set_major_formatter(ticker.PercentFormatter(1))
+    ticks = [
+        own
+        for own in ticker.MaxNLocator(7, steps=[1, 2, 5, 10]).tick_values(0, starts[-1])
+        if 0 <= own <= starts[-1]
+    ]
+    axes.set_xticks(ticks)
+
+    def write(x: float, line: int, text: str, colour: str) -> None:
+        position: dict[str, Any] = {
+            "xycoords": ("data", "axes fraction"),
+            "xytext": (-20 * (x < 0), -44 - 72 * LINE * line),
+        }
+        axes.annotate(
+            text,
+            (max(x, 0), 0),
+            textcoords="offset points",
+            ha="right" if x < 0 else "center",
+            color=colour,
+            **position,
+        )
+
+    write(-1, 0, "at risk", "black")
+    for place, group in enumerate(curves.groups):
+        colour, count = COLOURS[place % len(COLOURS)], int((curves.at_risk[place] > 0).sum()) + 1
+        line, lower, upper = (
+            np.append(1, own[place])[:count] for own in (curves.survival, curves.lower, curves.upper)
+        )
+        axes.step(starts[:count], line, where="post", color=colour)
+        axes.fill_between(starts[:count], lower, upper, step="post", color=colour, alpha=0.15, linewidth=0)
+        write(-1, place + 1, _shorten(group, 15), colour)
+        for tick in (own for own in ticks if np.isclose(starts[:-1], own).any()):
+            write(tick, place + 1, f"{curves.at_risk[place, np.isclose(starts, tick).argmax()]:,}", colour)
+    return figure
+
+
+def _choose_ratio_ticks(low: float, high: float) -> list[float]:
+    if high / low < 4:
+        return [
+            own
+            for own in ticker.MaxNLocator(4, steps=[1, 2, 5, 10]).tick_values(low, high)
+            if low <= own <= high
+        ]
+    powers = range(math.floor(math.log10(low)), math.ceil(math.log10(high)) + 1)
+    ticks = [step * 10.0**power for power in powers for step in ((1, 2, 5) if high / low < 200 else (1,))]
+    ticks = [own for own in ticks if low <= own <= high]
+    return ticks[:: len(ticks) // 8 + 1]
+
+
+def _shorten(text: str, size: int) -> str:
+    return "".join(
+        filter(str.isprintable, text if len(text) <= size else f"{text[: size // 2]}…{text[1 - size // 2 :]}")
+    )

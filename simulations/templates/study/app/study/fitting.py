@@ -2,7 +2,7 @@
 
 import dataclasses
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Generator, Mapping, Sequence
 from typing import Any
 
 import numpy as np
@@ -13,12 +13,13 @@ from federation.tables import newton
 from federation.tables.cells import Floats
 
 from . import families
+from .designs import INTERCEPT
 
 MAXIMUM_STEPS = 30
-INTERCEPT = "Intercept"
 
 Sums = Mapping[str, Any]
-Ask = Callable[[list[Any], list[float], float | None], Sums]
+Question = tuple[list[Any], list[float], float | None]
+"""The scales, the coefficients, and in the last question the scale of the times."""
 
 
 @dataclasses.dataclass
@@ -30,9 +31,27 @@ class Fit:
 
     names: list[str]
     estimates: Floats
-    errors: Floats
+    covariance: Floats
     degrees: float
     last_sums: Sums
+
+    @property
+    def errors(self) -> Floats:
+        return np.sqrt(np.diag(self.covariance))
+
+    def test_jointly(self, places: Sequence[int]) -> tuple[float, float]:
+        """Return Wald's statistic that these coefficients are 0, and its p. With Student's t, it is F."""
+        scores, errors = self.estimates[places] / self.errors[places], self.errors[places]
+        statistic = float(
+            scores
+            @ np.linalg.pinv(self.covariance[np.ix_(places, places)] / np.outer(errors, errors))
+            @ scores
+        )
+        if np.isinf(self.degrees):
+            return statistic, to_chi_squared_p(statistic, len(places))
+        return statistic / len(places), float(
+            special.fdtrc(len(places), self.degrees, statistic / len(places))
+        )
 
     @property
     def limits(self) -> tuple[Floats, Floats]:
@@ -44,6 +63,11 @@ class Fit:
         return 2 * special.stdtr(self.degrees, -np.abs(self.estimates / self.errors))
 
 
+def to_chi_squared_p(statistic: float, degrees: int) -> float:
+    """As `scipy.stats.chi2.sf`. The import of that package would take a second in each process."""
+    return float(special.chdtrc(degrees, max(statistic, 0))) if degrees > 0 else np.nan
+
+
 def mean_and_spread(moments: Floats, rows: int) -> tuple[Floats, Floats]:
     """moments: sums and sums of squares. A column that hardly varies gets the size of its mean, or 1."""
     means, squares = np.transpose(moments) / rows
@@ -51,13 +75,10 @@ def mean_and_spread(moments: Floats, rows: int) -> tuple[Floats, Floats]:
     return means, np.where(spreads > 1e-7 * np.abs(means), spreads, np.where(means, np.abs(means), 1))
 
 
-def fit(family: str, names: list[str], moments: Sums, ask: Ask, *, is_robust: bool) -> Fit:
-    """moments: see `Rows.moments`. ask: returns the sums for scales, a point and a time scale.
-
-    Raises: NoResult.
-    """
+def fit(family: str, names: list[str], moments: Sums, *, is_robust: bool) -> Generator[Question, Sums, Fit]:
+    """Yield questions, and take their `families.sums`. moments: see `Rows.moments`. Raises: NoResult."""
     (rows, persons), size = moments["sizes"], len(names)
-    means, spreads = mean_and_spread(moments["moments"], rows)
+    means, spreads = mean_and_spread(moments["moments"], max(rows, 1))
     is_intercept = np.array(names) == INTERCEPT
     centres = means[:size] * ~is_intercept * (is_intercept.any() or family == "cox")
     outcome_spread = spreads[size] if family == "gaussian" else 1.0
@@ -67,7 +88,8 @@ def fit(family: str, names: list[str], moments: Sums, ask: Ask, *, is_robust: bo
     start = math.log(rows * means[size] / moments["exposure"][0]) if family == "poisson" else 0.0
     search, last_move = newton.Search(start * is_intercept), np.inf
     for step in range(MAXIMUM_STEPS):
-        before, sums = search.point, ask(scales, search.point.tolist(), None)
+        before = search.point
+        sums = yield scales, before.tolist(), None
         if not step:
             _check_rank(sums["curvature"], names, rows, family)
         search.step(sums["loss"][0], sums["gradient"], sums["curvature"])
@@ -84,7 +106,7 @@ def fit(family: str, names: list[str], moments: Sums, ask: Ask, *, is_robust: bo
                 f"{terms} {cause if is_flat else 'does not converge'}; merge levels, or leave it out"
             )
         last_move = move.max()
-    sums = ask(scales, search.point.tolist(), float(means[-1]) or 1.0)
+    sums = yield scales, search.point.tolist(), float(means[-1]) or 1.0
     covariance, degrees = np.linalg.inv(sums["curvature"]), np.inf
     if is_robust:
         correction = 1 if family == "cox" else persons / max(persons - 1, 1) * (rows - 1) / (rows - size)
@@ -92,29 +114,44 @@ def fit(family: str, names: list[str], moments: Sums, ask: Ask, *, is_robust: bo
     elif family == "gaussian":
         covariance, degrees = covariance * 2 * sums["loss"][0] / (rows - size), rows - size
     back = (np.eye(size) - np.outer(is_intercept, centres)) / spreads[:size] * outcome_spread
-    return Fit(names, back @ search.point, np.sqrt(np.diag(back @ covariance @ back.T)), degrees, sums)
+    return Fit(names, back @ search.point, back @ covariance @ back.T, degrees, sums)
 
 
-def of_one_site(family: str, rows: families.Rows) -> dict[int, list[float]]:
-    """Return estimate and standard error by the place of each coefficient that the site's rows determine."""
+def fit_one_site(family: str, rows: families.Rows) -> dict[int, list[float]]:
+    """Return estimate and standard error by the place of each coefficient that the site's rows determine.
+
+    If the site lacks a factor's reference, its other levels are not determined. The other terms still are.
+    """
     if not len(rows.outcome):
         return {}
-    has_intercept = family != "cox" and (rows.matrix[:, 0] == 1).all()
-    places = [0] * bool(has_intercept) + np.flatnonzero(np.ptp(rows.matrix, axis=0)).tolist()
-    rows = dataclasses.replace(rows, matrix=rows.matrix[:, places])
-    names, scaled = (
-        [INTERCEPT if has_intercept and not place else str(place) for place in places],
-        list[families.Rows](),
-    )
-
-    def ask(scales: list[Any], point: list[float], time_scale: float | None) -> Sums:
-        scaled[:] = scaled or [rows.scaled(*scales)]
-        return families.sums(family, scaled[0], np.array(point), time_scale)
-
+    has_constant = family == "cox" or (rows.matrix[:, 0] == 1).all()
+    columns = rows.matrix - rows.matrix.mean(axis=0) * has_constant
+    columns /= np.where(np.ptp(rows.matrix, axis=0) > 0, np.linalg.norm(columns, axis=0), np.inf)
+    products = columns.T @ columns
+    places, rest = [0] * bool(has_constant and family != "cox"), products.copy()
+    for place in range(len(rest)):
+        if rest[place, place] > 1e-10:
+            places.append(place)
+            rest -= np.outer(rest[place], rest[place]) / rest[place, place]
     if not places:
         return {}
-    own = fit(family, names, rows.moments(), ask, is_robust=rows.persons is not None)
-    return {place: [own.estimates[at], own.errors[at]] for at, place in enumerate(places)}
+    is_determined = np.diag(np.linalg.pinv(products, 1e-10, hermitian=True) @ products) > 1 - 1e-6
+    rows = dataclasses.replace(rows, matrix=rows.matrix[:, places])
+    names = [
+        INTERCEPT if np.ptp(column) == 0 else str(place)
+        for place, column in zip(places, rows.matrix.T, strict=True)
+    ]
+    search = fit(family, names, rows.moments(), is_robust=rows.persons is not None)
+    scales, point, time_scale = next(search)
+    scaled = rows.scaled(*scales)
+    try:
+        while True:
+            _, point, time_scale = search.send(families.sums(family, scaled, np.array(point), time_scale))
+    except StopIteration as end:
+        own: Fit = end.value
+    return {
+        place: [own.estimates[at], own.errors[at]] for at, place in enumerate(places) if is_determined[place]
+    }
 
 
 def proportional_hazards(sums: Sums) -> tuple[Floats, float]:

@@ -9,9 +9,16 @@ def format_number(value: float, digits: int = 4) -> str:
 
 
 def format_with_interval(value: float, low: float, high: float) -> tuple[str, str]:
-    """A ratio for each unit of income is close to 1, and needs more digits."""
-    digits = next((own for own in range(4, 13) if high - low >= abs(value) * 10.0 ** (2 - own)), 13)
-    return format_number(value, digits), f"{format_number(low, digits)} to {format_number(high, digits)}"
+    """Return estimate and interval with two decimals. A ratio for each unit of income needs more."""
+    decimals = next(
+        (own for own in range(2, 13) if high - low >= 10.0 ** (1 - own) and (low > 10.0**-own or low <= 0)),
+        13,
+    )
+    texts = [
+        format_number(own) if abs(own) >= 1e6 else f"{own:.{decimals}f}".replace("-", "\N{MINUS SIGN}")
+        for own in (value, low, high)
+    ]
+    return texts[0], f"{texts[1]} to {texts[2]}"
 
 
 def format_p(p: float) -> str:

@@ -1,7 +1,8 @@
-"""One site's rows as the numbers of a model. The edge's check of disclosure decides which sums may leave."""
+"""One site's rows as the numbers of each model. The edge's check of disclosure decides what leaves."""
 
 import dataclasses
 import functools
+import json
 import math
 from collections.abc import Sequence
 from typing import Any
@@ -9,128 +10,175 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from federation.tables import cells, measures, reading
-from federation.tables.disclosure import studies
+from federation.tables import cohorts, plans, reading
+from federation.tables.cells import Flags, Indices
+from federation.tables.disclosure import descriptions, studies
 from federation.tables.disclosure.studies import Refusal
+from federation.tables.formulas import Factor, Formula
 from federation.tables.settings import Settings
 
-from . import families, formulas
+from . import designs, families
 
-SITE = "site"  # in a formula, the name of the edge, unless the table has such a column
 MAXIMUM_COEFFICIENTS = 500
-REASONS = {
-    "column": "a site lacks the column of {}",
-    "words": "{} has cells that are no number",
-    "infinite": "{} is not finite for some rows, as log(0) is",
-    "negative": "{} is a count or a time, and has negative values",
-    **studies.REASONS,
-}
 
-Levels = tuple[tuple[str, tuple[str, ...]], ...]
+
+@dataclasses.dataclass(frozen=True)
+class Accepted:
+    """models: the rows of each; None for one that the site withholds. groups: of Table 1, for each row."""
+
+    models: list[families.Rows | None]
+    groups: Indices
 
 
 class Site:
-    """table: all rows. included: those without a gap in a column of the formula.
+    """Holds the analysed rows of one site, or raises Refusal.
 
-    formula, settings and group come from the run config, which the owner approves, and never from a message.
+    The plan and the settings come from the run config, which the owner approves, and never from a message.
     """
 
     def __init__(
-        self, path: str, formula: formulas.Formula, settings: Settings, group: str, name: str
+        self, table: reading.Table, plan: plans.Plan, settings: Settings, name: str, *, is_robust: bool
     ) -> None:
-        self.formula, self.group = formula, group
-        self.table = _read_table(path, settings, formula.outcome.columns[0])
-        rows = len(self.table)
-        self.table.columns.setdefault(SITE, cells.Column.of([name])[np.zeros(rows, int)])
-        for column in self.table.columns.keys() & {*formula.columns}:
-            self.table.columns[column] = _without_unit(self.table[column])
-        self.included: cells.Flags = ~np.any(
-            [self.table[column].is_gap for column in formula.columns], axis=0
-        )
-        self.check = studies.Check(self.table, self.included, settings.study_columns)
-        self.clusters = None  # of the robust errors
-        if settings.person:
-            if settings.person not in self.table.columns:
-                raise ValueError(
-                    f"no table has the column {settings.person}; correct person in training.yaml"
-                )
-            places = self.table[settings.person].categories()[1]
-            keys = np.where(places > 0, rows + places, np.arange(rows))
-            self.clusters = np.unique(keys[self.included], return_inverse=True)[1]
+        self.plan, self.settings, self._is_robust = plan, settings, is_robust
+        if settings.person and settings.person not in table.columns:
+            raise ValueError(f"no table has the column {settings.person}; correct person in training.yaml")
+        self.cohort = cohorts.Cohort(table, plan, name)
+        self._rows = np.flatnonzero(self.cohort.analysed)
+        self.check = studies.Check(self.cohort.table, self._rows, self.cohort.origins)
+        self.table = self.check.table
 
-    def has_texts(self, factor: formulas.Factor) -> bool:
+    def has_texts(self, factor: Factor) -> bool:
         """Whether a factor has categories here. Raises: Refusal."""
-        if not self.table.columns.keys() >= set(factor.columns):
-            raise Refusal("column", factor.label)
-        self.check.check_columns(factor.columns, factor.label)
-        columns = [self.table[name] for name in factor.columns]
-        if factor.is_category or not any(column.text_counts for column in columns):
+        column = self.table[factor.column]
+        if factor.is_category or not column.text_counts:
             return factor.is_category
-        is_predictor = factor.column and any(factor in term for term in self.formula.terms)
-        if not is_predictor or (~np.isnan(columns[0].numbers)).sum() > columns[0].text_counts.total():
+        has_texts = bool((~np.isnan(column.numbers)).sum() <= column.text_counts.total())
+        formulas = [model.formula for model in self.plan.models if factor in model.formula.factors]
+        is_predictor = all(factor in formula.predictors and not factor.is_offset for formula in formulas)
+        if formulas and not (has_texts and is_predictor):
             raise Refusal("words", factor.label)
-        return True
+        return has_texts
+
+    def find_groups(self, levels: Sequence[str]) -> Indices:
+        """Return each row's group. The last is for a gap and for any other value. Raises: Refusal."""
+        if self.plan.group:
+            self.check.list_groups(
+                self.plan.group, self.plan.main.outcome.label
+            )  # the hub may skip that step
+        places = self.table[self.plan.group].indices_in(levels)
+        return np.where(places < 0, len(levels), places)
 
     @functools.lru_cache(maxsize=1)  # noqa: B019 - there is one site
-    def design(self, all_levels: Levels) -> families.Rows:
-        """Return the included rows as numbers, if the check lets their sums leave. Raises: Refusal.
+    def accept(self, agreed: str) -> Accepted:
+        """Judge the whole plan. Raise Refusal if the first model fails; withhold any other that does.
 
-        all_levels: pairs of a factor's label and its levels. The first is the reference, and an event is
-        second.
+        agreed: JSON with the `designs.Levels` of each model, and the groups.
         """
-        formula, levels = self.formula, dict(all_levels)
-        values = {factor.label: self._values(factor, levels.get(factor.label)) for factor in formula.factors}
-        sizes = [[len(levels.get(factor.label, "1")) for factor in term] for term in formula.terms]
-        if sum(map(math.prod, sizes)) > MAXIMUM_COEFFICIENTS:
-            raise Refusal("terms", formula.outcome.label)
-        matrix, _, owners = formula.matrix(values, levels)
-
-        def to_term(factors: Sequence[formulas.Factor], numbers: npt.NDArray[Any]) -> studies.Term:
-            codes = [values[factor.label] for factor in factors if factor.label in levels]
-            columns = [name for factor in factors for name in factor.columns]
-            return studies.Term(formulas.label_of(factors), columns, numbers.astype(float), codes)
-
-        outcome, *others = (
-            to_term([factor], values[factor.label][:, None])
-            for factor in filter(None, (formula.outcome, formula.time, *formula.offsets))
+        (first_levels, *further_levels), group_names = json.loads(agreed)
+        sets = studies.RowSets(self.table.persons)
+        first = self._design(self.plan.main, first_levels, self.check)
+        sets.add(_find_sets(first, np.ones(len(self.table), np.bool_)))
+        groups = descriptions.conceal_groups(
+            self.check, self.find_groups(group_names), len(group_names), sets
         )
-        terms = [
-            to_term(term, matrix[:, [owner == term for owner in owners]]) for term in formula.terms if term
-        ]
-        self.check.check_model(outcome, terms, others)
-        offset = sum((values[factor.label] for factor in formula.offsets), np.zeros(len(matrix)))
+        sets.add(groups[:, None] == np.arange(len(group_names)))
+        models: list[families.Rows | None] = [first]
+        for model, levels in zip(self.plan.models[1:], further_levels, strict=True):
+            is_chosen = self.cohort.find_rows_of(model)
+            # No site withholds a model that has the rows of the first, and some of its terms.
+            is_nested = (
+                not model.subset
+                and {*designs.list_terms(model.formula)} <= {*designs.list_terms(self.plan.main)}
+                and {*model.formula.factors} <= {*self.plan.main.factors}
+            )
+            check = studies.Check(
+                self.cohort.table, self._rows[is_chosen], self.cohort.origins, may_pool=is_nested
+            )
+            try:
+                rows = self._design(model.formula, levels, check)
+                if sets.find_exposed(own_sets := _find_sets(rows, is_chosen)).any() and not check.is_pooled:
+                    raise Refusal("few", model.name)
+            except Refusal as refusal:
+                if refusal.args[0] in ("infinite", "negative"):  # a fault of the plan
+                    raise
+                models.append(None)
+            else:
+                sets.add(own_sets)
+                models.append(rows)
+        return Accepted(models, groups)
+
+    def _design(self, formula: Formula, levels: designs.Levels, check: studies.Check) -> families.Rows:
+        """Return the rows of the check as numbers, if it lets their sums leave. Raises: Refusal."""
+        values = {
+            own.label: _read(formula, own, levels.get(own.label), check.table) for own in formula.factors
+        }
+        terms = designs.list_terms(formula)
+        if (
+            sum(math.prod(len(levels.get(own.label, "1")) for own in term) for term in terms)
+            > MAXIMUM_COEFFICIENTS
+        ):
+            raise Refusal("terms", formula.outcome.label)
+        matrix, coefficients = designs.build(formula, values, levels)
+
+        def describe(factors: Sequence[Factor], numbers: npt.NDArray[Any]) -> studies.Term:
+            codes = [values[factor.label] for factor in factors if factor.label in levels]
+            return studies.Term(
+                designs.label_of(factors), [own.column for own in factors], numbers.astype(float), codes
+            )
+
+        offsets = [factor for factor in formula.predictors if factor.is_offset]
+        outcome, *others = (
+            describe([own], values[own.label][:, None])
+            for own in filter(None, (formula.outcome, formula.time, *offsets))
+        )
+        check.check_model(
+            outcome,
+            [describe(term, matrix[:, [{*own.term} == {*term} for own in coefficients]]) for term in terms],
+            others,
+        )
+        offset = sum((values[factor.label] for factor in offsets), np.zeros(len(matrix)))
         time = values[formula.time.label] if formula.time else None
-        return families.Rows(matrix, outcome.values[:, 0], offset, time, self.clusters)
+        return families.Rows(matrix, outcome.values[:, 0], offset, time, self._find_clusters(check.table))
 
-    def _values(self, factor: formulas.Factor, levels: Sequence[str] | None) -> npt.NDArray[Any]:
-        self.check.check_columns(factor.columns, factor.label)  # the hub may have skipped `has_texts`
-        if levels is not None:
-            if ((places := self.table[factor.column][self.included].indices_in(levels)) < 0).any():
-                raise Refusal("few", factor.label)  # no site has named one of the levels
-            return places
-        values = factor.values(lambda name: self.table[name].numbers[self.included])
-        if not np.isfinite(values).all():
-            raise Refusal("infinite", factor.label)
-        is_count = factor == self.formula.outcome and self.formula.family == "poisson"
-        if (is_count or factor == self.formula.time) and (values < 0).any():
-            raise Refusal("negative", factor.label)
-        return values
+    def _find_clusters(self, table: reading.Table) -> Indices | None:
+        """Return each row's person for the robust errors; None for ordinary errors."""
+        if not self._is_robust:
+            return None
+        places = table[self.settings.person].categories()[1]
+        return np.unique(
+            np.where(places > 0, len(table) + places, np.arange(len(table))), return_inverse=True
+        )[1]
 
 
-def _read_table(path: str, settings: Settings, outcome: str) -> reading.Table:
-    """Read the files that have the outcome. If none has it, `has_texts` refuses."""
+def read_table(path: str, settings: Settings, plan: plans.Plan) -> reading.Table:
+    """Read the files that have the outcome. If none has it, `Site` refuses."""
+    outcome = plan.find_inputs(plan.main.outcome.expression.columns)[0]
     try:
         return reading.read(path, dataclasses.replace(settings, label=outcome), keeps_all_rows=True)
     except reading.NoLabel:
         return reading.read(path, settings, keeps_all_rows=True)
 
 
-def _without_unit(column: cells.Column) -> cells.Column:
-    """Take `71.5 kg` for a number, unless there are so few values that they may be categories."""
-    if len(column.text_counts) <= 10:
-        return column
-    quantities = {text: quantity for text in column.text_counts if (quantity := measures.quantity(text))}
-    units = {measures.unit_key(unit) for _, unit in quantities.values()}
-    if len(quantities) == len(column.text_counts) and len(units) == 1:
-        return column.with_texts(lambda text: quantities[text][0] if text in quantities else None)
-    return column
+def _read(
+    formula: Formula, factor: Factor, levels: Sequence[str] | None, table: reading.Table
+) -> npt.NDArray[Any]:
+    column = table[factor.column]
+    if levels is not None:
+        if ((places := column.indices_in(levels)) < 0).any():
+            raise Refusal("few", factor.label)  # no site has named one of the levels
+        return places
+    if not np.isfinite(column.numbers).all():
+        raise Refusal("infinite", factor.label)
+    is_count = factor == formula.outcome and formula.family == "poisson"
+    if (is_count or factor == formula.time) and (column.numbers < 0).any():
+        raise Refusal("negative", factor.label)
+    return column.numbers
+
+
+def _find_sets(rows: families.Rows, is_chosen: Flags) -> Flags:
+    """Return analysed rows x sets: all rows of a model, and those of each of its columns of 0 and 1."""
+    columns = np.column_stack([np.ones(len(rows.outcome)), rows.matrix, rows.outcome])
+    columns = columns[:, ((columns == 0) | (columns == 1)).all(axis=0)]
+    sets = np.zeros((len(is_chosen), columns.shape[1]), np.bool_)
+    sets[is_chosen] = columns
+    return sets

@@ -1,101 +1,176 @@
 """Turns the sites' sums into the rows of Table 1. The hub's check of the results chooses the hidden cells."""
 
-from collections.abc import Iterator, Sequence
+import itertools
+from collections.abc import Iterator
 
 import numpy as np
 
 from federation.tables.cells import Flags, Floats, Indices
 from federation.tables.disclosure import outputs
 
-from . import descriptions
+from .descriptions import BINS, Variable
+from .findings import Findings
 from .numerals import format_number
 
 HIDDEN = "hidden"
+_FURTHER_CELLS = ("other", "gaps", "withheld")
+_QUARTILES = np.array([0.5, 0.25, 0.75])
 
 
-def to_rows(
-    names: Sequence[str],
-    columns: Sequence[descriptions.Column],
-    sums: Sequence[tuple[Indices, Floats]],
-    are_whole: Sequence[bool],
-    group_count: int,
-) -> Iterator[list[str]]:
-    """Yield the rows below the head. sums: for each column, those of `descriptions.table_one`."""
-    by_group = next((counts[1:, :-1].sum(axis=1) for counts, _ in sums if not counts[:, -1].any()), None)
-    total = next((counts[0, :-1].sum() for counts, _ in sums if not counts[0, -1]), None)
-    sizes = by_group if by_group is not None else np.array([total or 0])
+def to_rows(findings: Findings) -> Iterator[list[str]]:
+    groups, variables = findings.groups, findings.description.variables
+    title, has_differences = (
+        dict(findings.plan.labels).get(findings.plan.group, findings.plan.group),
+        len(groups) > 1,
+    )
+    yield ["", "all", *(f"{title} {group}" for group in groups), *["SMD"] * has_differences]
+    sizes = variables[0].counts.sum(axis=1)
     hidden_sizes = outputs.find_hidden_sizes(sizes)
-    cells = [
-        HIDDEN if is_hidden or not size else f"{size:,}"
+    printed = [
+        HIDDEN if is_hidden else f"{size:,}"
         for size, is_hidden in zip([sizes.sum(), *sizes], hidden_sizes, strict=False)
     ]
-    yield _fill(["rows", *cells], group_count)
-    for name, (levels, scale), (counts, moments), is_whole in zip(
-        names, columns, sums, are_whole, strict=True
-    ):
-        labels = ["mean (SD)", "median (quartiles)"] if levels is None else [*levels, "other"]
-        # Levels or bins x groups. If a site withholds its groups, all rows count as one group.
-        table = (counts[:1] if counts[1:, -1].any() else counts[1:])[:, :-1].T
-        if counts[0, -1]:
-            printed = []
-        elif levels is None:
-            printed = _format_numbers(
-                table, moments, scale, hidden_sizes[: table.shape[1]], is_whole=is_whole
-            )
+    yield ["rows", *printed, *[""] * has_differences]
+    for variable in variables:
+        table = variable.counts.T  # levels or bins, and the further cells x groups and the rest
+        if variable.levels is None:
+            labels, columns = ["mean (SD)", "median (quartiles)"], _format_numbers(variable, hidden_sizes)
         else:
-            printed = _format_levels(table, hidden_sizes[: table.shape[1]])
-        is_listed = [True] * (len(labels) - 1) + [levels is None or table[-2].any(), table[-1].any()]
-        for place, label in enumerate([*labels, "gaps"]):
-            if is_listed[place]:
-                yield _fill([f"{name}: {label}", *(column[place] for column in printed)], group_count)
+            labels, columns = list(variable.levels), _format_levels(table, hidden_sizes)
+        is_whole = not any(cell in (HIDDEN, "–") for column in columns for cell in column[: len(labels)])
+        difference = f"{_standardize(variable):.3f}" if has_differences and is_whole else "–"
+        for place, label in enumerate([*labels, *_FURTHER_CELLS]):
+            if place < len(labels) or table[place - len(labels) - 3].any():
+                cells = [column[place] for column in columns] + [difference * (not place)] * has_differences
+                yield [f"{findings.to_title(variable.factor)}: {label}", *cells]
 
 
-def _fill(row: list[str], group_count: int) -> list[str]:
-    return row + [HIDDEN] * (group_count + 2 - len(row))
+def describe_bounds(findings: Findings) -> str:
+    """Return by how much each variable's quartiles can differ from those of the pooled rows."""
+    texts = []
+    for variable in findings.description.variables:
+        pairs = (
+            zip(_with_total(variable.counts), _with_total(variable.moments), strict=True)
+            if variable.levels is None
+            else ()
+        )
+        bounds: list[float] = [
+            _find_quartiles(variable, counts, moments)[1]
+            for counts, moments in pairs
+            if counts[:BINS].sum() > 1
+        ]
+        if any(bounds):
+            texts.append(f"{findings.to_title(variable.factor)} {_round_up(max(bounds)):g}")
+    return (
+        f"Quartiles come from histograms. Each is at most this far from the exact one: {', '.join(texts)}."
+        * bool(texts)
+    )
 
 
-def _with_total(table: Indices) -> Indices:
+def _with_total(by_group: Indices | Floats) -> list[Floats]:
     """Return the printed columns: all rows, and each group without the rest."""
-    return np.column_stack([table.sum(axis=1), table[:, :-1]]).T
+    return [by_group.sum(axis=0), *by_group[:-1]]
 
 
 def _format_levels(table: Indices, hidden_sizes: Flags) -> list[list[str]]:
     is_sensitive = outputs.is_small(table)
-    is_sensitive[-1] = False  # a gap is no value of a person
+    is_sensitive[-2:] = False  # a gap is no value of a person
     printed, is_hidden = [], outputs.find_hidden(table, is_sensitive, hidden_sizes).T
-    for counts, hidden, hides_size in zip(_with_total(table), is_hidden, hidden_sizes, strict=True):
+    for counts, hidden, hides_size in zip(_with_total(table.T), is_hidden, hidden_sizes, strict=True):
         cells = [f"{count:,}" for count in counts]
-        if not (hidden[-1] or hides_size):  # else a percentage would show the number of filled rows
-            cells[:-1] = [
-                f"{count:,} ({100 * count / counts[:-1].sum():.1f} %)" if count else "0"
-                for count in counts[:-1]
+        if not (hidden[-2:].any() or hides_size):  # else a percentage would show the number of filled rows
+            cells[:-2] = [
+                f"{count:,} ({100 * count / counts[:-2].sum():.1f} %)" if count else "0"
+                for count in counts[:-2]
             ]
         printed.append(np.where(hidden, HIDDEN, cells).tolist())
     return printed
 
 
-def _format_numbers(
-    table: Indices, moments: Floats, scale: descriptions.Scale, hidden_sizes: Flags, *, is_whole: bool
-) -> list[list[str]]:
-    filled = table[:-2].sum(axis=0)
+def _format_numbers(variable: Variable, hidden_sizes: Flags) -> list[list[str]]:
+    bins = variable.counts[:, :BINS]
+    filled = bins.sum(axis=1)
     # A mean also shows how many differ from all others, as with a rare 2 among ones.
-    is_sensitive = outputs.is_small(filled) | outputs.is_small(filled - table[:-2].max(axis=0))
+    is_varied = (bins > 0).sum(axis=1) > 1
+    is_sensitive = outputs.is_small(filled) | (outputs.is_small(filled - bins.max(axis=1)) & is_varied)
     is_hidden = outputs.find_hidden(filled[None], is_sensitive[None], None)[0]
-    is_hidden |= outputs.is_small(filled.sum() - table[:-2].sum(axis=1).max())
+    is_hidden |= outputs.is_small(filled.sum() - bins.sum(axis=0).max())
     printed = []
-    for place, (*bins, _, gaps) in enumerate(_with_total(table)):
-        rows, (total, squares) = sum(bins), moments[place]
+    for place, (counts, moments) in enumerate(
+        zip(_with_total(variable.counts), _with_total(variable.moments), strict=True)
+    ):
+        rows = counts[:BINS].sum()
         cells = [HIDDEN if rows else "–"] * 2
         if rows and not is_hidden[place]:
-            spread = np.sqrt(max(squares - total**2 / rows, 0) / (rows - 1))
-            shares = np.array([0.5, 0.25, 0.75]) * rows
-            quartiles = np.interp(shares, np.append(0, np.cumsum(bins)), descriptions.bounds(*scale))
+            mean, variance = _to_mean_and_variance(variable, rows, moments)
             median, low, high = (
-                format_number(round(own), 0) if is_whole else format_number(own, 3) for own in quartiles
+                format_number(own, 0 if variable.is_whole and not own % 1 else 3)
+                for own in _find_quartiles(variable, counts, moments)[0]
             )
-            cells = [
-                f"{format_number(scale[0] + total / rows)} ({format_number(spread)})",
-                f"{median} ({low} to {high})",
-            ]
-        printed.append([*cells, HIDDEN if hidden_sizes[place] else f"{gaps:,}"])
+            cells = [f"{format_number(mean)} ({format_number(variance**0.5)})", f"{median} ({low} to {high})"]
+        printed.append(
+            [*cells, *(HIDDEN if hidden_sizes[place] else f"{count:,}" for count in counts[BINS:])]
+        )
     return printed
+
+
+def _to_mean_and_variance(variable: Variable, rows: float, moments: Floats) -> tuple[float, float]:
+    return variable.centre + moments[0] / rows, max(moments[1] - moments[0] ** 2 / rows, 0) / (rows - 1)
+
+
+def _find_quartiles(variable: Variable, counts: Floats, moments: Floats) -> tuple[Floats, float]:
+    """Return median and quartiles as R's `quantile` defines them, and a bound of their error."""
+
+    def find_range(shift: float) -> tuple[Floats, Floats]:
+        ranks = _QUARTILES * (counts[:BINS].sum() - 1)
+        (low, high), (next_low, next_high) = (
+            variable.find_quantiles(counts, own + shift) for own in (np.floor(ranks), np.ceil(ranks))
+        )
+        if variable.is_whole:  # a bin has the values above its lower bound, up to its upper one
+            low, next_low, high, next_high = (
+                np.floor(low) + 1,
+                np.floor(next_low) + 1,
+                np.floor(high),
+                np.floor(next_high),
+            )
+        return low + ranks % 1 * (next_low - low), high + ranks % 1 * (next_high - high)
+
+    quartiles, moved = np.mean(find_range(0), axis=0), round(moments[2])
+    if variable.is_whole and moved:
+        quartiles = np.rint(quartiles)
+    return quartiles, float(
+        max((quartiles - find_range(-moved)[0]).max(), (find_range(moved)[1] - quartiles).max(), 0)
+    )
+
+
+def _round_up(value: float) -> float:
+    unit = 10.0 ** np.floor(np.log10(value))
+    return float(np.ceil(value / unit - 1e-9) * unit)
+
+
+def _standardize(variable: Variable) -> float:
+    """Return the mean standardized difference of all pairs of groups, as R's package tableone does."""
+    means: list[Floats] = []
+    covariances: list[Floats] = []
+    for place, counts in enumerate(variable.counts[:-1, :-2]):
+        if variable.levels is None:
+            mean, variance = _to_mean_and_variance(variable, counts[:BINS].sum(), variable.moments[place])
+            means.append(np.array([mean]))
+            covariances.append(np.array([[variance]]))
+        else:
+            means.append(shares := counts[1:] / max(counts.sum(), 1))
+            covariances.append(np.diag(shares) - np.outer(shares, shares))
+    return float(
+        np.mean(
+            [
+                _measure_distance(means[a] - means[b], (covariances[a] + covariances[b]) / 2)
+                for a, b in itertools.combinations(range(len(means)), 2)
+            ]
+        )
+    )
+
+
+def _measure_distance(difference: Floats, covariance: Floats) -> float:
+    inverse = np.linalg.pinv(covariance, hermitian=True)
+    is_separated = not np.allclose(covariance @ inverse @ difference, difference, atol=1e-9)
+    return np.inf if is_separated else float(np.sqrt(difference @ inverse @ difference))

@@ -29,6 +29,8 @@ def new(feature_count: int, class_count: int, settings: Mapping[str, Any]) -> We
 
 
 def train(weights: Weights, examples: Examples, settings: Mapping[str, Any], seed: int) -> Weights:
+    if not len(examples.targets):
+        return weights
     torch.manual_seed(seed)
     module, features, targets = _module(weights), _tensor(examples.features), _tensor(examples.targets)
     optimizer = torch.optim.SGD(module.parameters(), lr=settings["learning-rate"])

@@ -26,6 +26,8 @@ def new(feature_count: int, class_count: int, settings: Mapping[str, Any]) -> We
 
 def train(weights: Weights, examples: Examples, settings: Mapping[str, Any], seed: int) -> Weights:
     """Return only the new trees. A leaf's value is a mean of its rows, so each leaf needs enough persons."""
+    if not len(examples.targets):
+        return new(examples.features.shape[1], 0, settings)
     options = {"eta": settings["learning-rate"], "max_depth": settings["max-depth"], "seed": seed}
     before, rows = _booster(weights), xgboost.DMatrix(examples.features, examples.targets)
     least_weight = 1.0

@@ -1,0 +1,133 @@
+"""Decides which counts of a study's flow chart, Table 1 and curves leave a site. Pure.
+
+A small cell hides as little as possible. Its persons count as *withheld*, together with just enough others
+that the number of withheld persons does not show theirs.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Sequence
+
+import numpy as np
+
+from federation.tables.cells import Flags, Floats, Indices
+from federation.tables.disclosure.persons import Persons
+from federation.tables.disclosure.studies import Check, RowSets
+
+OTHER, GAP, WITHHELD = range(3)
+"""In Table 1, these three cells follow those of the levels or bins."""
+
+
+def count_exclusions(stages: Sequence[Flags], persons: Persons, *, is_pooled: bool) -> tuple[list[int], bool]:
+    """Return the rows that each step removes, and whether too few have been counted with the next step.
+
+    The last step is always counted, because a site says how many rows it has and uses.
+    """
+    counts, carried, has_carried = [], np.zeros(len(persons.keys), np.bool_), False
+    for place, (before, after) in enumerate(itertools.pairwise(stages), start=2):
+        carried |= before & ~after
+        is_small = persons[carried].are_few and not is_pooled and place < len(stages)
+        counts.append(0 if is_small else int(carried.sum()))
+        carried, has_carried = carried & is_small, has_carried or is_small
+    return counts, has_carried
+
+
+def compare_left_out(outcomes: Floats, is_analysed: Flags, persons: Persons) -> list[float]:
+    """Return the site's part of a test whether the rows with gaps differ in the outcome; zeros to withhold
+    it.
+
+    The parts are a weight, the weighted difference of the means, and its variance.
+    """
+    left_out, others = outcomes[~is_analysed], outcomes[is_analysed]
+    if (
+        not len(others)
+        or not persons[~is_analysed].are_enough
+        or persons[~is_analysed].find_dominant(left_out).any()
+    ):
+        return [0.0, 0.0, 0.0]
+    weight = len(left_out) * len(others) / len(outcomes)
+    return [weight, weight * float(left_out.mean() - others.mean()), weight * float(outcomes.var())]
+
+
+def conceal_groups(check: Check, groups: Indices, count: int, sets: RowSets) -> Indices:
+    """Return the groups of Table 1. groups: each row's; `count` for the rest, which counts only for all."""
+    persons = check.table.persons
+    is_moved = (groups == count) & persons[groups == count].are_few
+    if not check.is_pooled:
+        is_moved |= persons.find_rare(groups) | sets.find_exposed(groups[:, None] == np.arange(count))
+    if is_moved.any() and not persons[is_moved | (groups == count)].are_enough:
+        is_moved = _pad(is_moved | (groups == count), groups, persons)
+    return np.where(is_moved, count, groups)
+
+
+def count_levels(check: Check, places: Indices, size: int, groups: Indices, count: int) -> Indices:
+    """Return (groups and the rest) x (levels, OTHER, GAP, WITHHELD). places: each row's cell."""
+    counts = np.zeros((count + 1, size + 3), np.intp)
+    for group, rows in enumerate(groups == own for own in range(count + 1)):
+        persons, own = check.table.persons[rows], places[rows]
+        is_filled = own != size + GAP
+        is_small = persons.find_rare(own) & is_filled & (not check.is_pooled)
+        if is_small.any():
+            is_small[is_filled] = _pad(is_small[is_filled], own[is_filled], persons[is_filled])
+        counts[group] = np.bincount(np.where(is_small, size + WITHHELD, own), minlength=size + 3)
+    return counts
+
+
+def count_numbers(
+    check: Check, name: str, bounds: Floats, centre: float, groups: Indices, count: int
+) -> tuple[Indices, Floats]:
+    """Return counts as `count_levels` does, with bins for levels, and three figures for each group.
+
+    These are the sum and the sum of squares around `centre`, and the most rows that joined bins have moved.
+    """
+    column, persons, size = check.table[name], check.table.persons, len(bounds) - 1
+    is_number = np.isfinite(column.numbers)
+    places = np.where(
+        is_number, np.searchsorted(bounds[1:-1], column.numbers), size + np.where(column.is_gap, GAP, OTHER)
+    )
+
+    def is_safe(rows: Flags) -> bool:
+        return persons[rows].are_enough and not persons[rows].find_dominant(column.numbers[rows]).any()
+
+    is_allowed = not check.judge_origin(name) and is_safe(is_number)
+    counts, moments = np.zeros((count + 1, size + 3), np.intp), np.zeros((count + 1, 3))
+    for group, rows in enumerate(groups == own for own in range(count + 1)):
+        counts[group], filled = np.bincount(places[rows], minlength=size + 3), rows & is_number
+        if not (is_allowed and (check.is_pooled or is_safe(filled))):
+            counts[group, :size], counts[group, size + WITHHELD] = 0, filled.sum()
+            continue
+        exact, values = counts[group, :size].copy(), column.numbers[filled] - centre
+        if not check.is_pooled:
+            counts[group, :size] = persons[filled].count_in_bins(places[filled], size)
+        moments[group] = values.sum(), values @ values, np.abs(np.cumsum(counts[group, :size] - exact)).max()
+    return counts, moments
+
+
+def count_survival(
+    check: Check, intervals: Indices, size: int, events: Flags, groups: Indices, count: int
+) -> Indices | None:
+    """Return groups x (events, censored) x intervals; None to withhold them and the log-rank test."""
+    counts = np.zeros((count, 2, size), np.intp)
+    for group, side in np.ndindex(count, 2):
+        rows = (groups == group) & (events != side)
+        persons = check.table.persons[rows]
+        if check.is_pooled:
+            counts[group, side] = np.bincount(intervals[rows], minlength=size)
+        elif persons.are_few:
+            return None
+        else:
+            counts[group, side] = persons.count_in_bins(intervals[rows], size)
+    return counts
+
+
+def _pad(is_hidden: Flags, places: Indices, persons: Persons) -> Flags:
+    """Hide further persons of the largest cell until twice the minimum are hidden, or a multiple of that."""
+    step = 2 * persons.minimum
+    wanted = (persons[is_hidden].count + persons.minimum + step - 1) // step * step
+    while persons[is_hidden].count < wanted and not is_hidden.all():
+        cell = ~is_hidden & (places == np.bincount(places[~is_hidden]).argmax())
+        keys = np.setdiff1d(persons.keys[cell], persons.keys[is_hidden])[: wanted - persons[is_hidden].count]
+        taken = cell & np.isin(persons.keys, keys)
+        is_hidden = is_hidden | (taken if taken.any() and persons[cell & ~taken].are_enough else cell)
+    return is_hidden

@@ -1,0 +1,60 @@
+"""All that the hub knows at the end of a study."""
+
+import dataclasses
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from federation.tables import plans
+from federation.tables.formulas import Factor
+
+from . import descriptions, designs, fitting
+from .rounds import Sites, Sums
+
+RATIOS = {"gaussian": "difference", "binomial": "odds ratio", "poisson": "rate ratio", "cox": "hazard ratio"}
+KINDS = {"gaussian": "linear", "binomial": "logistic", "poisson": "Poisson", "cox": "Cox"}
+
+
+@dataclasses.dataclass(frozen=True)
+class FittedModel:
+    """place: in the plan. moments: the sum of `families.Rows.moments`."""
+
+    model: plans.Model
+    place: int
+    levels: designs.Levels
+    coefficients: Sequence[designs.Coefficient]
+    moments: Sums
+    fit: fitting.Fit
+
+    @property
+    def family(self) -> str:
+        return self.model.formula.family
+
+    @property
+    def rows(self) -> int:
+        return int(self.moments["sizes"][0])
+
+
+@dataclasses.dataclass(frozen=True)
+class Findings:
+    """kinds: the sum of `steps.describe_kinds`. own_estimates: by site, those of `fitting.fit_one_site`."""
+
+    config: Mapping[str, Any]
+    plan: plans.Plan
+    sites: Sites
+    kinds: Sums
+    groups: Sequence[str]
+    models: Sequence[FittedModel]
+    description: descriptions.Description
+    own_estimates: Mapping[str, Mapping[str, Sequence[float]]]
+
+    def to_title(self, factor: Factor) -> str:
+        """Return a factor's name for readers: the plan's label, or `stage` for `C(stage)`."""
+        title = (
+            factor.expression.label.removeprefix("I(") if factor.expression.label.startswith("I(") else None
+        )
+        plain = factor.expression.label if title is None else title.removesuffix(")")
+        return dict(self.plan.labels).get(factor.column, plain.replace(" ** ", "^"))
+
+    def name_coefficient(self, coefficient: designs.Coefficient) -> str:
+        pairs = zip(map(self.to_title, coefficient.term), coefficient.levels, strict=True)
+        return " × ".join(title if level is None else f"{title}: {level}" for title, level in pairs)

@@ -1,0 +1,69 @@
+"""Writes each exhibit as a file for the report, and all of them into one Word document."""
+
+import io
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+import docx
+from docx import shared
+from matplotlib.figure import Figure
+
+from federation.tables import usage
+
+from . import figures
+
+FILE = "study.docx"
+_MAXIMUM_ROWS = 200
+
+
+class Manuscript:
+    """exhibits: as data-use.json lists them."""
+
+    def __init__(self, title: str) -> None:
+        self.exhibits: list[dict[str, str]] = []
+        self._document = docx.Document()
+        self._document.core_properties.author = self._document.core_properties.comments = ""
+        for section in self._document.sections:
+            section.left_margin = section.right_margin = shared.Inches(0.9)
+        self._document.add_heading(_clean(title), 1)
+
+    def add_paragraph(self, text: str) -> None:
+        self._document.add_paragraph(_clean(text))
+
+    def add_text(self, file: str, title: str, text: str) -> None:
+        Path(file).write_text(text, "utf-8")
+        self._begin(file, title, "")
+        self.add_paragraph(text)
+
+    def add_table(self, file: str, title: str, lines: Iterable[Sequence[str]], note: str) -> None:
+        usage.write_table(file, rows := list(lines))
+        self._begin(file, title, note)
+        table = self._document.add_table(0, len(rows[0]), "Light List")
+        for row in rows[: _MAXIMUM_ROWS + 1]:
+            for cell, text in zip(table.add_row().cells, row, strict=True):
+                cell.paragraphs[0].add_run(_clean(text)).font.size = shared.Pt(8.5)
+        self._add_note(note + f" {file} has further rows." * (len(rows) > _MAXIMUM_ROWS + 1))
+
+    def add_figure(self, file: str, title: str, figure: Figure, note: str = "") -> None:
+        Path(file).write_bytes(figures.render(figure, "svg"))
+        self._begin(file, title, note)
+        self._document.add_picture(io.BytesIO(figures.render(figure, "png")), shared.Inches(figures.WIDTH))
+        self._add_note(note)
+
+    def save(self) -> None:
+        self._document.save(FILE)
+        self.exhibits.append(
+            {"file": FILE, "title": "Manuscript", "note": "It has the tables, the figures and the method."}
+        )
+
+    def _begin(self, file: str, title: str, note: str) -> None:
+        self.exhibits.append({"file": file, "title": title, "note": note})
+        self._document.add_heading(_clean(title), 2)
+
+    def _add_note(self, note: str) -> None:
+        self._document.add_paragraph().add_run(_clean(note)).font.size = shared.Pt(8.5)
+
+
+def _clean(text: str) -> str:
+    """Word's XML has no control characters."""
+    return "".join(filter(str.isprintable, text))

@@ -1,0 +1,192 @@
+"""The sums that a site sends for each step of a study. Each function gets the hub's question."""
+
+import functools
+import json
+from collections.abc import Mapping
+from typing import Any
+
+import numpy as np
+
+from federation.tables import cells, exact_sums, table_files
+from federation.tables.disclosure import descriptions, studies
+
+from . import families
+from .site import Site
+
+CODINGS = ({"0", "1"}, {"1", "2"})
+FLAGS = ("has-group", "is-empty", "has-carried", "has-visits", "has-persons")
+UNUSED_FILES = ("without the outcome", "that Hanse cannot read", "that are taken for copies")
+
+Question = Mapping[str, Any]
+Sums = dict[str, Any]
+
+
+def describe_kinds(site: Site, question: Question) -> Sums:
+    """Send which factors have categories, who is left out, and flags for the hub's warnings."""
+    cohort, plan, table = site.cohort, site.plan, site.cohort.table
+    for line in table_files.lines(table.describe_files()):
+        print(line, flush=True)
+    kinds = [
+        0 if why.startswith("no column") else 2 if "a copy" in why else 1
+        for file, why in table.unused.items()
+        if table_files.may_have_rows(file)
+    ]
+    exclusions, has_carried = descriptions.count_exclusions(
+        [*cohort.stages, cohort.analysed], table.persons, is_pooled=site.check.is_pooled
+    )
+    values = [
+        {*map(cells.category, site.table.count_common(factor.column))}
+        if _has_two(site, factor.column)
+        else None
+        for factor in plan.factors
+    ]
+    has_visits = site.table.persons.count < len(site.table)
+    return {
+        "texts": [site.has_texts(factor) for factor in plan.factors],
+        "gaps": [(table[factor.column].is_gap & cohort.stages[-1]).sum() for factor in plan.main.factors],
+        "flow": [len(table), *exclusions],
+        "codings": [[own == coding for coding in CODINGS] for own in values],
+        "gap-words": [bool(table.find_doubtful_gaps(name)) for name in plan.columns],
+        "matched": [place in table.matched for place in range(len(site.settings.replacements) + 1)],
+        "files": np.bincount(kinds, minlength=len(UNUSED_FILES)) if kinds else np.zeros(len(UNUSED_FILES)),
+        "flags": [
+            plan.group in table.columns,
+            not len(site.table),
+            has_carried,
+            has_visits,
+            table.persons.count < len(table),
+        ],
+        "person": exact_sums.text_cells([table.person[:15]] * has_visits, 0),
+    }
+
+
+def list_levels(site: Site, question: Question) -> Sums:
+    """Send the names of the levels that enough persons have, and that the hub does not know yet."""
+    plan, texts = site.plan, []
+    labels = {factor.column: factor.label for factor in reversed(plan.factors)}
+    for column, known in question["known"].items():
+        if column:
+            is_main = any(factor.column == column for factor in plan.main.factors)
+            levels = site.check.list_levels(column, labels[column], allows_rare=not is_main)
+        else:
+            levels = site.check.list_groups(plan.group, plan.main.outcome.label)
+        unknown = [level for level in levels if cells.category(level) not in known]
+        texts.append(exact_sums.text_cells(unknown, question["seed"]))
+    return {"levels": texts}
+
+
+def sum_moments(site: Site, question: Question) -> Sums:
+    """Send the sums and sums of squares of a model's columns."""
+    rows = site.accept(question["agreed"]).models[question["model"]]
+    return {} if rows is None else rows.moments()
+
+
+def sum_fit(site: Site, question: Question) -> Sums:
+    """Send a model's loss, its gradient and its matrix at the hub's coefficients."""
+    rows = _scale(site, question["agreed"], question["model"], json.dumps(question["scales"]))
+    family = site.plan.models[question["model"]].formula.family
+    return (
+        {}
+        if rows is None
+        else families.sums(family, rows, np.array(question["point"]), question["time-scale"])
+    )
+
+
+def sum_variables(site: Site, question: Question) -> Sums:
+    """Send the scales of the variables, and how the outcome differs in the rows that have gaps."""
+    cohort, outcome = site.cohort, site.plan.main.outcome
+    column, levels = cohort.table[outcome.column], json.loads(question["agreed"])[0][0].get(outcome.label)
+    values = (
+        column.numbers
+        if levels is None
+        else np.where((places := column.indices_in(levels)) < 0, np.nan, places)
+    )
+    rows = cohort.stages[-1] & np.isfinite(values)
+    is_marked = studies.Check(cohort.table, np.flatnonzero(rows), cohort.origins).judge_origin(outcome.column)
+    difference = descriptions.compare_left_out(
+        values[rows], cohort.analysed[rows], cohort.table.persons[rows]
+    )
+    scales = [
+        site.check.sum_column(factor.column)
+        for factor in filter(None, [*site.plan.table_one, site.plan.main.time])
+    ]
+    return {"columns": scales} | ({} if is_marked else {"left-out": difference})
+
+
+def count_table_one(site: Site, question: Question) -> Sums:
+    """Send each variable's counts by level, or its counts by bin and its moments."""
+    groups, count, sums = (
+        site.accept(question["agreed"]).groups,
+        len(json.loads(question["agreed"])[1]),
+        Sums(),
+    )
+    factors = list(filter(None, [*site.plan.table_one, site.plan.main.time]))
+    for place, (factor, own) in enumerate(zip(factors, question["variables"], strict=True)):
+        if "levels" in own:
+            column, size = site.table[factor.column], len(own["levels"])
+            places = (
+                column.indices_in(own["levels"])
+                if not site.table.names_persons(factor.column)
+                else np.full(len(column), -1)
+            )
+            places = np.where(
+                column.is_gap,
+                size + descriptions.GAP,
+                np.where(places < 0, size + descriptions.OTHER, places),
+            )
+            sums[f"counts-{place}"] = descriptions.count_levels(site.check, places, size, groups, count)
+        else:
+            pair = descriptions.count_numbers(
+                site.check, factor.column, np.array(own["bounds"]), own["centre"], groups, count
+            )
+            sums[f"counts-{place}"], sums[f"moments-{place}"] = pair
+    return sums
+
+
+def count_survival(site: Site, question: Question) -> Sums:
+    """Send the events and censored patients in each interval of time, and the sums of the log-rank test.
+
+    An interval ends with its time of the grid. The last one is beyond the grid.
+    """
+    rows, times, names = (
+        site.accept(question["agreed"]).models[0],
+        question["times"],
+        json.loads(question["agreed"])[1],
+    )
+    if rows is None or rows.time is None or len(times) > studies.MAXIMUM_TIMES:
+        return {"withheld": [1]}
+    groups, count, events = site.find_groups(names), len(names) or 1, rows.outcome > 0
+    counts = descriptions.count_survival(
+        site.check, np.searchsorted(times, rows.time), len(times) + 1, events, groups, count
+    )
+    if counts is None:
+        return {"withheld": [1]}
+    is_grouped = groups < count
+    return {
+        "survival": counts,
+        "log-rank": families.sum_log_rank(
+            rows.time[is_grouped], events[is_grouped], groups[is_grouped], count
+        ),
+    }
+
+
+STEPS = {
+    "kinds": describe_kinds,
+    "levels": list_levels,
+    "moments": sum_moments,
+    "fit": sum_fit,
+    "variables": sum_variables,
+    "table-one": count_table_one,
+    "survival": count_survival,
+}
+
+
+def _has_two(site: Site, name: str) -> bool:
+    numbers = site.table[name].numbers
+    return bool(np.isin(numbers[~np.isnan(numbers)], (0, 1, 2)).all())
+
+
+@functools.lru_cache(maxsize=32)
+def _scale(site: Site, agreed: str, model: int, scales: str) -> families.Rows | None:
+    rows = site.accept(agreed).models[model]
+    return rows and rows.scaled(*json.loads(scales))

@@ -1,0 +1,328 @@
+"""A study's plan: who is included, derived columns, further models, warnings, and the manuscript."""
+
+from __future__ import annotations
+
+import base64
+import csv
+import datetime as dt
+import json
+import re
+import shlex
+import subprocess
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+from tests.fakes import studies
+from tests.process import test_study
+from tests.process.test_study import changed, numbers, patients, rows_of, tables
+
+pytestmark = [pytest.mark.conformance, pytest.mark.process]
+
+study = test_study.study
+
+
+def warnings_of(result: dict) -> str:
+    return " ".join(json.loads(result["data-use.json"])["warnings"])
+
+
+def records(result: dict, file: str) -> list[dict[str, str]]:
+    return list(csv.DictReader(result[file].splitlines()))
+
+
+def without_ids(table: dict[str, np.ndarray]) -> dict[str, np.ndarray]:
+    return {name: values for name, values in table.items() if name != "id"}
+
+
+def least_squares(outcome: np.ndarray, *columns: np.ndarray) -> np.ndarray:
+    return np.linalg.lstsq(np.column_stack([np.ones(len(outcome)), *columns]), outcome, rcond=None)[0]
+
+
+@pytest.mark.promise("A plan's criteria, derived columns and further models give the fits of those rows")
+def test_a_plan_gives_each_models_fit_in_the_rounds_of_one(study) -> None:
+    table = without_ids(patients(900))
+    start = [dt.date(2020, 1, 1) + dt.timedelta(row % 200) for row in range(900)]
+    stay = table["days"].round().astype(int)
+    table |= {
+        "came": np.array(start),
+        "left": np.array([day + dt.timedelta(int(own)) for day, own in zip(start, stay, strict=True)]),
+    }
+    config = {
+        "derive": "stay = left - came\nband = cut(age, c(-Inf, 50, 70, Inf), right = FALSE)",
+        "include": "age >= 35; !(arm %in% c('none')) & died <= 2",
+        "formula": "stay ~ arm + band + I(age^2)",
+        "family": "gaussian",
+        "labels": "band: Age band",
+    }
+    models = "crude: stay ~ arm; young: stay ~ arm if age < 60; dead, binomial: died == 2 ~ age"
+
+    result = study(tables(table), models=models, **config)
+
+    kept = table["age"] >= 35
+    age, placebo, stay = table["age"][kept], table["arm"][kept] == "placebo", stay[kept]
+    fits = {
+        name: [
+            float(row["estimate"])
+            for row in records(result, "model-coefficients.csv")
+            if row["model"] == name
+        ]
+        for name in ("main", "crude", "young", "dead")
+    }
+    assert fits["main"] == pytest.approx(
+        least_squares(stay, placebo, (age >= 50) & (age < 70), age >= 70, age**2)
+    )
+    assert fits["crude"] == pytest.approx(least_squares(stay, placebo))
+    assert fits["young"] == pytest.approx(least_squares(stay[age < 60], placebo[age < 60]))
+    assert fits["dead"][1] > 0
+    assert rows_of(result["flow.csv"])["do not meet age >= 35"] == ["900", str((~kept).sum())]
+    assert rows_of(result["effects.csv"])["Age band: [-Inf,50)"] == [
+        str((age < 50).sum()),
+        "reference",
+        "",
+        "",
+    ]
+    full, reduced = (
+        np.square(stay - np.column_stack([np.ones(len(age)), *own]) @ least_squares(stay, *own)).sum()
+        for own in ([placebo, age**2, age >= 50, age >= 70], [placebo, age**2])
+    )
+    (joint,) = records(result, "joint-tests.csv")
+    assert float(joint["statistic"]) == pytest.approx(
+        (reduced - full) / 2 / (full / (len(age) - 5)), rel=1e-3
+    )
+    assert "{" not in result["method.txt"]
+    for text in ("stay was derived as left - came", "do not meet age >= 35", "in the rows with age < 60"):
+        assert text in result["method.txt"]
+    for text in (result["method.txt"], "Age band: [50,70)", "Table 1", "3 pictures"):
+        assert text in result["study.docx"]
+
+
+def test_ten_models_take_the_rounds_of_one(study) -> None:
+    config = {"formula": "died ~ age + arm", "family": "binomial"}
+    models = "; ".join(f"from {age}: died ~ arm if age >= {age}" for age in range(34, 70, 4))
+    one, ten = (study(tables(without_ids(patients(1800))), models=text, **config) for text in ("", models))
+    assert len({row["model"] for row in records(ten, "model-coefficients.csv")}) == 10
+    assert ten["rounds"] <= one["rounds"] + 1
+
+
+@pytest.mark.promise("A site withholds a model whose rows differ from the others' by too few persons")
+@pytest.mark.parametrize("node_config", [{}, {"hanse.masked": True}])
+@pytest.mark.parametrize(
+    "models",
+    [
+        "a: days ~ age if age != 93",
+        "a: days ~ age if arm == 'Drug' & age < 93",
+        "b: days ~ age if age < 60; a: days ~ age if age >= 60 & age < 93",
+    ],
+)
+def test_no_difference_of_two_models_is_one_person(study, models: str, node_config: dict) -> None:
+    sites = changed(
+        age=lambda t, n: np.where(n == 0, 93, t["age"]),
+        arm=lambda t, n: np.where(n == 0, "Drug", t["arm"]),
+        id=lambda t, n: n,
+    )
+    result = study(sites, node_config, formula="days ~ age + arm", family="gaussian", models=models)
+    assert "The model a is without bern" in warnings_of(result)
+    assert not np.any(result["sent"][f"{models.count(';') + 1}.curvature"])
+
+
+@pytest.mark.parametrize(
+    ("config", "sentence"),
+    [
+        ({"include": "id > 5"}, "id > 5 singles out each person"),
+        ({"include": "income == 7"}, "singles out each person"),
+        (
+            {"derive": "x = age + 0.001 / (age - 92.999)^2", "formula": "days ~ x"},
+            "x singles out a few persons",
+        ),
+        (
+            {"derive": "old = age == 93; x = age + old / 1000", "formula": "days ~ x"},
+            "x has cells that are no number",
+        ),
+        ({"formula": "days ~ I(age == 93)"}, "singles out too few persons"),
+        ({"include": "age"}, "age is no condition"),
+        ({"include": "age > 200"}, "no row is left after the criterion age > 200"),
+        (
+            {"formula": "Surv(days, died) ~ arm:log(days)", "family": "cox"},
+            "has the time days, which is the outcome",
+        ),
+    ],
+)
+def test_a_faulty_or_revealing_plan_gets_a_sentence(study, config: dict, sentence: str) -> None:
+    sites = changed(age=lambda t, n: np.where(n == 0, 93, t["age"]))
+    assert sentence in study(sites, **{"formula": "days ~ age", "family": "gaussian"} | config)["error"]
+
+
+@pytest.mark.promise("A study warns where its rows or its model are not what they seem")
+@pytest.mark.parametrize(
+    ("column", "config", "warning"),
+    [
+        (lambda t, n: t["age"], {}, None),
+        (lambda t, n: t["age"], {"person": ""}, "Set `person: id`"),
+        (
+            lambda t, n: (t["age"] > 60) + (n % 3 == 2) * 1,
+            {},
+            "x is 0 or 1 at 2 of the sites, and 1 or 2 at 1",
+        ),
+        (
+            lambda t, n: np.where((t["died"] == 1) & (n % 3 > 0), "", t["days"]),
+            {"formula": "Surv(x, died) ~ age", "family": "cox"},
+            "gap in x differ from the analysed ones",
+        ),
+        (
+            lambda t, n: t["days"].round(),
+            {"formula": "x ~ arm", "family": "poisson", "person": ""},
+            "(overdispersion)",
+        ),
+        (lambda t, n: np.array(["nil", "mild", "severe"])[n // 6 % 3], {}, "x has a word such as nil"),
+        (lambda t, n: np.array(["nil", "mild", "severe"])[n // 6 % 3], {"values": "x: nil=none"}, None),
+        (
+            lambda t, n: t["age"],
+            {"values": "arm: plazebo=Drug", "gaps": "-999"},
+            "No edge has a cell for -999, arm: plazebo=Drug",
+        ),
+    ],
+)
+def test_what_may_be_wrong_gets_a_warning(study, column, config: dict, warning: str | None) -> None:
+    result = study(
+        changed(x=column), **{"formula": "days ~ x", "family": "gaussian", "person": "id"} | config
+    )
+    others = [
+        text for text in json.loads(result["data-use.json"])["warnings"] if not text.startswith("Table 1")
+    ]
+    assert warning in " ".join(others) if warning else not others
+
+
+def test_robust_errors_are_those_of_the_sandwich(study) -> None:
+    table = without_ids(patients()) | {"nights": patients()["days"].round()}
+    result = study(tables(table), formula="nights ~ arm", family="poisson", robust=True)
+    by_arm = [table["nights"][table["arm"] == arm] for arm in ("Drug", "placebo")]
+    assert numbers(result, 1)[1] ** 2 == pytest.approx(
+        sum(own.var() / own.mean() ** 2 / len(own) for own in by_arm) * 360 / 358
+    )
+    assert not warnings_of(result)
+
+
+def test_the_log_rank_test_is_exact_on_any_grid(study) -> None:
+    table = without_ids(patients(900))
+    excess = variance = 0
+    for event in np.flatnonzero(table["died"] == 2):
+        share = np.mean(
+            table["arm"][(table["days"] >= table["days"][event]) & (np.arange(900) % 3 == event % 3)]
+            == "Drug"
+        )
+        excess, variance = excess + (table["arm"][event] == "Drug") - share, variance + share * (1 - share)
+    result = study(tables(table), formula="Surv(days, died) ~ age", family="cox", group="arm", times="500")
+    assert f"chi-squared {excess**2 / variance:.2f}," in result["data-use.json"]
+
+
+@pytest.mark.parametrize("node_config", [{}, {"hanse.masked": True}])
+def test_the_quartiles_of_a_skewed_value_are_within_their_printed_bound(study, node_config: dict) -> None:
+    draw = np.random.default_rng(1)
+    values = (
+        1 + np.where(np.arange(900) % 10, draw.lognormal(2.2, 0.7, 900), draw.lognormal(7.5, 0.5, 900))
+    ).round(1)
+    result = study(
+        tables(without_ids(patients(900)) | {"x": values}),
+        node_config,
+        formula="age ~ log(x)",
+        family="gaussian",
+    )
+    bound = float(re.search(r"exact one: .*?x ([\d.]+)\.", result["data-use.json"])[1])
+    quartiles = map(float, re.findall(r"[\d.]+", rows_of(result["table-1.csv"])["x: median (quartiles)"][0]))
+    assert list(quartiles) == pytest.approx(np.percentile(values, [50, 25, 75]), abs=bound + 0.05)
+    assert bound <= 2
+
+
+def test_a_small_cell_hides_ten_persons_and_not_the_variable(study) -> None:
+    table = without_ids(patients(1800))
+    table["smoker"] = np.where(
+        np.arange(1800) % 3 == 0, np.arange(1800) < 6, np.arange(1800) % 4 == 0
+    ).astype(int)
+    result = study(tables(table), formula="days ~ age", family="gaussian", **{"table-one": "smoker"})
+    described = rows_of(result["table-1.csv"])
+    assert (described["smoker: withheld"], described["smoker: 1"][0].split()[0]) == (["10"], "300")
+
+
+def test_a_site_without_the_reference_still_estimates_the_other_terms(study) -> None:
+    table, rows = without_ids(patients(900)), np.arange(900)
+    table["stage"] = np.where(rows % 3 == 2, 2 + rows // 3 % 2, 1 + rows // 3 % 3)
+    result = study(tables(table), formula="days ~ age + C(stage) + site", family="gaussian")
+    own = {
+        row["term"]: float(row["estimate"])
+        for row in records(result, "site-coefficients.csv")
+        if row["site"] == "sion"
+    }
+    assert own == {
+        "age": pytest.approx(least_squares(table["days"][2::3], table["age"][2::3], table["stage"][2::3])[1])
+    }
+
+
+def test_a_later_row_gets_its_persons_baseline(study) -> None:
+    table = patients(720)
+    is_first = np.arange(720) // 3 % 2 == 0
+    sites = tables(
+        table | {"age": np.where(is_first, table["age"], ""), "days": np.where(is_first, "", table["days"])}
+    )
+    assert "each row has a gap" in study(sites, formula="days ~ age", family="gaussian")["error"]
+    result = study(
+        sites, formula="days ~ age", family="gaussian", derive="age = first(age)", include="!is.na(days)"
+    )
+    assert numbers(result, 0) == pytest.approx(
+        least_squares(table["days"][~is_first], table["age"][is_first])
+    )
+
+
+WRITE = """
+import sys, pandas, pyreadstat
+rows = pandas.read_csv(sys.argv[1]).assign(arm=lambda own: 1.0 + (own.arm == "placebo"))
+labels = {"variable_value_labels": {"arm": {1: "Drug", 2: "placebo"}}}
+pyreadstat.write_sav(rows.fillna({"age": 999}), "a.sav", missing_ranges={"age": [999]}, **labels)
+pyreadstat.write_dta(rows, "a.dta", **labels)
+pyreadstat.write_xport(pandas.read_csv(sys.argv[1]), "a.xpt")
+"""
+
+
+@pytest.mark.promise("A study reads the files of SPSS, Stata and SAS, with their labels and declared gaps")
+def test_files_of_statistics_programs_give_the_result_of_csv(study, tmp_path: Path) -> None:
+    sites, config = (
+        changed(age=lambda t, n: np.where(n < 30, "", t["age"])),
+        {"formula": "days ~ age + arm", "family": "gaussian"},
+    )
+    (tmp_path / "a.csv").write_text(sites["bern"])
+    subprocess.run([studies.python(), "-c", WRITE, "a.csv"], cwd=tmp_path, check=True)
+    plain = study(sites, **config)
+    for name in ("a.sav", "a.dta", "a.xpt"):
+        result = study(
+            sites | {"bern": {name: (tmp_path / name).read_bytes().decode("latin-1"), "b.rds": "x"}}, **config
+        )
+        assert list(rows_of(result["coefficients.csv"])) == list(rows_of(plain["coefficients.csv"]))
+        assert numbers(result, 0) == pytest.approx(numbers(plain, 0))
+        assert "leaves out 1 file that Hanse cannot read" in warnings_of(result)
+
+
+def test_codes_keep_their_digits(study) -> None:
+    codes = np.array(["03", "12", "900000000000207008", "900000000000207009"])
+    result = study(changed(x=lambda t, n: codes[n // 6 % 4]), formula="days ~ C(x)", family="gaussian")
+    assert list(rows_of(result["effects.csv"]))[1:] == [f"x: {code}" for code in codes]
+
+
+@pytest.mark.promise("The tutorial of a study leads from a file to a Word document")
+def test_the_tutorials_plan_gives_a_manuscript(tmp_path: Path) -> None:
+    page = (studies.ROOT / "docs/guide/study.md").read_text().replace("\\\n", " ")
+    (tmp_path / "simulations").symlink_to(studies.ROOT / "simulations")
+    subprocess.run(
+        ["bash", "-c", re.search(r"(?s)    awk .*?patients\.csv", page)[0]], cwd=tmp_path, check=True
+    )
+
+    for line in [*re.findall(r"(?m)^    hanse (new paper .*|simulate paper)$", page), "report"]:
+        ended = studies.run(tmp_path, "hanse.cli.main", *shlex.split(line))
+        assert ended.returncode == 0, ended.stdout + ended.stderr
+
+    (run,) = tmp_path.glob("hanse-runs/paper-*")
+    report = (run / "report.html").read_text()
+    link = re.search(r'href="data:[^,]*,([^"]*)" download="study.docx"', report)[1]
+    assert base64.b64decode(link) == (run / "files/study.docx").read_bytes()
+    assert all(
+        title in report for title in ("Who is included", "All models", "Joint tests", "Forest plot by site")
+    )
