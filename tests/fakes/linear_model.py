@@ -17,7 +17,10 @@ def new(feature_count, class_count, settings):
     return {"coef": np.zeros((outputs, feature_count)), "intercept": np.zeros(outputs)}
 
 
-def train(weights, features, targets, settings, seed):
+def train(weights, *arguments):
+    """The template passes one object with the examples; a project of 0.3.0 passes two arrays."""
+    *data, _settings, _seed = arguments
+    features, targets = data if len(data) == 2 else (data[0].features, data[0].targets)
     coef, intercept = weights["coef"].copy(), weights["intercept"].copy()
     for _ in range(200):
         current = {"coef": coef, "intercept": intercept}

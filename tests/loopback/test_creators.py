@@ -68,6 +68,13 @@ def creator_of(resource: client.Object) -> str:
     return str((resource["metadata"].get("annotations") or {}).get(CREATOR, ""))
 
 
+async def is_policy_active(user: client.Client) -> bool:
+    try:
+        return bool(creator_of(await user.create(training("tides"), dry_run=True)))
+    except errors.Unreachable:  # The admission plugin does not know the new kind yet.
+        return False
+
+
 @pytest.mark.promise("The hub records the user who creates a training with kubectl, and no user can forge it")
 async def test_the_creator_is_who_has_last_changed_what_runs(plane: controlplane.ControlPlane) -> None:
     async with (
@@ -76,7 +83,7 @@ async def test_the_creator_is_who_has_last_changed_what_runs(plane: controlplane
         await client.Client.connect(plane.kubeconfig_for(COORDINATOR)) as coordinator,
     ):
         # The API server follows a new policy a moment later.
-        while not creator_of(await ada.create(training("tides"), dry_run=True)):  # noqa: ASYNC110
+        while not await is_policy_active(ada):  # noqa: ASYNC110
             await asyncio.sleep(0.1)
         assert creator_of(await ada.apply(training("tides"))) == "ada"
         assert creator_of(await ada.apply(training("tides"))) == "ada"

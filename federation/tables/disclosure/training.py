@@ -27,7 +27,7 @@ from federation.tables.schema import Schema
 from federation.tables.settings import Settings
 
 METRIC: Final = "hanse.withheld."
-"""Begins the name of a metric for each flag of `Division.withheld` that is set. Masks let no list leave."""
+"""Begins the name of a metric for each flag of `Division.withheld`. Masks let no list leave."""
 STAYS_OUT: Final = 2
 GAP: Final = -1
 
@@ -68,8 +68,10 @@ class Division:
     refusal: str = ""
 
 
-def to_metrics(flags: Sequence[int]) -> dict[str, int]:
-    return {f"{METRIC}{place}": flag for place, flag in enumerate(flags) if flag}
+def to_metrics(flags: Sequence[int], schema: Schema) -> dict[str, int]:
+    """Every edge sends the same names, because the hub warns of a metric that some edges lack."""
+    padded = [*flags, *[0] * (len(schema.inputs) + 1 - len(flags))]
+    return {f"{METRIC}{place}": flag for place, flag in enumerate(padded)}
 
 
 def read_flags(metrics: Mapping[str, Any], schema: Schema) -> list[int]:

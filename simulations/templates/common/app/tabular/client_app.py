@@ -41,7 +41,7 @@ def train(message: Message, context: Context) -> Message:
     weights, schema = records.unpack(message.content.array_records["arrays"])
     config: Mapping[str, Any] = message.content.config_records["config"]
     examples, withheld = _training_examples(context, schema)
-    metrics = MetricRecord({"num-examples": len(examples.targets), **training.to_metrics(withheld)})
+    metrics = MetricRecord({"num-examples": len(examples.targets), **training.to_metrics(withheld, schema)})
     reply = RecordDict({"metrics": metrics})
     if config["wants-sums"] and (sums := getattr(model, "sums", None)):
         reply[survey.SUMS] = records.of(sums(weights, examples.features, examples.targets))
