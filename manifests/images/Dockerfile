@@ -66,13 +66,11 @@ RUN PYTHONPATH=/source:/packages python -B -m hanse.lab.images.source /hanse /ou
         -s /hanse -p /usr/local/lib/python${PYTHON}/site-packages /hanse
 
 # Python, its packages and nobody to log in. The root file system is read-only in the manifests.
-# GKE mounts a GPU's driver at /usr/local/nvidia/lib64, and does not tell the linker.
 FROM ${BASE} AS runtime
 ARG PYTHON
 ENV PATH=/usr/local/bin:/usr/bin:/bin \
     HOME=/tmp \
     LANG=C.UTF-8 \
-    LD_LIBRARY_PATH=/usr/local/nvidia/lib64 \
     SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt \
     PYTHONUNBUFFERED=1 \
     PYTHONDONTWRITEBYTECODE=1 \
@@ -104,10 +102,12 @@ COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent"]
 
+# GKE mounts a GPU's driver at /usr/local/nvidia/lib64, and does not tell the linker.
 FROM runtime AS client
 ARG PYTHON
 COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
+ENV LD_LIBRARY_PATH=/usr/local/nvidia/lib64
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent.client"]
 
 FROM runtime AS client-sklearn
@@ -115,6 +115,7 @@ ARG PYTHON
 COPY --from=packages-sklearn /packages-sklearn /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
+ENV LD_LIBRARY_PATH=/usr/local/nvidia/lib64
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent.client"]
 
 FROM runtime AS aggregator-sklearn
@@ -130,6 +131,7 @@ ARG PYTHON
 COPY --from=packages-torch /packages-torch /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
+ENV LD_LIBRARY_PATH=/usr/local/nvidia/lib64
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent.client"]
 
 FROM runtime AS aggregator-torch
@@ -148,6 +150,7 @@ COPY --from=packages-torch /packages-torch /usr/local/lib/python${PYTHON}/site-p
 COPY --from=packages-transformers /packages-transformers /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /hanse /usr/local/lib/python${PYTHON}/site-packages
 COPY --from=source /out/hanse /usr/local/bin/hanse
+ENV LD_LIBRARY_PATH=/usr/local/nvidia/lib64
 ENTRYPOINT ["python3", "-P", "-m", "edge_agent.client"]
 
 FROM runtime AS aggregator-transformers

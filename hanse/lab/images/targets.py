@@ -34,7 +34,6 @@ ENVIRONMENT: Mapping[str, str] = {
     "PATH": "/usr/local/bin:/usr/bin:/bin",
     "HOME": HOME,
     "LANG": "C.UTF-8",
-    "LD_LIBRARY_PATH": "/usr/local/nvidia/lib64",  # GKE mounts a GPU's driver there
     "SSL_CERT_FILE": "/etc/ssl/certs/ca-certificates.crt",
     "PYTHONUNBUFFERED": "1",  # otherwise the last output of a pod may stay in a buffer
     "PYTHONDONTWRITEBYTECODE": "1",
@@ -56,6 +55,8 @@ class Target:
     """Variables in addition to ENVIRONMENT."""
 
 
+_GPU = {"LD_LIBRARY_PATH": "/usr/local/nvidia/lib64"}
+"""GKE mounts a GPU's driver there. Only clients have it: a confidential aggregator's policy refuses it."""
 _COMMON = (Layer.BASE, Layer.DEPENDENCIES)
 _TRANSFORMERS = (Layer.TORCH, Layer.TRANSFORMERS, Layer.MODELS)
 
@@ -79,12 +80,14 @@ TARGETS: Mapping[str, Target] = {
             (*_COMMON, Layer.SOURCE),
             ("python3", "-P", "-m", "edge_agent.client"),
             "Runs one client of a federated training",
+            _GPU,
         ),
         Target(
             "client-sklearn",
             (*_COMMON, Layer.SKLEARN, Layer.SOURCE),
             ("python3", "-P", "-m", "edge_agent.client"),
             "Runs one client of a federated training, with scikit-learn and pandas",
+            _GPU,
         ),
         Target(
             "aggregator-sklearn",
@@ -97,6 +100,7 @@ TARGETS: Mapping[str, Target] = {
             (*_COMMON, Layer.TORCH, Layer.SOURCE),
             ("python3", "-P", "-m", "edge_agent.client"),
             "Runs one client of a federated training, with PyTorch",
+            _GPU,
         ),
         Target(
             "aggregator-torch",
@@ -109,7 +113,7 @@ TARGETS: Mapping[str, Target] = {
             (*_COMMON, *_TRANSFORMERS, Layer.SOURCE),
             ("python3", "-P", "-m", "edge_agent.client"),
             "Runs one client of a federated training, with PyTorch, transformers and peft",
-            {"HF_HUB_CACHE": MODELS},
+            {**_GPU, "HF_HUB_CACHE": MODELS},
         ),
         Target(
             "aggregator-transformers",
