@@ -25,7 +25,7 @@ jobs:
         # The tests of upgrades install earlier commits.
         with: {persist-credentials: false, fetch-depth: 0}
       # Newer installers of cosign need envsubst.
-      - run: apt-get update && apt-get install -y gettext-base lsof && git config --global --add safe.directory "$PWD"
+      - run: apt-get update && apt-get install -y gettext-base lsof r-cran-survival r-cran-metafor && git config --global --add safe.directory "$PWD"
       - uses: azure/setup-helm@v4
         with: {version: v4.2.0}
       - uses: azure/setup-kubectl@v4
