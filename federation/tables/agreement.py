@@ -81,11 +81,15 @@ def _with_task(label: str, by_edge: Mapping[str, Summary], settings: Settings) -
             warnings = disagreements.about_classes(label, classes, list(rows), settings.classes, withholding)
             shares = [round(count / sum(rows.values()), 4) for count in rows.values()]
             return Agreement(Schema(label=label, classes=list(rows), shares=shares), warnings=warnings)
-        if len(rows) < 2 or len(targets) < len(by_edge):
-            rare = f", and others that too few persons have at {sentences.listed(withholding, 3)}"
+        if len(rows) < 2 and withholding:
             raise NoResult(
-                f"{label} has {len(rows)} classes{rare * bool(withholding)}, want 2 to "
-                f"{tasks.MAXIMUM_CLASSES}; set another label"
+                f"{label} has no second class that may leave, because too few persons have it at "
+                f"{sentences.listed(withholding, 3)}; merge classes with values, or ask an owner to lower "
+                "minimum-persons"
+            )
+        if len(rows) < 2 or len(targets) < len(by_edge):
+            raise NoResult(
+                f"{label} has {len(rows)} classes, want 2 to {tasks.MAXIMUM_CLASSES}; set another label"
             )
     if len(targets) < len(by_edge):
         kinds = {edge: "numbers" if edge in targets else "text" for edge in by_edge}

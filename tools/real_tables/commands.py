@@ -18,12 +18,17 @@ MAXIMUM_ROWS = 5_000
 """Of a larger table, a sample is taken."""
 
 AGREES, SENTENCE, DIFFERS = "agrees", "sentence", "DIFFERS"
+WITHHELD = "withheld"
+"""Hanse names what an edge withholds, and the table agrees once the owners lift their limits."""
 
 
 @dataclasses.dataclass(frozen=True)
 class Verdict:
+    """withheld: what a finished run says that its edges have withheld."""
+
     word: str
     text: str
+    withheld: str = ""
 
 
 class Stopped(Exception):

@@ -6,6 +6,7 @@ pipeline that shares no code with Hanse: pandas reads the table, and scikit-lear
 
 from __future__ import annotations
 
+import dataclasses
 import importlib.util
 import warnings
 from pathlib import Path
@@ -19,6 +20,7 @@ from sklearn import preprocessing as prepare
 
 from federation.tables import reading, records, row_reader
 from federation.tables.disclosure import training
+from federation.tables.disclosure.limits import Limits
 from federation.tables.settings import Settings
 from tools.real_tables import commands
 from tools.real_tables.commands import AGREES, DIFFERS, SENTENCE, Verdict
@@ -39,9 +41,17 @@ def label_of(table: pd.DataFrame) -> str | None:
     return None
 
 
-def judge(place: Path, table: pd.DataFrame, template: str, label: str, *, compares: bool) -> Verdict:
-    card = commands.simulated(place, table, ["--template", template, "--label", label])
+def judge(
+    place: Path, table: pd.DataFrame, template: str, label: str, *, compares: bool, has_limits: bool = True
+) -> Verdict:
+    edits = {} if has_limits else {"    split-seed:": "    minimum-persons: 1\n    split-seed:"}
+    card = commands.simulated(place, table, ["--template", template, "--label", label], edits=edits)
     commands.hanse(place, "report", "run", *() if compares else ("--no-alone",))
+    withheld = [text for text in card["data_use"]["warnings"] if "persons" in text]
+    return dataclasses.replace(_compare(place, table, template, card), withheld=" ".join(withheld[:1]))
+
+
+def _compare(place: Path, table: pd.DataFrame, template: str, card: dict) -> Verdict:
     weights, schema = records.unpack(load_file(place / "run/model.safetensors"))
     use, texts = card["data_use"], []
     if template == "sklearn":
@@ -76,7 +86,9 @@ def _distance(place: Path, weights: dict, schema, settings: Settings) -> float:
     module.loader.exec_module(features := importlib.util.module_from_spec(module))
     inputs, targets = [], []
     for site in sorted(place.glob("study/edges/*/site.yaml")):
-        seed = next(yaml.safe_load_all(site.read_text()))["spec"]["nodeConfig"]["split-seed"]
+        node_config = next(yaml.safe_load_all(site.read_text()))["spec"]["nodeConfig"]
+        seed = node_config["split-seed"]
+        settings = dataclasses.replace(settings, limits=Limits.parse(node_config))
         table = reading.read(site.with_name("data"), settings)
         examples = training.divide(
             table, schema, settings, seed, features.matrix, sends_products=True

@@ -81,7 +81,9 @@ def study_of(table: pd.DataFrame) -> Study | None:
     return Study(f"{outcome} ~ {' + '.join(terms[:5])}", family) if terms else None
 
 
-def judge(place: Path, table: pd.DataFrame, study: Study, *, has_masks: bool) -> Verdict:
+def judge(
+    place: Path, table: pd.DataFrame, study: Study, *, has_masks: bool, has_limits: bool = True
+) -> Verdict:
     persons = table[study.person].factorize()[0] if study.person else np.arange(len(table))
     centres = (
         table[study.centre].astype(str)
@@ -104,7 +106,7 @@ def judge(place: Path, table: pd.DataFrame, study: Study, *, has_masks: bool) ->
     # Real centres are often smaller than the limits allow, and their owners may lower these.
     limits = {"minimum-persons: 5": "minimum-persons: 1", "persons-per-term: 3": "persons-per-term: 0"}
     masks = ("spec.privacy.secureAggregation=Required",) * has_masks
-    commands.simulated(place, table, options, masks, limits if study.centre else {})
+    commands.simulated(place, table, options, masks, {} if has_limits and not study.centre else limits)
     commands.hanse(place, "report", "run")
     ours = pd.read_csv(place / "run/files/coefficients.csv", index_col="term", float_precision="round_trip")
     theirs = reference(table.assign(site=table.centre.str.replace("_", "-")), study)

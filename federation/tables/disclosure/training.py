@@ -116,7 +116,7 @@ def _divide(
     split = holding_out.split(
         table, [schema.label, *schema.inputs], settings.validation_fraction, settings.person, seed
     )
-    split = _hold_out_enough(split, table.persons)
+    split = _balance(split, table.persons, table[table.label].categories()[1] if schema.classes else None)
     rows = split.training
     while True:
         rows = rows[_keep_labels(table.rows(rows), schema, changed)]
@@ -228,16 +228,48 @@ def _keep_labels(table: reading.Table, schema: Schema, changed: set[str]) -> Fla
     return is_kept
 
 
-def _hold_out_enough(split: holding_out.Split, persons: Persons) -> holding_out.Split:
-    """Hold out the persons with the next lots until there are enough; nobody if too few would remain."""
-    if persons.minimum <= 1 or persons[split.held_out].are_enough:
+def _balance(split: holding_out.Split, persons: Persons, classes: Indices | None) -> holding_out.Split:
+    """Move persons between the sides, so that enough are held out, and enough of each class train."""
+    if persons.minimum <= 1:
         return split
+    by_lot = np.argsort(split.lots, kind="stable")
+    balanced = _hold_out_enough(split, persons, by_lot)
+    if classes is None:
+        return balanced
+    is_trained = ~persons[balanced.training].find_rare(classes[balanced.training])
+    if len(np.unique(classes[balanced.training[is_trained]])) == len(np.unique(classes)):
+        return balanced
+    last_of_each_class = [
+        _take_persons(persons, by_lot[classes[by_lot] == own][::-1]) for own in np.unique(classes)
+    ]
+    return _hold_out_enough(
+        split, persons, by_lot[~np.isin(persons.keys[by_lot], np.hstack(last_of_each_class))]
+    )
+
+
+def _hold_out_enough(split: holding_out.Split, persons: Persons, candidates: Indices) -> holding_out.Split:
+    """Hold out further persons until there are enough; nobody if too few would remain.
+
+    candidates: the rows that may be held out, in the order of their lots.
+    """
     order = np.concatenate([split.held_out, split.training])
-    keys, by_lot = persons.keys[order], persons.keys[np.argsort(split.lots, kind="stable")]
-    is_held_out = np.isin(keys, by_lot[np.sort(np.unique(by_lot, return_index=True)[1])[: persons.minimum]])
+    is_held_out = np.isin(order, np.intersect1d(split.held_out, candidates))
+    if persons[order[is_held_out]].are_enough:
+        if is_held_out.sum() == len(split.held_out):
+            return split
+        owners = split.lots
+    else:
+        owners = persons.keys.astype(np.uint64)
+        is_held_out = np.isin(persons.keys[order], _take_persons(persons, candidates))
     is_held_out &= persons[order[is_held_out]].are_enough and persons[order[~is_held_out]].are_enough
-    clusters = np.unique(keys[is_held_out], return_inverse=True)[1]
+    clusters = np.unique(owners[order[is_held_out]], return_inverse=True)[1]
     return holding_out.Split(order[~is_held_out], order[is_held_out], clusters, split.lots)
+
+
+def _take_persons(persons: Persons, rows: Indices) -> Indices:
+    """Return the keys of the first persons of these rows, as many as the owner's minimum."""
+    keys = persons.keys[rows]
+    return keys[np.sort(np.unique(keys, return_index=True)[1])[: persons.minimum]]
 
 
 def _find_set_apart(examples: Examples, schema: Schema) -> Flags:

@@ -201,6 +201,20 @@ def test_an_edge_replaces_rare_cells_says_so_and_holds_out_five_persons(tmp_path
     assert set(features[:, 1]) == {0, 1}
 
 
+@pytest.mark.parametrize("seed", range(8))
+def test_a_class_of_five_persons_is_trained_whatever_their_lots(tmp_path: Path, seed: int) -> None:
+    table, settings = read(tmp_path, ["age,y", *(f"{30 + row},{min(row // 5, 2)}" for row in range(40))])
+    schema = Schema(label="y", classes=["0", "1", "2"], numbers={"age": (0, 1)})
+
+    division = training.divide(
+        table, schema, settings, seed, lambda side, _: side["age"].numbers[:, None], sends_products=False
+    )
+
+    assert np.bincount(division.training.targets)[:2].tolist() == [5, 5]
+    assert len(division.held_out.targets) == 40 - len(division.training.targets) >= 5
+    assert not any(division.withheld)
+
+
 def test_a_folder_of_few_persons_is_no_class() -> None:
     classes, is_training = ["cat"] * 16 + ["meier"] * 8, np.arange(24) >= 3
     folders = [*map(str, range(16)), *"ab" * 4]
