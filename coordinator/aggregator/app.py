@@ -368,6 +368,8 @@ class Aggregator:
         if self._watcher.first_model is not None and not self._watcher.first_model.is_used:
             model_note += " spec.model.from had no effect, because the app sent no model."
         model_note += f" {divergence.sentence(self._progress.metrics())}".rstrip()
+        if not self._progress.is_exact:
+            model_note += f" {failures.NOT_EXACT}"
         if not self._watcher.ended_early:
             return final_report.of(reasons.TrainingReason.ALL_ROUNDS_DONE, _all_done(last) + model_note)
         several = choice.without_gain > 1

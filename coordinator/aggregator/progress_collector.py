@@ -92,6 +92,8 @@ class Collector:
         """Makes the history of all rounds from the same events."""
         self.deciding_metric = ""
         """The metric of spec.model.keep, which no limit drops."""
+        self.is_exact = True
+        """False once a client has said that a restart has reset a part of its state."""
         self._lock = threading.Lock()
         self._clusters: dict[str, _Cluster] = {}
         self._round = 0
@@ -220,8 +222,11 @@ class Collector:
             return (0, 0) if entry is None else (entry.bytes_sent, entry.bytes_received)
 
     def client_log(self, cluster: str, lines: Iterable[str]) -> None:
-        """Record the traceback of a client's next error reply."""
+        """Record the traceback of a client's next error reply, or that its restart has lost state."""
         traceback = tuple(line[:MAXIMUM_LINE_CHARACTERS] for line in lines)[-LOG_LINES:]
+        if traceback == (failures.NOT_EXACT,):
+            self.is_exact = False
+            return
         with self._lock:
             self._clusters.setdefault(cluster, _Cluster()).traceback = traceback
 

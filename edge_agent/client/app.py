@@ -164,7 +164,8 @@ class Client:
         context = host.make_context(run_id, node_id, config.node_config, run_config, state)
         app: shutdown.App = older_clients.adapted(client_app)
         if variables is not None:
-            app = variables.around(app)
+            variables.is_incomplete = bool(kept_generators and kept_generators.unrestored)
+            app = variables.around(app, exchange.send_log)
         models = None if config.kept_model is None else kept_models.KeptModels(config.kept_model, config)
         self._worker = worker.Worker(
             around_app(app if models is None else models.around(app)), context, _app_code(config)

@@ -78,6 +78,8 @@ class SavedGenerators:
         self._has_latest = True
         """Whether the process's generators are in the latest states."""
         self._is_written = False
+        self.unrestored: list[str] = []
+        """What the earlier process had and this one lacks."""
 
     def open(self, *, is_restart: bool) -> None:
         """Read the file of an earlier process, and log what that process had and this one lacks.
@@ -88,11 +90,12 @@ class SavedGenerators:
             self._saved = _Saved.model_validate_json(self._files.read(_NAME))
         except (FileNotFoundError, ValueError, encrypted_files.NotReadable):
             # An older version has saved the state, or the disk was full or is damaged.
-            _report(["the random generators"] if is_restart else [])
+            self.unrestored = ["the random generators"] if is_restart else []
             self._write()
         else:
             self._has_latest, self._is_written = False, True
-            _report(list(self._saved.unsaved))
+            self.unrestored = list(self._saved.unsaved)
+        _report(self.unrestored)
 
     @contextlib.contextmanager
     def answering(self, message: Message) -> Iterator[None]:

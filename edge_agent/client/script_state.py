@@ -5,7 +5,8 @@ written there, by the rules of `object_state`. A restarted client runs the scrip
 sets those variables. Variables that never change, such as the data, are not written.
 
 A *holder* is an object whose attributes count as variables: the client, a module or class of the app, an
-instance of such a class, an estimator of scikit-learn, or the cell of a closure.
+instance of such a class, an estimator of scikit-learn, a module or scheduler of torch, or the cell of a
+closure. The numbers inside a model or an optimizer are one further variable, which `library_state` supplies.
 """
 
 from __future__ import annotations
@@ -18,14 +19,15 @@ from typing import Any, Final
 
 from flwr.app import Array, ConfigRecord, Context, Message
 
-from edge_agent.client import module_variables, shutdown
+from edge_agent.client import config, library_state, module_variables, shutdown
+from federation.api import failures
 from federation.flower import object_state, outside_state
 from federation.telemetry import logs
 
 log = logs.get_logger(__name__)
 
 RECORD: Final = "hanse.dev/script"
-_STATE, _REMOVED = "state", "removed"
+_STATE, _REMOVED, _INSIDE = "state", "removed", "<inside>"
 
 
 class ScriptState:
@@ -55,12 +57,15 @@ class ScriptState:
         self._changed: set[str] = set()
         self._lost = self._at_start.keys() - comparable.keys()
         self._has_answered = False
+        self.is_incomplete = False
+        """Whether a restart has reset something."""
 
     def lost(self) -> list[str]:
         """Return the variables that a restart would reset, and those that cannot be compared."""
-        return sorted(name.removeprefix("__main__.").removesuffix(".cell_contents") for name in self._lost)
+        names = (name.removeprefix("__main__.").removesuffix(".cell_contents") for name in self._lost)
+        return sorted({name.partition(f".{_INSIDE}")[0] for name in names})
 
-    def around(self, app: shutdown.App) -> shutdown.App:
+    def around(self, app: shutdown.App, send_log: Callable[[list[str]], None]) -> shutdown.App:
         """Return the app with its variables in `context.state`."""
 
         def call(message: Message, context: Context) -> object:
@@ -68,8 +73,10 @@ class ScriptState:
             if not self._has_answered and record is not None:
                 self._restore(record)
             elif self._changed and record is None:  # the training has begun again, and this process has not
-                _report(sorted(self._changed))
+                self._report(sorted(self._changed))
             self._has_answered = True
+            if self.is_incomplete:  # each time, because a restarted aggregator has forgotten it
+                send_log([failures.NOT_EXACT])
             try:
                 return app(message, context)
             finally:
@@ -88,10 +95,25 @@ class ScriptState:
         elif issubclass(kind, type):
             if self._is_of_app(value.__module__):
                 self._add_holder(name, value)
-        elif self._is_of_app(kind.__module__) or kind.__module__.startswith("sklearn.") or name == "self":
+        elif id(value) not in self._holder_ids and (numbers := library_state.find_numbers(value)):
+            self._holders[f"{name}.{_INSIDE}"] = numbers
+            self._holder_ids.update(map(id, numbers.tensors))
+            if library_state.is_instance(value, "torch.nn", "Module"):
+                self._add_layers(name, value)
+            self._holder_ids.add(id(value))
+        elif (
+            self._is_of_app(kind.__module__)
+            or kind.__module__.startswith(("sklearn.", "torch.optim.lr_scheduler"))
+            or name == "self"
+        ):
             if hasattr(value, "__dict__") and not issubclass(kind, dict | list | set):
                 self._add_holder(name, value)
             self._add_holders(f"type({name})", kind)
+
+    def _add_layers(self, name: str, model: Any) -> None:
+        """Add a torch model's modules, which have variables such as `training`."""
+        for path, layer in reversed(list(model.named_modules())):
+            self._add_holder(f"{name}.{path}".rstrip("."), layer)
 
     def _add_holder(self, name: str, holder: object) -> None:
         if id(holder) not in self._holder_ids:
@@ -120,29 +142,29 @@ class ScriptState:
             if now is None or now != self._at_start.get(name):
                 self._changed.add(name)
         changed = {name: variables[name] for name in sorted(self._changed & variables.keys())}
-        written = self._write(changed)
-        if written is None:
+        snapshot = self._write(changed)
+        if snapshot is None:
             self._lost |= {name for name, value in changed.items() if self._write({name: value}) is None}
-            written = self._write({name: value for name, value in changed.items() if name not in self._lost})
-        if written is None:  # two variables share their memory
+            snapshot = self._write({name: value for name, value in changed.items() if name not in self._lost})
+        if snapshot is None:  # two variables share their memory
             self._lost |= changed.keys()
         self._changed -= self._lost
         context.state.pop(RECORD, None)
-        if written is not None and self._changed:
-            blobs = {str(number): _read_bytes(blob) for number, blob in enumerate(written.blobs)}
+        if snapshot is not None and self._changed:
+            blobs = {str(number): _read_bytes(blob) for number, blob in enumerate(snapshot.blobs)}
             removed = sorted(self._changed - variables.keys())
-            context.state[RECORD] = ConfigRecord({_STATE: written.state, _REMOVED: removed, **blobs})
+            context.state[RECORD] = ConfigRecord({_STATE: snapshot.state, _REMOVED: removed, **blobs})
 
     def _write(self, variables: dict[str, Any]) -> object_state.Written | None:
         """Return None unless a restart would give exactly these values."""
         try:
-            written = object_state.write(variables, self._origins)
+            snapshot = object_state.write(variables, self._origins)
         except object_state.Unsafe:
             return None
         for value, at_start in self._opaque:
-            if written.has(value) and (at_start is None or self._fingerprint(value) != at_start):
+            if snapshot.has(value) and (at_start is None or self._fingerprint(value) != at_start):
                 return None
-        return written
+        return snapshot
 
     def _restore(self, record: Any) -> None:
         def make_array(number: int, dtype: str, shape: tuple[int, ...], serialization: str) -> Array:
@@ -151,7 +173,7 @@ class ScriptState:
         try:
             variables = object_state.read(record[_STATE], self._origins, make_array)
         except (object_state.Mismatch, object_state.Unreadable):
-            _report(["the script's variables"])
+            self._report(["the script's variables"])
             return
         for name in (*variables, *record[_REMOVED]):
             holder_name, _, attribute = name.rpartition(".")
@@ -160,10 +182,14 @@ class ScriptState:
                     setattr(self._holders[holder_name], attribute, variables[name])
                 elif name in self._at_start:
                     delattr(self._holders[holder_name], attribute)
-            except (KeyError, AttributeError):  # this start has made other objects, or frozen ones
-                _report([name])
+            except Exception:  # this start has made other objects, and a library may raise anything
+                self._report([name])
             else:
                 self._changed.add(name)
+
+    def _report(self, names: list[str]) -> None:
+        self.is_incomplete = True
+        log.warning(config.NOT_RESTORED, name=", ".join(names))
 
 
 def _attributes(holder: Any) -> Iterator[tuple[str, Any]]:
@@ -171,8 +197,11 @@ def _attributes(holder: Any) -> Iterator[tuple[str, Any]]:
         with contextlib.suppress(ValueError):  # the variable has no value now
             yield "cell_contents", holder.cell_contents
         return
+    if type(holder) in (library_state.TorchNumbers, library_state.KerasNumbers):
+        yield "numbers", holder.numbers
+        return
     for name, value in list(vars(holder).items()):
-        is_pythons = name.startswith("__") or name == "_abc_impl"
+        is_pythons = name.startswith("__") or name in ("_abc_impl", "_flat_weight_refs")  # of torch's RNNs
         if type(value) in (staticmethod, classmethod):
             yield name, value.__func__
         elif (not is_pythons or type(value) is types.FunctionType) and type(value) not in _WITHOUT_STATE:
@@ -185,7 +214,3 @@ _WITHOUT_STATE: Final = (types.ModuleType, property, types.MemberDescriptorType)
 def _read_bytes(blob: object_state.Blob) -> bytes:
     data = blob.data
     return bytes(data) if isinstance(data, bytes | bytearray | memoryview) else data.read(0, len(data))
-
-
-def _report(names: list[str]) -> None:
-    log.warning("not restored after the restart", name=", ".join(names))

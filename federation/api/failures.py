@@ -27,6 +27,9 @@ if TYPE_CHECKING:
 
 ERROR_CHARACTERS = 400
 
+NOT_EXACT = "A client restarted without a part of its state, so the model may differ from an unbroken run's."
+"""A script's client sends this as its only line of log, and the training's last message repeats it."""
+
 MISSING_REPLIES = frozenset(
     {
         reasons.TrainingReason.CLIENT_APP_FAILED,

@@ -35,6 +35,7 @@ of a second. An app with larger variables gets no snapshots, so that its trainin
 _CACHING: Final = type(functools.lru_cache(len))
 _CODE: Final = (*object_state.CODE, _CACHING)
 """These are identified by name. Their state is checked separately if they belong to the app."""
+_NUMBERS_AND_TEXTS: Final = frozenset({type(None), bool, int, float, str})
 _INTERNAL_ATTRIBUTES: Final = ("_abc_impl",)
 """Attributes that Python itself stores in a class."""
 
@@ -84,6 +85,8 @@ class _DigestPickler(pickle.Pickler):
 
     def persistent_id(self, obj: Any) -> str | None:
         """Identify code, and the app as Flower stores it, by name instead of by value."""
+        if type(obj) in _NUMBERS_AND_TEXTS:  # a table in lists has millions
+            return None
         if isinstance(obj, _CODE):
             self.code.append(obj)
             return self._named("code", obj)

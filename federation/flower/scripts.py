@@ -161,11 +161,12 @@ class ServerScript(ServerApp):
 _CORRECT_THE_COMMAND: Final = f"correct its command line in {app_scripts.TABLE}"
 
 
-def _check_edges(wanted: object, edges: int) -> None:
-    if wanted != edges:
+def _check_edges(num_clients: object, edges: int) -> None:
+    if num_clients != edges:
         raise _Refused(
-            f"The script asks start_simulation for {wanted} clients, and the training has {edges} edges. "
-            f"Simulate with `--edges {wanted} --set spec.clusters.minimum={wanted}`, or change num_clients."
+            f"The script asks start_simulation for {num_clients} clients, and the training has {edges} "
+            f"edges. Simulate with `--edges {num_clients} --set spec.clusters.minimum={num_clients}`, or "
+            "change num_clients."
         )
 
 

@@ -26,7 +26,7 @@ from pathlib import Path
 from typing import Any
 
 from federation import gate_key
-from federation.api import sentences
+from federation.api import failures, sentences
 from federation.api import training as training_api
 from federation.models import round_history
 from federation.runtime.processes import Child, remove_tree, write_private_file
@@ -250,8 +250,8 @@ class Simulation:
             outcome.advice = own_causes.find(self._plan, outcome)
             is_script = restarts.is_script(self._plan)
             losses = restarts.losses(logs, of_script=is_script)
-            if losses and is_script and outcome.succeeded:
-                outcome.message += f" {restarts.NOT_EXACT}"
+            if losses and is_script and outcome.succeeded and failures.NOT_EXACT not in outcome.message:
+                outcome.message += f" {failures.NOT_EXACT}"  # a gate with a release has kept the client's log
             files = self._options.results / outcomes.FILES
             for sentence in (
                 *outcomes.take_files(self._app_of_server(state), packed, files),

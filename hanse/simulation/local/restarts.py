@@ -14,10 +14,8 @@ from hanse.simulation.local import scenario
 
 WHAT_RESUMES = (
     "each ClientApp continues with its context.state, its files and the random generators of Python, numpy "
-    "and PyTorch; its other variables start again from its import, except the numbers and arrays of a script"
+    "and PyTorch; its other variables start again from its import, except the numbers and models of a script"
 )
-
-NOT_EXACT = "A client restarted without a part of its state, so the model may differ from an unbroken run's."
 
 
 def is_script(plan: scenario.Scenario) -> bool:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import numpy as np
+import pytest
 from flwr.app import RecordDict
 
 from edge_agent.client import script_state
@@ -26,7 +27,7 @@ class Client:
 
 def answer(client: object, step: Callable[[Any], None], state: RecordDict) -> script_state.ScriptState:
     variables = script_state.ScriptState(client, lambda name: name == __name__)
-    variables.around(lambda *_: step(client))(None, host.make_context(1, 2, {}, {}, state))  # type: ignore[arg-type]
+    variables.around(lambda *_: step(client), print)(None, host.make_context(1, 2, {}, {}, state))  # type: ignore[arg-type]
     return variables
 
 
@@ -70,3 +71,39 @@ def test_a_client_in_the_closure_of_client_fn_is_kept() -> None:
     for _ in range(2):
         answer(client_fn := make_client_fn(), lambda function: train(function()), state)
     assert client_fn().steps == 2
+
+
+@pytest.mark.torch
+def test_a_torch_model_with_its_optimizer_and_scheduler_continues_exactly() -> None:
+    import torch
+
+    class Net(torch.nn.Module):  # type: ignore[misc]
+        def __init__(self) -> None:
+            super().__init__()
+            self.memory, self.norm, self.calls = torch.nn.LSTM(3, 4), torch.nn.BatchNorm1d(4), 0
+
+        def forward(self, rows: Any) -> Any:
+            self.calls += 1
+            return self.norm(self.memory(rows)[0]) * self.calls
+
+    def start() -> Any:
+        torch.manual_seed(1)
+        client: Any = Client()
+        client.rows, client.model = torch.rand(8, 3), Net()
+        client.optimizer = torch.optim.Adam(client.model.parameters(), lr=0.1)
+        client.scheduler = torch.optim.lr_scheduler.StepLR(client.optimizer, 2)
+        return client
+
+    def step(client: Any) -> None:
+        client.model(client.rows)[0].sum().backward()  # the gradients add up over the rounds
+        client.optimizer.step()
+        client.scheduler.step()
+        client.model.train(not client.model.training)
+
+    unbroken, state = start(), RecordDict()
+    for _ in range(4):
+        step(unbroken)
+        lost = answer(restarted := start(), step, state).lost()
+    assert not [name for name in lost if name.startswith("self")]
+    expected = unbroken.model.state_dict()
+    assert all(torch.equal(tensor, expected[name]) for name, tensor in restarted.model.state_dict().items())
