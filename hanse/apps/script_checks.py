@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 from federation.api import sentences
 from federation.apps import bundle, config, errors
@@ -11,6 +14,17 @@ from hanse.apps.adoption import commands, sources
 
 _WITH_HIDDEN_STATE = frozenset(
     {"catboost", "jax", "keras", "lightgbm", "mlx", "sklearn", "tensorflow", "torch", "xgboost"}
+)
+_NO_MASKS = (
+    "spec.privacy.secureAggregation needs one message to all edges, and the server's script asks each edge "
+    f"separately. Keep the client's script: write only `client = ...` in {app_scripts.TABLE}, "
+    "set spec.strategy to {name: FedAvg, rounds: N, parameters: {initial-arrays: MODULE:FUNCTION}}, and let "
+    "that function return the first model's list of arrays"
+)
+_NO_FIRST_MODEL = (
+    "the server's script asks an edge for the first model, which an owner's `release` refuses; for such "
+    "sites, give its strategy initial_parameters=flwr.common.ndarrays_to_parameters(ARRAYS), or set "
+    "spec.model.from"
 )
 
 
@@ -22,6 +36,23 @@ def check_files(app: Path) -> None:
                 command.find_file(bundle.files(app))
             except errors.InvalidProject as error:
                 raise errors.InvalidProject(f"{app / config.PROJECT_FILE}: {error}") from error
+
+
+def check_masks(app: Path, spec: Mapping[str, Any]) -> None:
+    """Check that a training with masks runs no server's script. Raises: AppError, OSError."""
+    scripts = config.load(app, needs_component=False).scripts
+    if scripts and scripts.server and (spec.get("privacy") or {}).get("secureAggregation") is not None:
+        raise errors.InvalidProject(_NO_MASKS)
+
+
+def about_first_model(app: Path, spec: Mapping[str, Any]) -> list[str]:
+    """Return a sentence if the server's script seems to have no first model. Raises: AppError, OSError."""
+    scripts = config.load(app, needs_component=False).scripts
+    if not scripts or not scripts.server or (spec.get("model") or {}).get("from"):
+        return []
+    files = (name for name in bundle.files(app) if name.endswith((".py", ".yaml", ".yml")))
+    has_one = any(re.search(rb"initial(ize)?_parameters", (app / name).read_bytes()) for name in files)
+    return [] if has_one else [_NO_FIRST_MODEL]
 
 
 def notes(app: Path, *, for_real_sites: bool) -> list[str]:
@@ -38,8 +69,9 @@ def notes(app: Path, *, for_real_sites: bool) -> list[str]:
     if not libraries:
         return []
     return [
-        f"this app may not resume exactly: a client that restarts keeps its numbers and arrays, but not all "
-        f"objects of {sentences.listed(libraries)}, such as an optimizer; its log then names what was reset"
+        f"this app may not resume exactly: a client that restarts keeps its arrays, models and optimizers, "
+        f"but not all objects of {sentences.listed(libraries)}; the result then says so, and the client's "
+        "log names them"
     ]
 
 

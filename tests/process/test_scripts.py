@@ -8,12 +8,14 @@ from typing import Any
 
 import numpy as np
 import pytest
+import yaml
 from safetensors.numpy import load_file
 
+from federation.api import failures
 from hanse.session.reporter import Reporter
 from hanse.simulation import projects
 from hanse.simulation.partitions import schemes
-from tests.process import federations
+from tests.process import federations, masked
 from tests.process import machines as sites
 from tests.process.conftest import Starter
 
@@ -67,6 +69,8 @@ start_client(server_address="127.0.0.1:1", client=Client().to_client())
 pathlib.Path("calls.txt").write_text(str(len(calls)))
 """
 
+RELEASE = {"arrays": ["0"], "metricNames": ["loss"], "replyIntervalSeconds": 0}
+
 
 def compute_model(edges: int) -> Any:
     model, velocities = np.zeros(2), np.zeros((edges, 2))
@@ -98,6 +102,23 @@ def create_with_data(place: Path, edges: int, *, crashes: bool = False, further:
     return mine
 
 
+def give_first_model(mine: Path) -> None:
+    """Follow the advice for a release, which does not answer get_parameters."""
+    server, first = (
+        mine / "app/server.py",
+        "initial_parameters=fl.common.ndarrays_to_parameters([np.zeros(2)])",
+    )
+    server.write_text(server.read_text().replace("FedAvg(", f"FedAvg({first}, "))
+
+
+def add_to_rules(mine: Path, fields: dict[str, Any]) -> None:
+    for file in mine.glob("edges/*/site.yaml"):
+        dataset, policy = yaml.safe_load_all(file.read_text())
+        dataset["spec"]["declare"] = {"examples": 10}
+        policy["spec"]["rules"][0] |= fields
+        file.write_text(yaml.safe_dump_all([dataset, policy]))
+
+
 @pytest.mark.promise("Flower scripts run unchanged")
 def test_each_client_of_a_pool_has_its_own_script_and_data_and_runs_to_its_end(
     tmp_path: Path, start: Starter
@@ -121,8 +142,36 @@ def test_a_crash_keeps_the_variables_and_the_result_names_what_it_cannot(
     assert load_file(tmp_path / "run/model.safetensors")["0"] == pytest.approx(compute_model(2), abs=1e-12)
     assert "south: a restart of the ClientApp has reset self.price;" in run.stderr
     assert "context.state" not in run.stderr
-    assert "may differ from an unbroken run" in run.report["message"]
+    assert run.report["message"].count(failures.NOT_EXACT) == 1
+    assert failures.NOT_EXACT in (tmp_path / "run/logs/aggregator.log").read_text()  # so a hub says it too
     assert [file.read_text() for file in mine.glob("edges/*/results/lab/mine/files/calls.txt")] == ["3"] * 2
+
+
+@pytest.mark.full
+def test_a_release_tells_a_script_how_to_get_its_first_model(tmp_path: Path, start: Starter) -> None:
+    mine = create_with_data(tmp_path, edges=2)
+    add_to_rules(mine, {"release": RELEASE})
+    run = start("simulate", mine, "-o", "json")
+    assert run.wait() == 1, run.diagnostics()
+    assert "give it initial_parameters" in run.report["message"]
+
+
+@pytest.mark.full
+def test_a_client_script_trains_with_masks_after_the_advice(tmp_path: Path, start: Starter) -> None:
+    mine = create_with_data(tmp_path, edges=3)
+    add_to_rules(mine, {"privacy": masked.RULE["privacy"], "release": RELEASE})
+    masks = ("--set", "spec.privacy.secureAggregation=Required")
+    run = start("simulate", mine, *masks)
+    assert run.wait() != 0 and "set spec.strategy" in run.stderr, run.diagnostics()
+
+    project, training = mine / "app/pyproject.toml", mine / "training.yaml"
+    project.write_text(project.read_text().replace('server = "server.py"', ""))
+    (mine / "app/first.py").write_text("import numpy\ndef make():\n    return [numpy.zeros(2)]\n")
+    strategy = "  strategy: {name: FedAvg, rounds: 3, parameters: {initial-arrays: 'first:make'}}\n"
+    training.write_text(training.read_text() + strategy)
+    run = start("simulate", mine, *masks, "--keep", tmp_path / "run")
+    assert run.wait() == 0, run.diagnostics()
+    assert load_file(tmp_path / "run/model.safetensors")["0"] == pytest.approx(compute_model(3), abs=1e-3)
 
 
 SIMULATION = """
@@ -172,17 +221,12 @@ def test_a_machine_reviews_scripts_and_runs_them_behind_a_release(
 ) -> None:
     place = tmp_path_factory.mktemp("m")
     mine = create_with_data(place, edges=1)
-    # A release does not answer get_parameters.
-    first = "initial_parameters=fl.common.ndarrays_to_parameters([np.zeros(2)])"
-    (mine / "app/server.py").write_text(SERVER.replace("EDGES", "1").replace("FedAvg(", f"FedAvg({first}, "))
+    give_first_model(mine)
     training = (mine / "training.yaml").read_text().replace('"mine"', federations.NAME)
     (mine / "training.yaml").write_text(
         training.replace("lab", federations.NAMESPACE).replace("samples", "numbers")
     )
-    rule = federations.allow_all() | {
-        "approval": "Manual",
-        "release": {"arrays": ["0"], "metricNames": ["loss"], "replyIntervalSeconds": 0},
-    }
+    rule = federations.allow_all() | {"approval": "Manual", "release": RELEASE}
     with sites.federation(place, mine) as (hub, site):
         site.join(hub.invitation())
         node_config = {"data": "$(MOUNT_PATH)", "partition-id": 0}

@@ -91,7 +91,8 @@ def request_of(
     header = message.header
     if header.message_type.partition(".")[0] not in ("train", "evaluate", "query"):
         raise replies.Refused(
-            "only train, evaluate and query messages are answered; give the strategy its first model"
+            "only train, evaluate and query messages are answered, so a strategy cannot ask for its first "
+            "model; give it initial_parameters, or set spec.model.from"
         )
     arrays = tuple(_allowed_arrays(message, release)) if trains(header) else ()
     has_plan = any(record.name == mask_messages.PLAN_RECORD for record in header.records)  # masks check it

@@ -78,7 +78,7 @@ def _is_script(source: Source) -> bool:
     )
 
 
-def propose(script: Source, *, is_client: bool) -> Proposal:
+def propose(script: Source, sources: Sequence[Source], *, is_client: bool) -> Proposal:
     proposal, variables, arguments = Proposal(), list[str](), list[str]()
     for needed in _find_inputs(script):
         if is_client and (_ID.fullmatch(needed.key) or needed.name == "argument-1"):
@@ -94,17 +94,26 @@ def propose(script: Source, *, is_client: bool) -> Proposal:
         else:
             continue
         (variables if needed.form.endswith("={}") else arguments).append(needed.form.format(f"{{{name}}}"))
-    top = script.path.partition("/")[0]
-    is_module = "/" in script.path and any(
-        full.partition(".")[0] in ("", top) for _, full, _ in script.imports
-    )
-    program = f"-m {script.module}" if is_module else shlex.quote(script.path)
+    program = f"-m {script.module}" if _needs_root(script, sources) else shlex.quote(script.path)
     proposal.text = " ".join([*variables, program, *arguments])
     return proposal
 
 
+def _needs_root(script: Source, sources: Sequence[Source]) -> bool:
+    """Whether a script in a directory imports from the project's root, which only `-m` puts on the path."""
+    directory = script.path.removesuffix(Path(script.path).name)
+    at_root = {source.module.partition(".")[0] for source in sources}
+    beside = {
+        source.module[len(directory) :].partition(".")[0]
+        for source in sources
+        if source.path.startswith(directory) and source.path != f"{directory}__init__.py"
+    }
+    imported = {full.partition(".")[0] for _, full, _ in script.imports}
+    return bool(directory and imported & ({"", *at_root} - beside))
+
+
 def _is_setting(optional: _Input) -> bool:
-    return optional.example is not None and any(each.fullmatch(optional.key) for each in (_ROUNDS, _COUNT))
+    return optional.example is not None and any(name.fullmatch(optional.key) for name in (_ROUNDS, _COUNT))
 
 
 def _find_inputs(script: Source) -> list[_Input]:

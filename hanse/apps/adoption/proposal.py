@@ -120,7 +120,7 @@ def _add_components(proposal: Proposal, sources: Sequence[Source]) -> list[Sourc
     components: dict[str, str] = {}
     modules = []
     for kind in ("ServerApp", "ClientApp"):
-        for source, statement in ((file, each) for file in sources for each in file.tree.body):
+        for source, statement in ((file, node) for file in sources for node in file.tree.body):
             match statement:
                 case ast.Assign(targets=[ast.Name(id=variable)], value=ast.Call(func=function)):
                     if re.fullmatch(rf"flwr\..*\.{kind}", source.resolve(function)):
@@ -153,10 +153,11 @@ def _add_scripts(proposal: Proposal, sources: Sequence[Source]) -> list[Source]:
         return []
     table: dict[str, Any] = {}
     run_config: config.RunConfig = {}
-    for side, (script, *others) in candidates.items():
-        command = commands.propose(script, is_client=side == "client")
+    for side, (script, *alternatives) in candidates.items():
+        command = commands.propose(script, sources, is_client=side == "client")
         table[side], run_config = command.text, command.run_config | run_config
-        also = f" (or {sentences.listed([other.path for other in others], 3)})" if others else ""
+        paths = [source.path for source in alternatives]
+        also = f" (or {sentences.listed(paths, 3)})" if paths else ""
         unknown = f"; give {sentences.listed(command.unknown)} a value there" if command.unknown else ""
         proposal.notes.append(f'{config.PROJECT_FILE} has a guess: {side} = "{command.text}"{also}{unknown}')
     scripts = [script for script, *_ in candidates.values()]
@@ -189,7 +190,7 @@ def _find_data(directory: Path, used: Sequence[Source]) -> str:
     with_data = {path.parts[0] for path in paths if _DATA_FILE.fullmatch(path.name)}
     named = _find_paths(used)
     missing = {
-        text.removeprefix("./").partition("/")[0] for each in used for text in each.texts if "/" in text
+        text.removeprefix("./").partition("/")[0] for source in used for text in source.texts if "/" in text
     }
     usual = [name for name in named if _DATA_DIRECTORY.fullmatch(name) and name in with_data | missing]
     return next(iter(usual or [name for name in named if name in with_data]), "")

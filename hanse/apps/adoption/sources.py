@@ -40,7 +40,7 @@ class Source:
             elif isinstance(node, ast.ImportFrom):
                 prefix = "." * node.level + (f"{node.module}." if node.module else "")
                 imports += [
-                    (each.asname or each.name, prefix + each.name, each.lineno) for each in node.names
+                    (alias.asname or alias.name, prefix + alias.name, alias.lineno) for alias in node.names
                 ]
         return imports
 
@@ -92,7 +92,7 @@ def follow_imports(scripts: Sequence[Source], sources: Sequence[Source]) -> list
     for source in reached:
         names = {part for _, full, _ in source.imports for part in full.split(".")}
         reached += [
-            other for other in sources if other.module.rpartition(".")[2] in names and other not in reached
+            file for file in sources if file.module.rpartition(".")[2] in names and file not in reached
         ]
     return reached
 

@@ -21,7 +21,7 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from federation.api import metric_directions, model_urls, policy, sentences
+from federation.api import metric_directions, model_urls, policy, sentences, training
 from federation.apps import bundle, contents
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
@@ -88,7 +88,7 @@ def notes(scenario: Scenario, *, on_clusters: bool = False) -> list[str]:
     """
     app = scenario.app_directory
     try:
-        about_app = [] if app is None else _about_app(app, scenario.training.spec.app.run_config)
+        about_app = [] if app is None else _about_app(app, scenario.training.spec)
     except app_errors.AppError as error:
         raise SimulationError(f"{scenario.title}: {error}") from error
     return [
@@ -159,11 +159,12 @@ def _about_tracking(scenario: Scenario, on_clusters: bool) -> list[str]:
     return [f"spec.tracking applies to clusters; `--track {mlflow.url}` logs a simulation"]
 
 
-def _about_app(directory: Path, overrides: Mapping[str, object]) -> list[str]:
+def _about_app(directory: Path, spec: training.FederatedTrainingSpec) -> list[str]:
+    script_checks.check_masks(directory, spec.manifest())
     packed = bundle.pack(directory)
     outdated = signature_files.attach({}, signature_files.of_app(directory), packed.digest)
     about_scripts = script_checks.notes(directory, for_real_sites=False)
-    idle = app_config.about_idle_keys(directory, overrides)
+    idle = app_config.about_idle_keys(directory, spec.app.run_config)
     return [note for note in (bundle.about_left_out(packed), *outdated, *about_scripts, *idle) if note]
 
 

@@ -87,6 +87,27 @@ def test_a_simulation_of_poetry_and_hydra_gets_its_packages_its_edges_and_a_warn
     assert "load all partitions" in script_checks.notes(tmp_path / "mine/app", for_real_sites=True)[0]
 
 
+@pytest.mark.parametrize(
+    ("shared", "command"), [("nets/__init__.py", "-m parts.client"), ("parts/nets.py", "parts/client.py")]
+)
+def test_a_script_in_a_directory_runs_as_a_module_if_it_imports_from_the_root(
+    tmp_path: Path, shared: str, command: str
+) -> None:
+    app, _, _ = create(
+        tmp_path, {"server.py": SERVER, "parts/client.py": f"import nets\n{CLIENT}", shared: ""}
+    )
+    assert app.scripts is not None and app.scripts.client.text == command
+
+
+def test_a_server_without_a_first_model_is_told_about_releases(tmp_path: Path) -> None:
+    create(tmp_path, {"server.py": SERVER, "client.py": CLIENT})
+    app = tmp_path / "mine/app"
+    assert "initial_parameters" in script_checks.about_first_model(app, {})[0]
+    assert not script_checks.about_first_model(app, {"model": {"from": {"training": "earlier"}}})
+    (app / "server.py").write_text(f"{SERVER}FedAvg(initial_parameters=first)")
+    assert not script_checks.about_first_model(app, {})
+
+
 def test_a_client_with_torch_is_told_that_it_may_not_resume_exactly(tmp_path: Path) -> None:
     create(tmp_path, {"server.py": SERVER, "client.py": f"import net\n{CLIENT}", "net.py": "import torch.nn"})
     (note,) = script_checks.notes(tmp_path / "mine/app", for_real_sites=False)
