@@ -46,7 +46,11 @@ def inflate(packed):
     return message
 
 
-def client_process(spec, node, directory, pipe):
+def load_client_app(spec):
+    return load_app(spec["client_app"], ImportError, spec["app"])
+
+
+def client_process(load, spec, node, directory, pipe):
     """Answer messages, one after the other, with the ClientApp; keep the Context between them."""
     os.chdir(directory)
     with open("output.log", "w") as output:  # noqa: PTH123 - the working directory is meant
@@ -62,7 +66,7 @@ def client_process(spec, node, directory, pipe):
             os._exit(0)
         try:
             if app is None:
-                app = load_app(spec["client_app"], ImportError, spec["app"])
+                app = load(spec)
             reply = app(message, context)
         except Exception as error:
             traceback.print_exc()
@@ -107,7 +111,7 @@ def is_training(message):
 class Node:
     """A node's process, and the thread that hands it one message at a time."""
 
-    def __init__(self, spec, index):
+    def __init__(self, spec, index, load=load_client_app):
         self.spec, self.node_id = spec["nodes"][index], spec["nodes"][index]["node_id"]
         directory = pathlib.Path(spec["work"], f"node-{index}")
         directory.mkdir()
@@ -116,7 +120,7 @@ class Node:
         if pid == 0:
             self.pipe.close()
             try:
-                client_process(spec, self.spec, directory, child)
+                client_process(load, spec, self.spec, directory, child)
             finally:
                 os._exit(1)
         child.close()
