@@ -8,6 +8,10 @@ from federation.api import release_words, sentences
 
 _MODEL = "Even an honest model can reveal something about a person. Only a private data set limits that."
 _CODE = "the app's code and its packages"
+_NEIGHBOURS = (
+    "An app that is written to leak can also signal rows to another training on the same node, by load or, "
+    "on a cluster, by file locks. The rule of that training then decides what leaves."
+)
 
 
 def of(allowed: decision.Allowed, *, dataset_bytes: int | None, examples: int | None) -> list[str]:
@@ -36,7 +40,7 @@ def of(allowed: decision.Allowed, *, dataset_bytes: int | None, examples: int | 
             f"{masks.known_members - 1} or more edges that you know. It reads your metrics as they are."
         )
     partners = "" if masks is None else ", and that the other edges do not all help the hub"
-    return [*answer, f"You have to trust that {_CODE} hide no rows{partners}.", _MODEL]
+    return [*answer, f"You have to trust that {_CODE} hide no rows{partners}.", _NEIGHBOURS, _MODEL]
 
 
 def _with_noise(allowed: decision.Allowed, terms: budget.Terms) -> list[str]:
@@ -58,7 +62,7 @@ def _with_noise(allowed: decision.Allowed, terms: budget.Terms) -> list[str]:
         ]
     if allowed.masks is not None and allowed.masks.known_keys is not None:
         answer.append("The edges that you know may add a part of the noise, so you have to trust them too.")
-    return answer
+    return [*answer, _NEIGHBOURS]
 
 
 def _compared(most_bytes: int, dataset_bytes: int | None, examples: int | None) -> str:

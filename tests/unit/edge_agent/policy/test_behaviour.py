@@ -149,6 +149,7 @@ def test_the_answer_says_whether_rows_can_leave_and_what_the_owner_trusts() -> N
         ),
     ):
         assert text.startswith(beginning) and trust in text
+        assert ("to another training" in text) == (beginning != "Rows of persons can leave: ")
 
 
 def test_replies_are_counted_under_one_name_until_the_owner_approves_again() -> None:
