@@ -21,6 +21,8 @@ ENVIRONMENT := $(PYTHON) tools/environment.py
 LANES := $(filter test test-conformance test-machine test-kubernetes,$(MAKECMDGOALS))
 # 0 leaves the clusters out of test-kubernetes and test-all. Their tests on API servers still run.
 CLUSTERS ?=
+# One part of test-all, such as labs; tools/run_tests.py lists them.
+PART ?=
 FAST := $(wildcard tests/unit tests/contract tests/golden tests/loopback)
 
 help:  ## list the targets
@@ -55,8 +57,8 @@ test-all:  ## run every test, on two versions of Kubernetes and with torch
 	@$(ENVIRONMENT) .venv-real-tables base real-tables
 	@$(ENVIRONMENT) .venv-mlflow-server mlflow-server
 	@$(ENVIRONMENT) .venv-model-clients model-clients
-	@$(BIN)/python tools/run_tests.py --all --clusters "$(CLUSTERS)" $(ARGS)
-	@$(MAKE) test-torch
+	@$(BIN)/python tools/run_tests.py --all --part "$(PART)" --clusters "$(CLUSTERS)" $(ARGS)
+	@$(if $(PART),,$(MAKE) test-torch)
 
 test-fast:  ## run the unit, contract, golden and loopback tests, without the slow ones
 	@$(ENVIRONMENT) .venv base dev

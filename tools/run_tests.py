@@ -7,7 +7,7 @@ Up to three parts run at once, because two of them mostly wait: the tests withou
 servers, and those on clusters. The last two begin when the programs of a cluster are in the cache. The output
 of a part is kept until the parts before it have ended.
 
-    .venv/bin/python tools/run_tests.py [--lanes "LANE..." | --all] [--clusters 0] [ARGUMENTS FOR PYTEST...]
+    .venv/bin/python tools/run_tests.py [--lanes "LANE..." | --all [--part NAME]] [--clusters 0] [PYTEST'S...]
 """
 
 from __future__ import annotations
@@ -61,6 +61,14 @@ LARGE_TESTS = {
     "test of clinic-lora": f"{FEDERATION}/test_real_apps.py::test_clinic_lora_with_its_base_model",
 }
 """Each gets a new lab, because a lab keeps its copies of torch until it is removed."""
+PARTS = {
+    "local": WITHOUT_CLUSTERS,
+    "api-servers": API_SERVERS,
+    "labs": LABS,
+    "federations": FEDERATIONS,
+    **dict(zip(("torch-images", "torchvision", "clinic-lora"), LARGE_TESTS, strict=True)),
+}
+"""The title of each part of `--all`, by its name for `--part`."""
 
 
 @dataclass(frozen=True)
@@ -160,6 +168,18 @@ def plan(
     )
 
 
+def select_part(whole: Plan, name: str) -> Plan:
+    """Return the plan with only this one of PARTS. It is empty if the machine cannot run that part."""
+    groups = [
+        tuple(part for part in parts if part.title == PARTS[name])
+        for parts in (whole.local, whole.on_api_servers, whole.on_clusters)
+    ]
+    if not any(groups):
+        return Plan(left_out=whole.left_out)
+    is_local = bool(groups[0])
+    return Plan(*groups, make_programs=whole.make_programs and not is_local, left_out=whole.left_out)
+
+
 def inspect_machine(minors: Sequence[str]) -> Findings:
     """Ask this machine; makes nothing."""
     from hanse.lab import choose, port, programs
@@ -188,12 +208,15 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--all", action="store_true", dest="everything")
     parser.add_argument("--lanes", type=str.split, default=LANES)
     parser.add_argument("--clusters", choices=("", "0", "1"), default="")
+    parser.add_argument("--part", choices=("", *PARTS), default="")
     options, further = parser.parse_known_args(arguments)
     in_ci = os.environ.get("CI") in {"true", "1"}
     minors = tuple(releases.KUBERNETES) if options.everything else (programs.quickest_minor(),)
     os.environ[MINOR_VARIABLE] = minors[0]
     findings = Findings() if set(options.lanes) <= {TEST, CONFORMANCE} else inspect_machine(minors)
     todo = plan(findings, options.lanes, everything=options.everything, clusters=options.clusters)
+    if options.part:
+        todo = select_part(todo, options.part)
     results = run_plan(todo, further, minors)
     print("\n".join(result.line for result in results))
     failed = next((result.status for result in results if result.status), 0)

@@ -22,56 +22,93 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: {persist-credentials: false}
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
         with: {python-version: "3.11"}
       - run: make lint
       - run: make docs
       - name: Check the types as on macOS
         run: .venv/bin/mypy --platform darwin -p coordinator -p edge_agent -p federation -p hanse
 
-  linux:
+  python:
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.12", "3.13"]
     runs-on: ubuntu-24.04
     # Tests fetch Debian's packages.
-    container: {image: "python:3.11-bookworm", options: --init}
-    timeout-minutes: 90
+    container: {image: "python:${{ matrix.python }}-bookworm", options: --init --privileged}
+    timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         # The tests of upgrades install earlier commits.
         with: {persist-credentials: false, fetch-depth: 0}
-      - uses: azure/setup-helm@v4
+      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
         with: {version: v4.2.0}
-      - uses: azure/setup-kubectl@v4
+      - uses: azure/setup-kubectl@776406bce94f63e41d621b960d78ee25c8b76ede # v4.0.1
         with: {version: v1.34.3}
-      - uses: actions/cache@v4
+      - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
+      - run: make test test-conformance
+
+  kubernetes:
+    runs-on: ubuntu-24.04
+    # Tests fetch Debian's packages. Labs need the privileges.
+    container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr"]}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        # The tests of upgrades install earlier commits.
+        with: {persist-credentials: false, fetch-depth: 0}
+      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
+        with: {version: v4.2.0}
+      - uses: azure/setup-kubectl@776406bce94f63e41d621b960d78ee25c8b76ede # v4.0.1
+        with: {version: v1.34.3}
+      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
         with:
           path: ~/.cache/hanse/lab
           key: lab-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
       - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
-      # This container can run API servers but no lab. With CI=true, leaving out the labs would be an error.
-      - run: CI=false make test test-conformance test-kubernetes
+      - name: Make room on the runner's disk
+        if: runner.environment == 'github-hosted'
+        run: cd /runner/usr && rm -rf local/.ghcup local/lib/android share/dotnet share/swift && df -h .
+      # GitHub sets CI=true. So this fails if no lab can run, and if a test is skipped.
+      - run: make test-kubernetes
 
   machine:
     runs-on: ubuntu-24.04
     container: {image: "python:3.11-bookworm", options: --init --privileged}
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: {persist-credentials: false}
+      - name: Lift Ubuntu's restriction of user namespaces, which holds in a container too
+        run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
       - run: make test-machine
+
+  dockerfile:
+    strategy:
+      fail-fast: false
+      matrix:
+        builder: [docker, podman] # BuildKit and Buildah
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with: {persist-credentials: false}
+      - run: tools/try_dockerfile.sh ${{ matrix.builder }} --build-arg BASE=docker.io/library/python:3.11-slim-bookworm
 
   macos:
     runs-on: macos-15
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: {persist-credentials: false, fetch-depth: 0}
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
         with: {python-version: "3.11"}
-      - uses: azure/setup-helm@v4
+      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
         with: {version: v4.2.0}
-      - uses: azure/setup-kubectl@v4
+      - uses: azure/setup-kubectl@776406bce94f63e41d621b960d78ee25c8b76ede # v4.0.1
         with: {version: v1.34.3}
       - run: make simulate
       - name: Simulate with a pool and a drill

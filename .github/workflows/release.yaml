@@ -15,43 +15,82 @@ env:
   REGISTRY: ghcr.io/${{ github.repository }}
 
 jobs:
-  tests:
+  python:
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ["3.11", "3.12", "3.13"]
     runs-on: ubuntu-24.04
     # Tests fetch Debian's packages.
-    container: {image: "python:3.11-bookworm", options: --init}
-    timeout-minutes: 90
+    container: {image: "python:${{ matrix.python }}-bookworm", options: --init --privileged}
+    timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         # The tests of upgrades install earlier commits.
         with: {persist-credentials: false, fetch-depth: 0}
-      - uses: azure/setup-helm@v4
+      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
         with: {version: v4.2.0}
-      - uses: azure/setup-kubectl@v4
+      - uses: azure/setup-kubectl@776406bce94f63e41d621b960d78ee25c8b76ede # v4.0.1
         with: {version: v1.34.3}
       - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
-      # This container can run API servers but no lab. With CI=true, leaving out the labs would be an error.
-      - run: CI=false make lint test test-conformance test-kubernetes
+      - run: make lint
+        if: matrix.python == '3.11'
+      - run: make test test-conformance
+
+  kubernetes:
+    runs-on: ubuntu-24.04
+    # Tests fetch Debian's packages. Labs need the privileges.
+    container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr"]}
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        # The tests of upgrades install earlier commits.
+        with: {persist-credentials: false, fetch-depth: 0}
+      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
+        with: {version: v4.2.0}
+      - uses: azure/setup-kubectl@776406bce94f63e41d621b960d78ee25c8b76ede # v4.0.1
+        with: {version: v1.34.3}
+      - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
+      - name: Make room on the runner's disk
+        if: runner.environment == 'github-hosted'
+        run: cd /runner/usr && rm -rf local/.ghcup local/lib/android share/dotnet share/swift && df -h .
+      # GitHub sets CI=true. So this fails if no lab can run, and if a test is skipped.
+      - run: make test-kubernetes
 
   machine:
     runs-on: ubuntu-24.04
     container: {image: "python:3.11-bookworm", options: --init --privileged}
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: {persist-credentials: false}
+      - name: Lift Ubuntu's restriction of user namespaces, which holds in a container too
+        run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
       - run: make test-machine
+
+  dockerfile:
+    strategy:
+      fail-fast: false
+      matrix:
+        builder: [docker, podman] # BuildKit and Buildah
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with: {persist-credentials: false}
+      - run: tools/try_dockerfile.sh ${{ matrix.builder }} --build-arg BASE=docker.io/library/python:3.11-slim-bookworm
 
   files:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: {persist-credentials: false}
-      - uses: azure/setup-helm@v4
+      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
         with: {version: v4.2.0}
       - run: make dist-notes ARGS="--git-tag $GITHUB_REF_NAME"
       - run: make dist-wheel dist-manifests dist-charts
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with: {name: files, path: dist, if-no-files-found: error}
 
   images:
@@ -64,11 +103,11 @@ jobs:
     container: python:3.11-bookworm
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: {persist-credentials: false}
       - run: apt-get update
       - run: make dist-images
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: images-${{ matrix.runner }}
           path: dist
@@ -82,11 +121,11 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: {persist-credentials: false}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       - run: make dist-site
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: site-${{ matrix.runner }}
           path: dist
@@ -94,7 +133,7 @@ jobs:
           if-no-files-found: error
 
   publish:
-    needs: [tests, machine, images, site]
+    needs: [python, kubernetes, machine, dockerfile, images, site]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:
@@ -102,15 +141,15 @@ jobs:
       packages: write
       id-token: write # cosign signs as this workflow
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: {persist-credentials: false}
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with: {path: dist, merge-multiple: true}
-      - uses: azure/setup-helm@v4
+      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
         with: {version: v4.2.0}
-      - uses: imjasonh/setup-crane@v0.4
+      - uses: imjasonh/setup-crane@31b88efe9de28ae0ffa220711af4b60be9435f6e # v0.4
         with: {version: v0.21.6}
-      - uses: sigstore/cosign-installer@v4.0.0
+      - uses: sigstore/cosign-installer@faadad0cce49287aee09b3a48701e75088a2c6ad # v4.0.0
         with: {cosign-release: v3.0.4}
       - name: Log in
         env:

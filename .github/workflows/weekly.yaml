@@ -14,40 +14,61 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test-all, chaos, fuzz, real-tables, flower-examples]
-    # The standard runner promises too little disk for test-all; see docs/contribute/testing.md.
+        # The whole of test-all needs more disk than a runner has, so each of its parts gets one.
+        target:
+          - test-all PART=local
+          - test-all PART=api-servers
+          - test-all PART=labs
+          - test-all PART=federations
+          - test-all PART=torch-images
+          - test-all PART=torchvision
+          - test-all PART=clinic-lora
+          - test-torch
+          - chaos
+          - fuzz
+          - real-tables
+          - flower-examples
     runs-on: ${{ vars.WEEKLY_RUNNER || 'ubuntu-24.04' }}
     # Tests fetch Debian's packages. Labs and small disks need the privileges.
-    container: {image: "python:3.11-bookworm", options: --init --privileged}
+    container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr"]}
     timeout-minutes: 360
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         # The tests of upgrades install earlier commits.
         with: {persist-credentials: false, fetch-depth: 0}
+      - name: Make room on the runner's disk
+        if: runner.environment == 'github-hosted'
+        run: cd /runner/usr && rm -rf local/.ghcup local/lib/android share/dotnet share/swift && df -h .
+      - name: Lift Ubuntu's restriction of user namespaces, which holds in a container too
+        if: runner.environment == 'github-hosted'
+        run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
       # Newer installers of cosign need envsubst.
       - run: apt-get update && apt-get install -y gettext-base lsof r-cran-survival r-cran-metafor && git config --global --add safe.directory "$PWD"
-      - uses: azure/setup-helm@v4
+      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
         with: {version: v4.2.0}
-      - uses: azure/setup-kubectl@v4
+      - uses: azure/setup-kubectl@776406bce94f63e41d621b960d78ee25c8b76ede # v4.0.1
         with: {version: v1.34.3}
+      # The file for a site takes its Python from conda-forge.
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
+        if: startsWith(matrix.target, 'test-all')
       # Without cosign, the test of the manual's signatures would be skipped.
-      - uses: sigstore/cosign-installer@v4.0.0
-        if: matrix.target == 'test-all'
+      - uses: sigstore/cosign-installer@faadad0cce49287aee09b3a48701e75088a2c6ad # v4.0.0
+        if: startsWith(matrix.target, 'test-all')
         with: {cosign-release: v3.0.4}
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         if: matrix.target == 'flower-examples'
         with: {repository: flwrlabs/flower, path: build/flower, persist-credentials: false}
-      - uses: actions/cache@v4
-        if: matrix.target == 'test-all'
+      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+        if: startsWith(matrix.target, 'test-all')
         with:
-          path: ~/.cache/hanse/lab
-          key: all-labs-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
-      # With CI=true, each week would have the same seed.
+          path: ~/.cache/hanse/lab/v1.*
+          key: all-labs-${{ strategy.job-index }}-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
+      # With CI=true, each week would have the same seed. A part that cannot run here fails all the same.
       - run: CI=false make ${{ matrix.target }} FLOWER=build/flower
         env: {HANSE_TEST_HUGGING_FACE: "1"}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         if: failure()
         with:
-          name: ${{ matrix.target }}
+          name: results-${{ strategy.job-index }}
           path: "*-results"
           if-no-files-found: ignore

@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 
+from federation.apps import contents
 from federation.system.version import VERSION
 from hanse.lab import images, programs
 from hanse.lab.images import archive
@@ -52,8 +53,16 @@ def test_nothing_is_published_before_the_tests_have_passed() -> None:
     jobs = fast_yaml.load(WORKFLOW.read_text())["jobs"]
     assert [name for name, job in jobs.items() if "permissions" in job] == ["publish"]
     commands = [step.get("run", "") for name in jobs["publish"]["needs"] for step in jobs[name]["steps"]]
-    assert any("make lint test" in command for command in commands)
-    assert "make test-machine" in commands
+    lanes = ("lint", "test test-conformance", "test-machine", "test-kubernetes")
+    assert {f"make {targets}" for targets in lanes} <= set(commands)
+    assert not re.search(r"\bCI(=false|:)|CLUSTERS", WORKFLOW.read_text()), "it could pass without a pod"
+    assert tuple(jobs["python"]["strategy"]["matrix"]["python"]) == contents.IMAGE_PYTHONS
+
+
+def test_actions_are_pinned_by_commit() -> None:
+    for workflow in WORKFLOW.parent.glob("*.yaml"):
+        for action in re.findall(r"uses: (.*)", workflow.read_text()):
+            assert re.fullmatch(r"\S+@[0-9a-f]{40} # v[\d.]+", action), workflow
 
 
 @pytest.mark.full

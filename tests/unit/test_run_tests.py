@@ -101,6 +101,22 @@ def test_a_workflow_runs_all_lanes(workflow: str) -> None:
     assert set(tool.LANES) <= {word for command in commands for word in command.partition("make ")[2].split()}
 
 
+def test_the_weekly_jobs_run_each_part_of_all_tests_once() -> None:
+    jobs = yaml.safe_load((ROOT / ".github/workflows/weekly.yaml").read_text())["jobs"]
+    targets = jobs["make"]["strategy"]["matrix"]["target"]
+    names = [target.partition("PART=")[2] for target in targets if target.startswith("test-all")]
+    whole = tool.plan(tool.Findings(), everything=True)
+    assert tuple(part for name in names for part in parts_of(tool.select_part(whole, name))) == parts_of(
+        whole
+    )
+    assert "test-torch" in targets
+
+
+def test_a_part_that_cannot_run_leaves_nothing_that_could_pass() -> None:
+    plan = tool.select_part(tool.plan(tool.Findings(**NO_ROOT, **NOTHING), everything=True), "labs")
+    assert not tool.run_plan(plan, (), ()) and "a bare lab needs root" in plan.left_out[-1]
+
+
 @pytest.mark.parametrize("tests", tool.LARGE_TESTS.values())
 def test_the_large_tests_exist(tests: str) -> None:
     """Otherwise only the weekly run would notice a new name."""
