@@ -170,14 +170,12 @@ def plan(
 
 def select_part(whole: Plan, name: str) -> Plan:
     """Return the plan with only this one of PARTS. It is empty if the machine cannot run that part."""
-    groups = [
+    local, on_api_servers, on_clusters = (
         tuple(part for part in parts if part.title == PARTS[name])
         for parts in (whole.local, whole.on_api_servers, whole.on_clusters)
-    ]
-    if not any(groups):
-        return Plan(left_out=whole.left_out)
-    is_local = bool(groups[0])
-    return Plan(*groups, make_programs=whole.make_programs and not is_local, left_out=whole.left_out)
+    )
+    make_programs = whole.make_programs and bool(on_api_servers or on_clusters)
+    return Plan(local, on_api_servers, on_clusters, make_programs, whole.left_out)
 
 
 def inspect_machine(minors: Sequence[str]) -> Findings:
