@@ -30,7 +30,7 @@ from edge_agent.policy import decision, reviews, rules
 from edge_agent.policy.privacy import accountant
 from federation.api import approvals, reasons
 from federation.audit import writer
-from federation.runtime import name_resolution, port
+from federation.runtime import port
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
 from federation.trust import credentials as trust
@@ -615,7 +615,7 @@ def _as_given(offer: offers.Offer, allowed: decision.Allowed) -> offers.Offer:
 def _unavailable_service(error: Exception) -> tuple[reasons.ClusterReason, str]:
     if isinstance(error, app_bundles.BundleNotFetched):
         return error.reason, "The missing app"
-    if isinstance(error, name_resolution.NameNotResolved):
+    if isinstance(error, port.NameNotResolved):
         return reasons.ClusterReason.NETWORK_NOT_READY, "The edge's network"
     return reasons.ClusterReason.NOT_ADMITTED, "The edge"
 

@@ -32,11 +32,11 @@ from edge_agent.policy import decision
 from federation.api import app_packages, approvals, dataset_privacy
 from federation.kube import client, errors
 from federation.runtime import jobs as runtime_jobs
-from federation.runtime import name_resolution, port
 from federation.runtime import pods as runtime_pods
+from federation.runtime import port
 from federation.telemetry import logs
 from federation.trust import directory
-from federation.wire import addresses, assignments, proxies
+from federation.wire import addresses, assignments, name_resolution, proxies
 
 _log = logs.get_logger(__name__)
 
@@ -262,7 +262,7 @@ class KubernetesBackend(backends.Backend):
         return port.Destination(service["spec"]["clusterIP"], gate_config.PORT)
 
     async def _exit_addresses(self) -> tuple[str, ...]:
-        """Return the IP:PORT of the hub or its proxy. Raises: name_resolution.NameNotResolved."""
+        """Return the IP:PORT of the hub or its proxy. Raises: port.NameNotResolved."""
         address = self._settings.exit_address
         host, number = addresses.split(address)
         try:
@@ -270,7 +270,7 @@ class KubernetesBackend(backends.Backend):
             async with self._resolving:
                 return tuple(addresses.join(ip, number) for ip in await name_resolution.ips(host, number))
         except OSError as error:
-            raise name_resolution.NameNotResolved(
+            raise port.NameNotResolved(
                 f"the address {address} cannot be found: {error}; check the edge's name server"
             ) from error
 

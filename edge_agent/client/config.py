@@ -6,14 +6,13 @@ It contains paths and identities, but no tensors, keys or policies.
 from __future__ import annotations
 
 import pathlib
-from typing import Literal
 
 import pydantic
 
+from federation.telemetry.logs import LogLevel as LogLevel
+
 Scalar = bool | int | float | str
 """The types that Flower allows in a run config and a node config."""
-
-LogLevel = Literal["DEBUG", "INFO", "WARNING", "ERROR"]
 
 NOT_RESTORED = "not restored after the restart"
 """The event that `saved_generators` logs, and that `hanse simulate` passes on."""

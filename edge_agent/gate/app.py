@@ -23,7 +23,7 @@ from edge_agent.gate import (
     upstream,
 )
 from edge_agent.gate import config as configs
-from federation.api import reasons
+from federation.api.cluster_reasons import ClusterReason
 from federation.attestation import snp
 from federation.audit import writer
 from federation.system import durable
@@ -123,7 +123,7 @@ class Gate:
                     del self._open[name]
                     # The hub starts no aggregator for a cluster that still seems to refuse the last one.
                     hold_file = holds.HoldFile(self._config.routes_directory, open_route.route)
-                    hold_file.clear(reasons.ClusterReason.AGGREGATOR_NOT_ATTESTED)
+                    hold_file.clear(ClusterReason.AGGREGATOR_NOT_ATTESTED)
                     _log.info("route closed", name=name)
             for name in published.keys() - self._open.keys():
                 try:

@@ -19,20 +19,20 @@ import grpc.aio
 from edge_agent.gate import config as configs
 from edge_agent.gate import holds, routes
 from federation import gate_key
-from federation.api import reasons, untrusted_text
+from federation.api import untrusted_text
+from federation.api.cluster_reasons import ClusterReason
 from federation.attestation import evidence, guest_policy, snp
 from federation.audit import events, writer
 from federation.masks import keys
 from federation.system import durable
-from federation.wire import denials
+from federation.wire import denials, exchange_call
 from federation.wire import hanse_pb2 as pb
-from federation.wire import hanse_pb2_grpc as pb_grpc
 
 EVIDENCE_SECONDS = 120.0
 """A guest answers its gates one by one, and may have to ask AMD for its chip's certificate first."""
 INTRODUCTION_SECONDS = 60.0
 
-_REASON = reasons.ClusterReason.AGGREGATOR_NOT_ATTESTED
+_REASON = ClusterReason.AGGREGATOR_NOT_ATTESTED
 _DENIAL_CHARACTERS = 300
 
 
@@ -65,10 +65,11 @@ class Verifier:
         route, nonce = self._route, secrets.token_bytes(evidence.CHALLENGE_BYTES)
         self._details = {}
         await channel.channel_ready()
+        attest = channel.unary_unary(
+            exchange_call.ATTEST, pb.Challenge.SerializeToString, pb.Evidence.FromString
+        )
         with _refusals():
-            answer = await pb_grpc.ExchangeStub(channel).Attest(
-                pb.Challenge(nonce=nonce), timeout=EVIDENCE_SECONDS
-            )
+            answer = await attest(pb.Challenge(nonce=nonce), timeout=EVIDENCE_SECONDS)
         answer = answer or pb.Evidence()  # None: gRPC cannot parse it
         attested = evidence.verify(answer, nonce, self._roots, dt.datetime.now(dt.UTC))
         self._details = attested.list_entries | {
@@ -98,7 +99,9 @@ class Verifier:
         digest = evidence.introduction_digest(attested.key_sha256, introduction)
         introduction.signature = keys.sign(signing_key, digest)
         with _refusals():
-            await pb_grpc.ExchangeStub(pinned).Introduce(introduction, timeout=INTRODUCTION_SECONDS)
+            await pinned.unary_unary(exchange_call.INTRODUCE)(
+                introduction.SerializeToString(), timeout=INTRODUCTION_SECONDS
+            )
         if demand.known_members > 1:
             _require_first_aggregator(
                 routes.state_of(state_directory, self._route.name) / "aggregator", attested.key_sha256

@@ -6,7 +6,7 @@ import pathlib
 
 import pydantic
 
-from edge_agent.client import config as client_config
+from federation.telemetry import logs
 
 PORT = 8444
 
@@ -34,5 +34,5 @@ class GateConfig(pydantic.BaseModel):
     """The directory with the files `username` and `password`, if `proxy` needs them."""
     audit_to_stdout: bool = False
     """Whether the gate also prints the lines of the audit log to its standard output."""
-    log_level: client_config.LogLevel = "INFO"
+    log_level: logs.LogLevel = "INFO"
     """The lowest level that is logged."""

@@ -19,7 +19,7 @@ from typing import NamedTuple
 import pydantic
 
 from edge_agent.gate import holds, routes
-from federation.api import reasons
+from federation.api.cluster_reasons import ClusterReason
 from federation.system import durable
 from federation.telemetry import logs
 
@@ -164,4 +164,4 @@ class Egress:
         else:
             until = dt.datetime.combine(count.day + dt.timedelta(days=1), dt.time(), dt.UTC)
             message = f"{limit}, and too few are left; wait until {until:%Y-%m-%d %H:%M} UTC, or {request}"
-        return holds.Hold(reasons.ClusterReason.LIMIT_EXCEEDED, message, stops_client=True, until=until)
+        return holds.Hold(ClusterReason.LIMIT_EXCEEDED, message, stops_client=True, until=until)

@@ -10,7 +10,7 @@ import pathlib
 import pydantic
 
 from edge_agent.gate import routes
-from federation.api import reasons
+from federation.api.cluster_reasons import ClusterReason
 from federation.system import durable
 from federation.telemetry import logs
 
@@ -26,7 +26,7 @@ class Hold:
         then lasts until `until` (UTC) or until the route's terms change. Otherwise the gate ends it.
     """
 
-    reason: reasons.ClusterReason
+    reason: ClusterReason
     message: str
     stops_client: bool = False
     until: dt.datetime | None = None
@@ -56,7 +56,7 @@ class HoldFile:
             with contextlib.suppress(OSError):  # the route waits even if only the log has the reason
                 durable.replace(self._path, _STORED.dump_json((self._route.terms, hold)))
 
-    def clear(self, reason: reasons.ClusterReason) -> None:
+    def clear(self, reason: ClusterReason) -> None:
         """End the hold if it has this reason."""
         if (hold := self.read()) is not None and hold.reason == reason:
             self._path.unlink(missing_ok=True)

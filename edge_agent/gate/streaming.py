@@ -15,9 +15,9 @@ import grpc.aio
 from google.protobuf import message as protobuf_message
 
 from edge_agent.gate import holds, sessions, stream_audit
-from federation.api import reasons
+from federation.api.cluster_reasons import ClusterReason
 from federation.audit import writer
-from federation.system import failpoints, tasks
+from federation.system import tasks
 from federation.telemetry import logs
 from federation.trust import calls
 from federation.wire import codec, denials, frames, limits, transfers
@@ -52,7 +52,6 @@ class Streaming:
             self._outlet.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             async with self._outlet.upstream.session() as aggregator:
                 await client.admit()
-                failpoints.reach("gate.session-open")
                 await tasks.together(self._pass_down(aggregator, client), self._pass_up(client, aggregator))
         except (OSError, writer.AuditError) as error:
             _log.error("state of the gate not written", error=str(error))
@@ -60,7 +59,7 @@ class Streaming:
                 f"the gate of {self._outlet.cluster} cannot write its audit log or its counts, so nothing "
                 "leaves; ask its owner to check the gate's disk"
             )
-            self._outlet.holds.show(holds.Hold(reasons.ClusterReason.STORAGE_FULL, message))
+            self._outlet.holds.show(holds.Hold(ClusterReason.STORAGE_FULL, message))
             raise sessions.Interrupted(message) from error
         finally:
             self._refund()
@@ -73,8 +72,6 @@ class Streaming:
             for frame in frames.aggregator_frames(message):
                 if self._audit.arrives(frame):
                     self._granted_lines += LINES_PER_MESSAGE
-                elif isinstance(frame, frames.Chunk):
-                    failpoints.reach("gate.chunk-arrived")
             await client.write(message)
 
     async def _pass_up(self, client: sessions.ClientCall, aggregator: grpc.aio.StreamStreamCall) -> None:
@@ -89,7 +86,7 @@ class Streaming:
                 self._audit.stopped(len(message), denials.Reason.BAD_MESSAGE, "its frames are not valid")
                 raise denials.Denied(denials.Reason.BAD_MESSAGE, detail=str(error)) from error
             if is_first:
-                self._outlet.holds.clear(reasons.ClusterReason.STORAGE_FULL)
+                self._outlet.holds.clear(ClusterReason.STORAGE_FULL)
                 is_first = False
             await calls.write(aggregator, message)
         await aggregator.done_writing()
@@ -116,8 +113,6 @@ class Streaming:
         self._prepaid_bytes -= chunk_bytes
         if self._prepaid_bytes and not self._audit.unsent_bytes:
             self._refund()
-        if chunk_bytes:
-            failpoints.reach("gate.chunk-audited")
         return message
 
     def _refund(self) -> None:

@@ -18,12 +18,11 @@ import grpc.aio
 
 from edge_agent.gate import attestation, holds, routes
 from edge_agent.gate import config as configs
-from federation.api import reasons
+from federation.api.cluster_reasons import ClusterReason
 from federation.attestation import snp
-from federation.runtime import name_resolution
 from federation.telemetry import logs
 from federation.trust import calls, credentials, directory
-from federation.wire import addresses, cloud_metadata, exchange_call, proxies
+from federation.wire import addresses, cloud_metadata, exchange_call, name_resolution, proxies
 
 _log = logs.get_logger(__name__)
 
@@ -105,7 +104,7 @@ class Upstream:
                 except _Changed:
                     continue
                 except (_NoDestination, proxies.ProxyUnusable) as error:
-                    self._holds.show(holds.Hold(reasons.ClusterReason.NETWORK_NOT_READY, str(error)))
+                    self._holds.show(holds.Hold(ClusterReason.NETWORK_NOT_READY, str(error)))
                 except directory.CredentialsUnusable as error:  # a new agent has not received it yet
                     _log.info("waiting for the certificate", name=self._route.name, error=str(error))
                 except snp.NotAttested as error:
@@ -120,7 +119,7 @@ class Upstream:
         stamp, target = self._credentials.stamp(), await self._find_target()
         destination = (target, self._route.aggregator_server_name, CHANNEL_OPTIONS)
         channel = await opened.enter_async_context(self._credentials.channel(*destination))
-        self._holds.clear(reasons.ClusterReason.NETWORK_NOT_READY)
+        self._holds.clear(ClusterReason.NETWORK_NOT_READY)
         if self._verifier is not None:
             attested = await self._unless_changed(self._verifier.challenge(channel), target, stamp)
             await channel.close()

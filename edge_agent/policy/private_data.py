@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import dataclasses
 import math
+import posixpath
 from collections.abc import Mapping
 
 from edge_agent.policy import decision
 from edge_agent.policy.privacy import accountant, budget
-from federation.api import dataset_privacy, reasons, release
+from federation.api import dataset, dataset_privacy, reasons, release
 
 DEFAULT_CLIP_NORM = 0.1
 MINIMUM_EPSILON = 0.01
@@ -159,3 +160,26 @@ def _smallest(*texts: object, default: float) -> float:
     except ValueError:
         return 0.0
     return min(numbers, default=default) if all(map(math.isfinite, numbers)) else 0.0
+
+
+def read_protection(spec: dataset.EdgeDatasetSpec) -> budget.Protection | None:
+    """Return how a data set is protected; None if it is not private."""
+    if spec.privacy is None:
+        return None
+    marks = (f"name/{spec.name}", _name_volume(spec.volume))
+    return budget.Protection(
+        privacy=spec.privacy, marks=tuple(f"{posixpath.normpath(mark)}/" for mark in marks)
+    )
+
+
+def _name_volume(volume: dataset.Volume) -> str:
+    if volume.persistent_volume_claim is not None:
+        return f"claim/{volume.persistent_volume_claim.claim_name}"
+    if volume.config_map is not None:
+        return f"configMap/{volume.config_map.name}"
+    if volume.host_path is not None:
+        return f"hostPath/{volume.host_path.path}"
+    if volume.s3 is not None:
+        return volume.s3.url
+    assert volume.csi is not None, "a volume has exactly one kind"
+    return f"csi/{volume.csi.driver}/{sorted(volume.csi.attributes.items())}"

@@ -17,7 +17,7 @@ from typing import Any, Literal
 
 from pydantic import Field
 
-from federation.api import checking, meta, resources, validation, yaml_text
+from federation.api import checking, meta, resources, saved_text, validation, yaml_text
 from federation.api.errors import (
     InvalidManifest,
     ManifestError,
@@ -295,7 +295,7 @@ def _source(path: Path, root: Path) -> str:
 
 
 def _text(path: Path, source: str) -> str:
-    return yaml_text.decode(_bytes(path, source, MAXIMUM_FILE_BYTES), source)
+    return saved_text.decode(_bytes(path, source, MAXIMUM_FILE_BYTES), source)
 
 
 def _bytes(path: Path, source: str, most: int) -> bytes:

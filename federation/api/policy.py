@@ -12,7 +12,8 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from federation.api import approvals, dataset_privacy, meta, training
+from federation.api import approvals, dataset_privacy, gate_terms, meta
+from federation.api.gate_terms import AGGREGATORS, KNOWN_MEMBERS
 from federation.api.meta import Change, Doc, Model, Rule
 from federation.api.queues import Queue
 from federation.api.release import Release
@@ -59,12 +60,6 @@ class TrainingPattern(Model):
 
 SIGNING_KEYS = "hanse-signing-keys"
 """The ConfigMap in the agent's namespace with the public keys that `signedBy` names."""
-
-KNOWN_MEMBERS = "hanse-known-members"
-"""The ConfigMap in the agent's namespace with the keys of other owners' gates."""
-
-AGGREGATORS = "hanse-aggregators"
-"""The ConfigMap in the agent's namespace with the confidential aggregators that the gate accepts."""
 
 CONFIG_MAPS = (SIGNING_KEYS, KNOWN_MEMBERS, AGGREGATORS)
 """The owner's ConfigMaps on which decisions depend."""
@@ -182,7 +177,7 @@ class PolicySecureAggregation(Model):
 
     known_members: Annotated[
         int,
-        Field(ge=training.MINIMUM_MEMBERS, le=training.MAXIMUM_MEMBERS),
+        Field(ge=gate_terms.MINIMUM_MEMBERS, le=gate_terms.MAXIMUM_MEMBERS),
         Doc(
             "is how many known gates, this one included, must be in each sum with its update. Each entry of "
             f"the ConfigMap {KNOWN_MEMBERS} has one key from `hanse gate key`; all owners should list the "
@@ -192,7 +187,7 @@ class PolicySecureAggregation(Model):
             "the last round, with 4 decimals.",
             _ANY,
         ),
-    ] = training.MINIMUM_MEMBERS
+    ] = gate_terms.MINIMUM_MEMBERS
 
 
 class PolicyAttestation(Model):
@@ -200,14 +195,14 @@ class PolicyAttestation(Model):
 
     known_members: Annotated[
         int,
-        Field(ge=1, le=training.MAXIMUM_MEMBERS),
+        Field(ge=1, le=gate_terms.MAXIMUM_MEMBERS),
         Doc(
             f"is how many gates of the ConfigMap {KNOWN_MEMBERS}, this one included, must have an update "
             "among those that the ServerApp gets together. With fewer the training fails, as FedBuff and "
             "ServerApps of the older API do. Above 1, the gate also refuses a restarted aggregator.",
             _ANY,
         ),
-    ] = training.MINIMUM_MEMBERS
+    ] = gate_terms.MINIMUM_MEMBERS
 
 
 class Trainer(StrEnum):

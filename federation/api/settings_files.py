@@ -9,7 +9,7 @@ from typing import TypeVar
 import pydantic
 import pydantic_core
 
-from federation.api import errors, typing_slips, yaml_text
+from federation.api import errors, saved_text, typing_slips
 
 _PLAIN = {"extra_forbidden": "there is no such setting", "missing": "this setting is missing"}
 """Our sentences for two of pydantic's errors."""
@@ -23,7 +23,7 @@ def read(path: pathlib.Path, kind: type[_Settings]) -> _Settings:
     Raises: OSError; ValueError with one sentence that names the fields and quotes no values.
     """
     try:
-        text = yaml_text.decode(path.read_bytes(), str(path))
+        text = saved_text.decode(path.read_bytes(), str(path))
     except errors.ManifestError as error:
         raise ValueError(str(error)) from error
     try:

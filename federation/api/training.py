@@ -14,15 +14,13 @@ from typing import Annotated, Any, Literal
 from pydantic import ConfigDict, Field, ValidationError
 
 from federation.api import meta, model_urls
+from federation.api.gate_terms import LONGEST_ROUND_SECONDS, MAXIMUM_MEMBERS, MINIMUM_MEMBERS
 from federation.api.meta import Change, Doc, Model, Rule, StatusModel
 from federation.api.reasons import ClusterState, TrainingPhase
 
 MAXIMUM_CLUSTERS = 1000  # limits status.clusters, so that an object stays far below etcd's 1.5 MiB
-MINIMUM_MEMBERS = 3  # of secure aggregation; of two, each could compute the other's update from the model
-MAXIMUM_MEMBERS = 100
 SHOWN_TRANSFERS = 100  # the most entries of status.clusters with a transfer
 KEPT_METRICS = 10  # the most entries of status.metrics; the model card has all of them
-LONGEST_ROUND_SECONDS = 86_400
 DEFAULT_MAXIMUM_RESTARTS = 3  # applies to a client, and to the aggregator within one round
 EVALUATION = "Evaluation"  # the strategy that trains nothing
 GIB = 2**30

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import json
 import math
 import re
@@ -22,11 +21,6 @@ expand to ten billion values.
 MAXIMUM_OPEN_BRACKETS = 200
 
 _CHARACTERS_OF_A_VALUE = 100
-_MARKS = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
 _NO_SPACE = re.compile(r"[^ \t\r\n]")
 _PLAIN = {"str", "int", "float", "bool", "null", "merge"}
 
@@ -174,17 +168,6 @@ def _construct_float(loader: _Loader, node: yaml.ScalarNode) -> float:
 
 _Loader.add_constructor("tag:yaml.org,2002:int", _construct_int)
 _Loader.add_constructor("tag:yaml.org,2002:float", _construct_float)
-
-
-def decode(data: bytes, source: str) -> str:
-    """Return a file's text, in UTF-8 or the encoding of its byte order mark. Raises: UnreadableManifest."""
-    encoding = next((name for mark, name in _MARKS if data.startswith(mark)), "utf-8")
-    try:
-        return data.decode(encoding)
-    except UnicodeDecodeError as error:
-        line = data.count(b"\n", 0, error.start) + 1
-        problem = f"is not {encoding.removesuffix('-sig').upper()} text; save it as UTF-8"
-        raise UnreadableManifest(source, "", "", f"line {line}", problem) from error
 
 
 def dump(manifests: Iterable[Mapping[str, Any]]) -> str:

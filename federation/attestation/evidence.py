@@ -11,7 +11,7 @@ from collections.abc import Mapping
 import pydantic
 from cryptography import exceptions, x509
 
-from federation.api import policy
+from federation.api import gate_terms
 from federation.attestation import guest_policy, snp
 from federation.masks import keys
 from federation.policy import aggregators
@@ -91,4 +91,4 @@ def check(attested: Attested, demand: aggregators.Demand, assigned: Mapping[str,
         and all(report.tcb.get(part, 0) >= version for part, version in minimum.items()),
     }
     if unlisted := [f'{key} "{text}"' for key, text in attested.list_entries.items() if not is_listed[key]]:
-        raise NotListed(f"it needs {' and '.join(unlisted)} in the ConfigMap {policy.AGGREGATORS}")
+        raise NotListed(f"it needs {' and '.join(unlisted)} in the ConfigMap {gate_terms.AGGREGATORS}")

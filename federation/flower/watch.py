@@ -29,7 +29,7 @@ from flwr.compat.common.recorddict_compat import EMPTY_TENSOR_KEY
 from flwr.server.strategy import Strategy as LegacyStrategy
 from flwr.serverapp.strategy import Result, Strategy
 
-from federation.api import training
+from federation.api import gate_terms
 from federation.flower import checkpoints, kept_rounds
 from federation.wire import npy
 
@@ -370,7 +370,7 @@ class Watch:
         is_chosen = _TIMEOUT in bound.arguments
         bound.apply_defaults()
         if not is_chosen and bound.arguments.get(_TIMEOUT) == _FLOWERS_TIMEOUT:
-            bound.arguments[_TIMEOUT] = training.LONGEST_ROUND_SECONDS
+            bound.arguments[_TIMEOUT] = gate_terms.LONGEST_ROUND_SECONDS
         arguments = _arguments(bound)
         num_rounds = int(arguments.get("num_rounds", {"num_rounds": 0})["num_rounds"] or 0)
         if call.is_outermost or (num_rounds and not self._local.announced):

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, TypeAlias
 
 from federation.api import errors as manifest_errors
-from federation.api import yaml_text
+from federation.api import saved_text, yaml_text
 from federation.kube import errors
 
 Files: TypeAlias = pathlib.Path | Sequence[pathlib.Path]
@@ -91,7 +91,7 @@ def _content(path: pathlib.Path) -> dict[str, Any]:
             data = stream.read(MAXIMUM_BYTES + 1)
         if len(data) > MAXIMUM_BYTES:
             raise errors.NotConfigured(f"kubeconfig {path}: it has more than {MAXIMUM_BYTES} bytes")
-        documents = yaml_text.documents(yaml_text.decode(data, str(path)), str(path))
+        documents = yaml_text.documents(saved_text.decode(data, str(path)), str(path))
     except manifest_errors.UnreadableManifest as error:
         raise errors.NotConfigured(f"kubeconfig {error}") from error
     except OSError as error:

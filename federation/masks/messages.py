@@ -11,7 +11,7 @@ from typing import Annotated, Literal, TypeVar
 import pydantic
 from pydantic import Field
 
-from federation.api import training
+from federation.api import gate_terms
 from federation.masks import keys, shamir
 from federation.wire import hanse_pb2 as pb
 
@@ -29,7 +29,7 @@ PLAN_RECORD = "hanse.plan"
 MAXIMUM_OWN_ARRAYS = 4096
 MAXIMUM_CHARACTERS = 2**20
 MAXIMUM_WEIGHT = 2**32
-_MOST = training.MAXIMUM_MEMBERS
+_MOST = gate_terms.MAXIMUM_MEMBERS
 
 Key = Annotated[bytes, Field(min_length=32, max_length=32)]
 Signed = Annotated[bytes, Field(min_length=64, max_length=64)]
@@ -104,7 +104,7 @@ class Offer(Message):
     mask_key: Key
     seed_digest: Key
     holders: Annotated[tuple[Index, ...], Field(max_length=_MOST)]
-    known_members: Annotated[int, Field(ge=training.MINIMUM_MEMBERS, le=_MOST)]
+    known_members: Annotated[int, Field(ge=gate_terms.MINIMUM_MEMBERS, le=_MOST)]
     weight: Annotated[int, Field(ge=1, le=MAXIMUM_WEIGHT)]
     noise: Noise | None
     signature: Signed = bytes(64)

@@ -6,7 +6,7 @@ import dataclasses
 import re
 from collections.abc import Mapping
 
-from federation.api import policy, sentences
+from federation.api import gate_terms, sentences
 from federation.policy import members
 
 MEASUREMENTS, IMAGES, MINIMUM_TCB = _ENTRIES = ("measurements", "images", "minimumTcb")
@@ -41,7 +41,7 @@ class Demand:
         listed = dict(zip(_ENTRIES, (self.measurements, self.images, self.minimum_tcb), strict=True))
         if lacking := [entry for entry, values in listed.items() if not values]:
             proof = (
-                f"Nothing leaves yet: the ConfigMap {policy.AGGREGATORS} lacks {', '.join(lacking)}. "
+                f"Nothing leaves yet: the ConfigMap {gate_terms.AGGREGATORS} lacks {', '.join(lacking)}. "
                 "`hanse gate evidence --help` shows where to get them."
             )
         else:
@@ -66,10 +66,10 @@ def demand_of(config_maps: Mapping[str, Mapping[str, str]], known_members: int) 
 
     Raises: ValueError, as a part of a sentence that the hub may read.
     """
-    entries = config_maps.get(policy.AGGREGATORS, {})
+    entries = config_maps.get(gate_terms.AGGREGATORS, {})
     if unknown := sorted(entries.keys() - _ENTRIES):
         raise ValueError(
-            f"its ConfigMap {policy.AGGREGATORS} has the entry {unknown[0]}, and may have only "
+            f"its ConfigMap {gate_terms.AGGREGATORS} has the entry {unknown[0]}, and may have only "
             f"{', '.join(_ENTRIES)}"
         )
     minimum_tcb: dict[str, dict[str, int]] = {}
@@ -91,7 +91,7 @@ def demand_of(config_maps: Mapping[str, Mapping[str, str]], known_members: int) 
 def _version(family: str, part: str, text: str) -> int:
     """Raises: ValueError for a minimum that no chip can reach."""
     version = int(text, 16 if text.startswith("0x") else 10)
-    place = f"{MINIMUM_TCB} in its ConfigMap {policy.AGGREGATORS} has {part} {text} for {family}"
+    place = f"{MINIMUM_TCB} in its ConfigMap {gate_terms.AGGREGATORS} has {part} {text} for {family}"
     if version > 255:
         raise ValueError(f"{place}, and versions end at 255 (of a microcode revision, the last byte counts)")
     if part == "fmc" and version and family != "Turin":
@@ -101,7 +101,7 @@ def _version(family: str, part: str, text: str) -> int:
 
 def _values(entries: Mapping[str, str], entry: str) -> tuple[str, ...]:
     pattern, expected_form = _LINES[entry]
-    place = f"{entry} in its ConfigMap {policy.AGGREGATORS}"
+    place = f"{entry} in its ConfigMap {gate_terms.AGGREGATORS}"
     lines = entries.get(entry, "").lstrip("\ufeff").lower().splitlines()
     if len(lines) > MAXIMUM_LINES:
         raise ValueError(f"{place} has more than {MAXIMUM_LINES} lines")

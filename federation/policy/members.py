@@ -6,7 +6,7 @@ import dataclasses
 import re
 from collections.abc import Mapping
 
-from federation.api import policy, release, training
+from federation.api import gate_terms, release
 
 _KEY = re.compile(r"sha256:[0-9a-f]{64}")
 
@@ -17,7 +17,7 @@ UNLIMITED = release.Release(
     metrics=release.MetricRounds.EACH_ROUND,
     metric_decimals=15,
     reply_interval_seconds=0,
-    reply_deadline_seconds=training.LONGEST_ROUND_SECONDS,
+    reply_deadline_seconds=gate_terms.LONGEST_ROUND_SECONDS,
 )
 """For masks under a rule without `release`: the gate must build the reply, but has nothing to withhold."""
 
@@ -41,7 +41,7 @@ class Masks:
     has_all_metrics: the rule has no `release`, so the app chooses the names of metrics and of further arrays.
     """
 
-    known_members: int = training.MINIMUM_MEMBERS
+    known_members: int = gate_terms.MINIMUM_MEMBERS
     known_keys: tuple[str, ...] | None = None
     has_all_metrics: bool = False
 
@@ -68,12 +68,14 @@ def describe_without_release(terms: release.Release) -> list[str]:
 
 def known_keys(config_maps: Mapping[str, Mapping[str, str]], known_members: int) -> tuple[str, ...]:
     """Raises: ValueError, as a part of a sentence that the hub may read."""
-    entries = config_maps.get(policy.KNOWN_MEMBERS, {})
+    entries = config_maps.get(gate_terms.KNOWN_MEMBERS, {})
     fingerprints = {name: text.lstrip("\ufeff").strip().lower() for name, text in sorted(entries.items())}
     for name, fingerprint in fingerprints.items():
         if not _KEY.fullmatch(fingerprint):
-            raise ValueError(f"entry {name} of its ConfigMap {policy.KNOWN_MEMBERS} is no key")
+            raise ValueError(f"entry {name} of its ConfigMap {gate_terms.KNOWN_MEMBERS} is no key")
     keys = tuple(sorted(set(fingerprints.values())))
     if len(keys) < known_members - 1:
-        raise ValueError(f"its ConfigMap {policy.KNOWN_MEMBERS} has {len(keys)} of {known_members - 1} keys")
+        raise ValueError(
+            f"its ConfigMap {gate_terms.KNOWN_MEMBERS} has {len(keys)} of {known_members - 1} keys"
+        )
     return keys

@@ -93,6 +93,10 @@ class RuntimeUnavailable(RuntimeFailure):
     """The runtime did not answer, so the workload is not started yet. Start it again later."""
 
 
+class NameNotResolved(RuntimeUnavailable):
+    """A name does not resolve now. It is retried, because a wrong name looks like an outage."""
+
+
 class RuntimeClosed(RuntimeFailure):
     """The runtime was closed and starts no more workloads."""
 

@@ -11,6 +11,9 @@ HANSE_FAILPOINTS. This variable names a directory, in which a file `NAME` says w
 
 The count is stored beside the file and includes earlier processes, so that only one process is killed.
 
+A gate has no failpoints, so that no variable changes what an owner has audited. The tests add those with its
+name from outside, in tests/chaos/patches.
+
 Source of the idea: FreeBSD's fail points, and TiKV's fail-rs.
 """
 

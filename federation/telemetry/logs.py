@@ -13,11 +13,14 @@ import re
 import sys
 from collections.abc import Iterator, Mapping, MutableMapping
 from contextlib import contextmanager
-from typing import Any, TextIO
+from typing import Any, Literal, TextIO
 
 import structlog
 
 REDACTED = "[redacted]"
+
+LogLevel = Literal["DEBUG", "INFO", "WARNING", "ERROR"]
+"""The levels that a program's settings may name."""
 
 LEVELS = {
     "debug": logging.DEBUG,

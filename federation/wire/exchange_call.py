@@ -1,4 +1,4 @@
-"""How clients and gates call Exchange.Session."""
+"""How clients and gates call the service Exchange."""
 
 from federation.wire import keepalive, limits
 
@@ -12,3 +12,5 @@ CHANNEL_OPTIONS = (
 """A half-open connection is detected within half a minute, because NATs drop idle connections silently."""
 
 METHOD = "/hanse.v1.Exchange/Session"
+ATTEST = "/hanse.v1.Exchange/Attest"
+INTRODUCE = "/hanse.v1.Exchange/Introduce"

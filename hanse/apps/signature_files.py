@@ -10,7 +10,7 @@ import pathlib
 from collections.abc import Sequence
 from typing import Any
 
-from federation.api import training, yaml_text
+from federation.api import saved_text, training
 from federation.apps import errors, signatures
 
 DIRECTORY = ".signatures"
@@ -35,7 +35,7 @@ def read_text(path: pathlib.Path) -> str:
         raise errors.UnusableSignature(
             f"{path} has more than {MAXIMUM_FILE_BYTES} bytes, so it is no key or signature"
         )
-    return yaml_text.decode(content, str(path))
+    return saved_text.decode(content, str(path))
 
 
 def read(path: pathlib.Path) -> list[str]:

@@ -253,7 +253,7 @@ def run(
     if isinstance(decided, decision.Waiting):
         eventual = decision.after_waiting(request, policies, now)
     if isinstance(eventual, decision.Allowed) and dataset is not None:
-        protection = budget.protection_of(dataset)
+        protection = private_data.read_protection(dataset)
         eventual = private_data.restrict(
             request, eventual, protection, _available(edge, dataset.name, protection)
         )

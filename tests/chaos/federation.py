@@ -117,8 +117,11 @@ class RunProcesses:
 
     @property
     def _needs_sitecustomize(self) -> bool:
-        """Whether interpreters are made to lie about the time, or to send everything twice."""
-        return any(fault.kind in ("clock", "twice") for fault in self._plan.faults)
+        """Whether interpreters are made to lie about the time, to send everything twice, or to kill a gate."""
+        return any(
+            fault.kind in ("clock", "twice") or fault.target.startswith("gate.")
+            for fault in self._plan.faults
+        )
 
     def edit(self, setting: str) -> None:
         """Change the training's manifest: `spec.path=value`."""

@@ -8,7 +8,7 @@ from typing import Any
 from flwr.app import RecordDict
 
 from edge_agent.policy import decision, private_data
-from edge_agent.policy.privacy import budget, grid
+from edge_agent.policy.privacy import grid
 from federation.api import dataset, policy, validation
 from tests.fakes import filtered_edge
 
@@ -75,7 +75,7 @@ def policy_of(*rules: dict[str, Any]) -> Any:
 def protection(**privacy: Any) -> Any:
     privacy = {"unit": "Record", "replyTime": "WhenReady"} | privacy
     spec = {"name": "rows", "volume": {"hostPath": {"path": "/srv/rows"}}, "privacy": privacy}
-    return budget.protection_of(dataset.EdgeDatasetSpec.model_validate(spec))
+    return private_data.read_protection(dataset.EdgeDatasetSpec.model_validate(spec))
 
 
 def decided(*rules: dict[str, Any], request: decision.Request = REQUEST, **privacy: Any) -> Any:

@@ -14,7 +14,7 @@ from edge_agent.agent import app, credentials, hub_link, process_backend
 from edge_agent.agent import executor as agents
 from edge_agent.gate import holds, passes, routes
 from federation.api import reasons
-from federation.runtime import name_resolution, port, processes
+from federation.runtime import port, processes
 from federation.system import durable
 from federation.trust import authorisation, certificates
 from federation.trust import credentials as trust
@@ -293,9 +293,7 @@ async def test_a_client_whose_aggregator_has_no_address_for_now_is_started_later
 
         async def workload(self, *arguments: Any) -> port.Workload:
             if not answers.is_set():
-                raise name_resolution.NameNotResolved(
-                    "the aggregator's address hub.example:443 cannot be found"
-                )
+                raise port.NameNotResolved("the aggregator's address hub.example:443 cannot be found")
             return await super().workload(*arguments)
 
     edge.backend_type = ResolvingBackend

@@ -17,7 +17,7 @@ from coordinator.aggregator import config, service
 from coordinator.aggregator.confidential import chip, confinement, guest
 from edge_agent.gate import app, attestation, upstream
 from federation import gate_key
-from federation.api import policy
+from federation.api import gate_terms
 from federation.attestation import evidence, guest_policy
 from federation.masks import keys
 from federation.policy import aggregators, members
@@ -37,7 +37,7 @@ FRIEND, STRANGER = b"f" * 32, b"s" * 32
 
 def demand(known_members: int = 1, **entries: str) -> aggregators.Demand:
     friends = {"geneva": keys.fingerprint(keys.verifying_key(FRIEND))}
-    config_maps = {policy.AGGREGATORS: confidential.LIST | entries, policy.KNOWN_MEMBERS: friends}
+    config_maps = {gate_terms.AGGREGATORS: confidential.LIST | entries, gate_terms.KNOWN_MEMBERS: friends}
     return aggregators.demand_of(config_maps, known_members)
 
 

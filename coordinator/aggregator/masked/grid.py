@@ -19,7 +19,7 @@ from coordinator.aggregator.journal import entries
 from coordinator.aggregator.masked import rounding, strategies, supervision, updates
 from coordinator.aggregator.rounds import events, instructions, sentences
 from coordinator.aggregator.serverapp import call_history, grid, observer
-from federation.api import reasons, training
+from federation.api import gate_terms, reasons
 from federation.api import sentences as api_sentences
 from federation.flower import messages as flower_messages
 from federation.masks import keys, messages, rules, unmasking
@@ -77,7 +77,7 @@ class MaskedGrid(grid.HanseGrid):
         self._watcher.check_model = lambda arrays: self.check_result({"": arrays})
         self._one_round = threading.Lock()
         self._strangers: set[int] = set()
-        self._member_nodes = [node.node for node in super()._nodes()][: training.MAXIMUM_MEMBERS]
+        self._member_nodes = [node.node for node in super()._nodes()][: gate_terms.MAXIMUM_MEMBERS]
         attempt = _Attempt(0)
         identities = self._ask(
             attempt,
@@ -85,8 +85,8 @@ class MaskedGrid(grid.HanseGrid):
             messages.Identity,
             lambda _, identity: keys.is_signed(identity.gate_key, identity.digest(), identity.signature),
         )
-        if len(identities) < training.MINIMUM_MEMBERS:
-            self._give_up(attempt, f"it needs {training.MINIMUM_MEMBERS} gates, and has {len(identities)}")
+        if len(identities) < gate_terms.MINIMUM_MEMBERS:
+            self._give_up(attempt, f"it needs {gate_terms.MINIMUM_MEMBERS} gates, and has {len(identities)}")
         self._member_nodes = [self._member_nodes[index] for index in identities]
         self._members = tuple(identities.values())
         self._abilities = [updates.ability_in(attempt.answers[index]) for index in identities]
@@ -178,7 +178,7 @@ class MaskedGrid(grid.HanseGrid):
         """Return None if the replies cannot be summed."""
         nodes = {header.destination_node_id for header in headers}
         is_one_question = len({messages.question_of(header) for header in headers}) == 1
-        is_summable = is_one_question and len(headers) == len(nodes) >= training.MINIMUM_MEMBERS
+        is_summable = is_one_question and len(headers) == len(nodes) >= gate_terms.MINIMUM_MEMBERS
         if not is_summable or self._ability(headers) < messages.Ability.OWN_ARRAYS:
             return None
         return messages.Plan(has_model=False, has_own_arrays=True)
@@ -190,16 +190,16 @@ class MaskedGrid(grid.HanseGrid):
             attempt, dict.fromkeys(invitation.invited, invitation), messages.Offered, self._is_offer_of
         )
         trains = phase.kind is events.Kind.TRAIN
-        if not trains and len(offered) < training.MINIMUM_MEMBERS:  # a query may ask for metrics only
+        if not trains and len(offered) < gate_terms.MINIMUM_MEMBERS:  # a query may ask for metrics only
             for _, outgoing in phase.sent:
                 del outgoing.header.records[-1]  # the plan
             return super()._exchange(phase, attempt.timeout)
         for message, _ in phase.sent:  # an error reply needs an id in the form of `History.batch`
             flower_messages.set_message_id(message, f"unsent-{phase.number}-{message.metadata.dst_node_id:x}")
         self._record_absent(phase, attempt)
-        if len(offered) < training.MINIMUM_MEMBERS:
+        if len(offered) < gate_terms.MINIMUM_MEMBERS:
             raise messages.StepRefused(
-                f"it needs {training.MINIMUM_MEMBERS} clusters, and has {len(offered)}"
+                f"it needs {gate_terms.MINIMUM_MEMBERS} clusters, and has {len(offered)}"
             )
         current = rules.Round(messages.View(offers=tuple(answer.offer for answer in offered.values())))
 
@@ -262,9 +262,9 @@ class MaskedGrid(grid.HanseGrid):
         question, *other_questions = {messages.question_of(header) for header in headers}
         if other_questions or len(nodes) < len(headers):
             strategies.refuse_messages("The ServerApp does not send one model and one config to all clusters")
-        if len(nodes) < training.MINIMUM_MEMBERS or not nodes <= set(self._member_nodes):
+        if len(nodes) < gate_terms.MINIMUM_MEMBERS or not nodes <= set(self._member_nodes):
             raise messages.StepRefused(
-                f"it needs {training.MINIMUM_MEMBERS} members, and the ServerApp asked "
+                f"it needs {gate_terms.MINIMUM_MEMBERS} members, and the ServerApp asked "
                 f"{len(nodes & set(self._member_nodes))} of the {len(self._members)} to train"
             )
         invited = tuple(sorted(map(self._member_nodes.index, nodes)))

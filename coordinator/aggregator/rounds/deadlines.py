@@ -5,8 +5,8 @@ from __future__ import annotations
 import math
 
 from coordinator.aggregator.rounds import events, records, sentences
+from federation.api import gate_terms, training
 from federation.api import sentences as words
-from federation.api import training
 
 _RESERVE = 1.1
 """Speeds vary, so a suggested deadline is this much longer than the estimate."""
@@ -31,7 +31,7 @@ def note(node: records.NodeRecord, progress: events.TransferAdvanced) -> None:
 def end_of(batch: records.BatchRecord) -> float:
     """Return the latest deadline of the open messages. A stalled download counts as ended."""
     start = max((_start(message) for message in batch.messages if message.is_open), default=batch.opened_at)
-    longest = training.LONGEST_ROUND_SECONDS if batch.timeout_seconds is None else batch.timeout_seconds
+    longest = gate_terms.LONGEST_ROUND_SECONDS if batch.timeout_seconds is None else batch.timeout_seconds
     return min(start + (batch.deadline_seconds or 0), batch.opened_at + longest)
 
 

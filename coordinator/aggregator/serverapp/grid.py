@@ -22,7 +22,7 @@ from coordinator.aggregator.journal import entries, replay
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import call_history as history_module
 from coordinator.aggregator.serverapp import observer, round_metrics
-from federation.api import training
+from federation.api import gate_terms
 from federation.flower import arrays as flower_arrays
 from federation.flower import kept_rounds
 from federation.flower import messages as flower_messages
@@ -32,7 +32,7 @@ from federation.wire import codec
 
 log = logs.get_logger(__name__)
 
-UNCHOSEN_TTL_SECONDS = 2.0 * training.LONGEST_ROUND_SECONDS
+UNCHOSEN_TTL_SECONDS = 2.0 * gate_terms.LONGEST_ROUND_SECONDS
 """How long a message is valid if the app does not say. Flower's default, 12 hours, would end
 longer rounds.
 """

@@ -21,7 +21,7 @@ from flwr.serverapp import Grid, ServerApp
 from flwr.serverapp import strategy as strategies
 
 from federation import strategies as own_strategies
-from federation.api import training
+from federation.api import gate_terms
 from federation.flower import messages as flower_messages
 from federation.flower import older_clients
 
@@ -96,7 +96,7 @@ def from_strategy(
             grid=grid,
             initial_arrays=arrays,
             num_rounds=spec.rounds,
-            timeout=training.LONGEST_ROUND_SECONDS,  # spec.round.deadlineSeconds decides
+            timeout=gate_terms.LONGEST_ROUND_SECONDS,  # spec.round.deadlineSeconds decides
             train_config=ConfigRecord(dict(configs[TRAIN_CONFIG])),
             evaluate_config=ConfigRecord(dict(configs[EVALUATE_CONFIG])),
         )

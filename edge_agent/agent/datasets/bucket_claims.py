@@ -20,10 +20,10 @@ from edge_agent.agent.datasets import buckets
 from federation.api import dataset as datasets
 from federation.api import reasons
 from federation.kube import client, errors
-from federation.runtime import name_resolution, pods, port
+from federation.runtime import pods, port
 from federation.system import backoff
 from federation.telemetry import logs
-from federation.wire import addresses, proxies
+from federation.wire import addresses, name_resolution, proxies
 
 _log = logs.get_logger(__name__)
 

@@ -15,6 +15,7 @@ import tempfile
 from collections.abc import Iterable, Mapping, Sequence
 
 from edge_agent.parts import person_lines
+from edge_agent.policy import private_data
 from edge_agent.policy.privacy import budget, grid
 from federation.api import dataset as api
 from federation.api import dataset_privacy, manifests, meta
@@ -77,7 +78,7 @@ def declared(spec: api.EdgeDatasetSpec) -> Offer:
         schema_digest=spec.declare.schema_digest,
         labels={key: value for key, value in spec.labels.items() if meta.is_label(key, value)},
         node_config={**spec.node_config, **columns},
-        protection=budget.protection_of(spec),
+        protection=private_data.read_protection(spec),
     )
 
 

@@ -38,8 +38,8 @@ from edge_agent.gate.filtering import (
 from edge_agent.gate.filtering import spool as spools
 from edge_agent.gate.filtering import steps as step_types
 from edge_agent.gate.filters import chain, replies
-from federation.api import reasons
 from federation.api import release as api
+from federation.api.cluster_reasons import ClusterReason
 from federation.audit import events, writer
 from federation.system import durable, tasks
 from federation.telemetry import logs
@@ -52,7 +52,7 @@ DISK_RETRY_SECONDS = 5.0
 POLL_SECONDS = 0.1
 
 _NO_DISK = holds.Hold(
-    reasons.ClusterReason.NOT_ADMITTED,
+    ClusterReason.NOT_ADMITTED,
     "the edge's gate cannot store messages; ask its owner to check the gate's log and volume",
 )
 

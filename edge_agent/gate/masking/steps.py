@@ -14,7 +14,7 @@ from edge_agent.gate.filtering import drafts, reading, steps
 from edge_agent.gate.filters import replies
 from edge_agent.gate.masking import updates
 from federation import gate_key
-from federation.api import release, training
+from federation.api import gate_terms, release
 from federation.masks import keys, member, messages
 from federation.system import durable
 from federation.wire import codec
@@ -22,7 +22,7 @@ from federation.wire import hanse_pb2 as pb
 
 _NOT_SUMMABLE = (
     "the reply has arrays that the hub has not sent, and masks can add those up only if one message goes to "
-    f"at least {training.MINIMUM_MEMBERS} members, whose rules have no release and whose gates and hub are "
+    f"at least {gate_terms.MINIMUM_MEMBERS} members, whose rules have no release and whose gates and hub are "
     "newer than 0.2.0; change that, or remove the arrays"
 )
 

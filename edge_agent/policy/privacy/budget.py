@@ -7,14 +7,13 @@ So neither a new name nor a new volume gives the same persons a new budget.
 from __future__ import annotations
 
 import math
-import posixpath
 from collections.abc import Collection, Iterable
 from typing import Annotated, Literal
 
 import pydantic
 
 from edge_agent.policy.privacy import accountant
-from federation.api import dataset, dataset_privacy
+from federation.api import dataset_privacy
 
 FILE = "privacy/budgets.json"
 """The `Ledger` in the gate's state directory."""
@@ -131,23 +130,3 @@ def account_key(training_uid: str, dataset_name: str) -> str:
 def overlap(marks: Iterable[str], charged_marks: Collection[str]) -> bool:
     """Whether they have a mark in common, or a directory and one below it."""
     return any(mark.startswith(peer) or peer.startswith(mark) for mark in marks for peer in charged_marks)
-
-
-def protection_of(spec: dataset.EdgeDatasetSpec) -> Protection | None:
-    if spec.privacy is None:
-        return None
-    marks = (f"name/{spec.name}", _place(spec.volume))
-    return Protection(privacy=spec.privacy, marks=tuple(f"{posixpath.normpath(mark)}/" for mark in marks))
-
-
-def _place(volume: dataset.Volume) -> str:
-    if volume.persistent_volume_claim is not None:
-        return f"claim/{volume.persistent_volume_claim.claim_name}"
-    if volume.config_map is not None:
-        return f"configMap/{volume.config_map.name}"
-    if volume.host_path is not None:
-        return f"hostPath/{volume.host_path.path}"
-    if volume.s3 is not None:
-        return volume.s3.url
-    assert volume.csi is not None, "a volume has exactly one kind"
-    return f"csi/{volume.csi.driver}/{sorted(volume.csi.attributes.items())}"

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Mapping
 
-from federation.api import manifests, policy
+from federation.api import gate_terms, manifests
 from hanse.simulation.local import scenario
 
 
@@ -18,10 +18,10 @@ def with_keys(edge: scenario.Edge, fingerprints: Mapping[str, str]) -> scenario.
         return edge
     resources = []
     for resource in edge.resources:
-        if isinstance(resource, manifests.ConfigMap) and resource.name == policy.KNOWN_MEMBERS:
+        if isinstance(resource, manifests.ConfigMap) and resource.name == gate_terms.KNOWN_MEMBERS:
             fingerprints = {name: key for name, key in fingerprints.items() if name in resource.data}
         else:
             resources.append(resource)
-    metadata = {"name": policy.KNOWN_MEMBERS, "namespace": "hanse"}
+    metadata = {"name": gate_terms.KNOWN_MEMBERS, "namespace": "hanse"}
     config_map = manifests.ConfigMap.model_validate({"metadata": metadata, "data": dict(fingerprints)})
     return dataclasses.replace(edge, resources=(*resources, config_map))

@@ -6,7 +6,7 @@ import dataclasses
 import os
 from collections.abc import Iterator, Sequence
 
-from federation.api import manifests, reasons, sentences, yaml_text
+from federation.api import manifests, reasons, saved_text, sentences, yaml_text
 from federation.api.dataset import MOUNT_PATH_TEXT, EdgeDataset
 from federation.models.training_status import Status
 from hanse.simulation.local.scenario import Edge, Scenario
@@ -46,7 +46,7 @@ def _location(scenario: Scenario, edge: Edge, dataset: EdgeDataset, key: str) ->
     if file is None:
         return edge.name
     source = os.path.relpath(file, scenario.directory)
-    for document in yaml_text.documents(yaml_text.decode(file.read_bytes(), source), source):
+    for document in yaml_text.documents(saved_text.decode(file.read_bytes(), source), source):
         line = document.line("spec", "nodeConfig", key)
         if line and document.get("metadata", {}).get("name") == dataset.name:
             return f"{source}, line {line}"

@@ -13,8 +13,9 @@ from typing import Any
 
 import pydantic
 
+from edge_agent.policy import private_data
 from edge_agent.policy.privacy import accountant, budget
-from federation.api import validation, yaml_text
+from federation.api import saved_text, validation, yaml_text
 from federation.api.dataset import EdgeDataset
 from federation.apps import bundle
 from federation.apps import errors as app_errors
@@ -56,7 +57,7 @@ def applied(plan: scenario.Scenario) -> scenario.Scenario:
     file = plan.directory / FILE
     privacy = _DEFAULT
     if file.exists():
-        documents = yaml_text.documents(yaml_text.decode(file.read_bytes(), str(file)), str(file))
+        documents = yaml_text.documents(saved_text.decode(file.read_bytes(), str(file)), str(file))
         if len(documents) != 1:
             raise SimulationError(
                 f"{file}: want one document with the fields of an EdgeDataset's spec.privacy"
@@ -155,7 +156,7 @@ def protections(plan: scenario.Scenario) -> Iterator[tuple[str, budget.Protectio
     for edge in plan.edges:
         for dataset in edge.datasets:
             if dataset.spec.name == plan.training.spec.dataset and (
-                data := budget.protection_of(dataset.spec)
+                data := private_data.read_protection(dataset.spec)
             ):
                 yield edge.name, data
 

@@ -4,6 +4,7 @@ Python imports this module at its start if its directory is in PYTHONPATH, befor
 
     clock  MODULE SECONDS  the clock of `-m MODULE` is ahead by this time
     twice  MODULE          each message is sent a second time, completely; `twice.visits` counts them
+    gate.*                 the failpoints that a gate lacks are added to it
 
 C libraries that read the time themselves (TLS, for certificates) get the true time. Messages are repeated,
 and not TLS records, because TLS rejects repeated data on a connection.
@@ -61,14 +62,45 @@ def _repeat(visits: pathlib.Path) -> None:
     outbox.Outbox._sent = twice  # type: ignore[method-assign]
 
 
+def _add_failpoints_to_gate() -> None:
+    from edge_agent.gate import stream_audit, streaming
+    from federation.system import failpoints
+    from federation.wire import frames
+
+    session, audit = streaming.Streaming, stream_audit.StreamAudit
+    pass_down, account_for, arrives = session._pass_down, session._account_for, audit.arrives
+
+    async def open_session(self, *calls) -> None:
+        failpoints.reach("gate.session-open")
+        await pass_down(self, *calls)
+
+    async def audit_chunk(self, message: bytes) -> bytes:
+        message = await account_for(self, message)
+        if any(isinstance(frame, frames.Chunk) and frame.data for frame in frames.client_frames(message)):
+            failpoints.reach("gate.chunk-audited")
+        return message
+
+    def receive_chunk(self, frame) -> bool:
+        is_new = arrives(self, frame)
+        if not is_new and isinstance(frame, frames.Chunk):
+            failpoints.reach("gate.chunk-arrived")
+        return is_new
+
+    session._pass_down, session._account_for, audit.arrives = open_session, audit_chunk, receive_chunk
+
+
+def _runs(module: str) -> bool:
+    arguments = sys.orig_argv
+    return "-m" in arguments and arguments[arguments.index("-m") + 1] == module
+
+
 def _planned(file: pathlib.Path) -> list[str] | None:
     """Return what a file says besides the module, if that is the one that runs here."""
     try:
         module, *parameters = file.read_text().split()
     except OSError:
         return None
-    arguments = sys.orig_argv
-    return parameters if "-m" in arguments and arguments[arguments.index("-m") + 1] == module else None
+    return parameters if _runs(module) else None
 
 
 def _begin() -> None:
@@ -77,6 +109,8 @@ def _begin() -> None:
         _skew(float(clock[0]))
     if _planned(directory / "twice") is not None:
         _repeat(directory / "twice.visits")
+    if _runs("edge_agent.gate") and any(directory.glob("gate.*")):
+        _add_failpoints_to_gate()
 
 
 _begin()

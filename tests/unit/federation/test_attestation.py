@@ -14,7 +14,7 @@ from typer.testing import CliRunner
 
 from coordinator.aggregator.confidential import confinement
 from edge_agent.policy import decision
-from federation.api import policy
+from federation.api import gate_terms
 from federation.attestation import coco, guest_policy, snp
 from federation.runtime import port
 from federation.trust import certificates
@@ -128,7 +128,7 @@ def test_a_list_is_read_as_people_write_it() -> None:
         "minimumTcb": "genoa:  snp=23\nGenoa: snp 4",
     }
     untidy, plain = (
-        decide(LAX, confidential=True, config_maps={policy.AGGREGATORS: listed}).attestation
+        decide(LAX, confidential=True, config_maps={gate_terms.AGGREGATORS: listed}).attestation
         for listed in (entries, confidential.LIST)
     )
     assert untidy == plain
@@ -139,7 +139,7 @@ def test_a_list_takes_hexadecimal_versions_and_several_values_in_one_argument() 
         "measurements": f"{'a' * 96}, {'b' * 96}",
         "minimumTcb": "Genoa: SNP: 0x17, microcode 084; Turin: fmc 1,",
     }
-    demand = decide(LAX, confidential=True, config_maps={policy.AGGREGATORS: entries}).attestation
+    demand = decide(LAX, confidential=True, config_maps={gate_terms.AGGREGATORS: entries}).attestation
     assert demand.measurements == ("a" * 96, "b" * 96)
     assert demand.minimum_tcb == {"Genoa": {"snp": 23, "microcode": 84}, "Turin": {"fmc": 1}}
 
@@ -159,7 +159,7 @@ def test_a_list_takes_hexadecimal_versions_and_several_values_in_one_argument() 
     ],
 )
 def test_a_wrong_list_refuses_the_training(entries: dict[str, str], cause: str) -> None:
-    assert cause in decide(LAX, confidential=True, config_maps={policy.AGGREGATORS: entries}).message
+    assert cause in decide(LAX, confidential=True, config_maps={gate_terms.AGGREGATORS: entries}).message
 
 
 def test_an_aggregator_follows_only_its_own_configuration_and_no_paths_of_it(tmp_path: pathlib.Path) -> None:

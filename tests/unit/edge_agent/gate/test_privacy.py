@@ -18,7 +18,7 @@ from edge_agent.gate import routes
 from edge_agent.gate.filtering import drafts, reading
 from edge_agent.gate.filters import replies
 from edge_agent.gate.privacy import mechanism, notes, step, turns
-from edge_agent.policy import decision
+from edge_agent.policy import decision, private_data
 from edge_agent.policy.privacy import accountant, budget, grid
 from federation.api import dataset
 from federation.api.release import Release
@@ -32,7 +32,7 @@ DELTA = 1e-5
 def protection(name="rows", path="/srv/rows", **privacy) -> budget.Protection:
     privacy = {"unit": "Record", "parts": 4, "replyTime": "WhenReady"} | privacy
     spec = {"name": name, "volume": {"hostPath": {"path": path}}, "privacy": privacy}
-    return budget.protection_of(dataset.EdgeDatasetSpec.model_validate(spec))
+    return private_data.read_protection(dataset.EdgeDatasetSpec.model_validate(spec))
 
 
 class PrivateEdge:

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from edge_agent.policy import behaviour, decision, reviews, rules
-from federation.api import approvals, policy
+from federation.api import approvals, gate_terms
 from federation.wire import assignments, served_models
 from tests.fakes import trainers
 
@@ -130,7 +130,7 @@ def test_the_answer_compares_what_can_leave_with_the_data_set() -> None:
 def test_the_answer_says_whether_rows_can_leave_and_what_the_owner_trusts() -> None:
     data = trainers.protection()
     private = {"protection": data, "available": data.limit}
-    keys = {policy.KNOWN_MEMBERS: {name: "sha256:" + name * 64 for name in "ab"}}
+    keys = {gate_terms.KNOWN_MEMBERS: {name: "sha256:" + name * 64 for name in "ab"}}
     masked = request_of(dataclasses.replace(ASSIGNMENT, privacy=OTHER_VALUES["privacy"]), config_maps=keys)
     for text, beginning, trust in (
         (answer({}, trainers.REQUEST), "Rows of persons can leave: ", "trust the app's code"),

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import strategies as st
 
 from edge_agent.policy import decision
-from federation.api import policy
+from federation.api import gate_terms, policy
 from federation.policy import members
 
 NOW = dt.datetime(2026, 3, 3, 12, tzinfo=dt.UTC)  # a Tuesday
@@ -20,7 +20,7 @@ REQUEST = decision.Request(
     rounds=20,
     limits={"cpu": "2"},
     declared_examples=50,
-    config_maps={policy.KNOWN_MEMBERS: KEYS},
+    config_maps={gate_terms.KNOWN_MEMBERS: KEYS},
 )
 Rule = dict[str, Any]
 

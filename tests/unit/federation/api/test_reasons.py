@@ -35,7 +35,7 @@ def test_every_word_is_said_somewhere() -> None:
         word
         for package in ("coordinator", "edge_agent", "federation")
         for path in (ROOT / package).rglob("*.py")
-        if path.name != "reasons.py"
+        if path.name not in ("reasons.py", "cluster_reasons.py")
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8")))
         for word in (getattr(node, "attr", None), getattr(node, "value", None))
         if isinstance(word, str)

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from edge_agent.policy import decision
-from federation.api import policy
+from federation.api import gate_terms, policy
 from federation.policy import members
 
 KEYS = ("sha256:" + "1a" * 32, "sha256:" + "2b" * 32)
@@ -21,7 +21,7 @@ REQUEST = decision.Request(
     "",
     privacy={"secureAggregation": "Required"},
     declared_examples=9,
-    config_maps={policy.KNOWN_MEMBERS: {"east": f"\ufeff{KEYS[0].upper()}\r\n", "west": KEYS[1]}},
+    config_maps={gate_terms.KNOWN_MEMBERS: {"east": f"\ufeff{KEYS[0].upper()}\r\n", "west": KEYS[1]}},
 )
 LAX, STRICT = {"name": "all"}, {"name": "masked", "privacy": {"secureAggregation": {}}}
 
@@ -62,8 +62,8 @@ def test_masks_lift_no_release() -> None:
     [
         ({"privacy": {}}, "set spec.privacy.secureAggregation: Required"),
         ({"config_maps": {}}, "hanse-known-members has 0 of 2 keys"),
-        ({"config_maps": {policy.KNOWN_MEMBERS: {"a": KEYS[0], "b": KEYS[0]}}}, "has 1 of 2 keys"),
-        ({"config_maps": {policy.KNOWN_MEMBERS: {"east": KEYS[0][:-1]}}}, "entry east"),
+        ({"config_maps": {gate_terms.KNOWN_MEMBERS: {"a": KEYS[0], "b": KEYS[0]}}}, "has 1 of 2 keys"),
+        ({"config_maps": {gate_terms.KNOWN_MEMBERS: {"east": KEYS[0][:-1]}}}, "entry east"),
         ({"declared_examples": None}, "spec.declare.examples"),
     ],
 )

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from federation.runtime import name_resolution
+from federation.wire import name_resolution
 
 V4, V6 = ("192.0.2.2", 443), ("2001:db8::2", 443, 0, 0)
 

@@ -5,12 +5,6 @@ from __future__ import annotations
 import asyncio
 import socket
 
-from federation.runtime import port as runtimes
-
-
-class NameNotResolved(runtimes.RuntimeUnavailable):
-    """A name does not resolve now. It is retried, because a wrong name looks like an outage."""
-
 
 async def ips(host: str, port: int) -> tuple[str, ...]:
     """Return the IP addresses of a host, sorted. All are IPv4 or all are IPv6, because a gRPC target allows

@@ -1,0 +1,144 @@
+"""The reasons for which a cluster waits or takes no part. The gate needs no other word of `reasons`."""
+
+from federation.api.documented import Documented
+
+
+class ClusterReason(Documented):
+    """`FederatedTraining.status.clusters[].reason`: why the cluster has this state."""
+
+    # decided by the hub
+    NOT_SELECTED = "NotSelected", "Its labels do not match spec.clusters.selector."
+    DATASET_NOT_OFFERED = "DatasetNotOffered", "It does not offer the data set."
+    NOT_ACCEPTED = "NotAccepted", "The hub's operator has not approved it yet."
+    CA_REPLACED = "CaReplaced", "The hub has replaced its CA, and the owner has to confirm the new one."
+    NOT_CONNECTED = (
+        "NotConnected",
+        "Its agent is not connected to the hub. Its operator finds the cause with `kubectl -n hanse logs "
+        "deployment/hanse-agent`.",
+    )
+    GATE_MISSING = "GateMissing", "Its agent is too old for masks or attestation. Have it upgraded."
+    AGENT_TOO_OLD = "AgentTooOld", "Its agent cannot install the packages of an app. Have it upgraded."
+    NOT_A_MEMBER = "NotAMember", "It came after the members of secure aggregation were fixed."
+    ABOVE_MAXIMUM = "AboveMaximum", "spec.clusters.maximum clusters take part already."
+    TOO_MANY_TRAININGS = (
+        "TooManyTrainings",
+        "It already runs as many trainings as its spec.maximumTrainings allows.",
+    )
+    EXPELLED = "Expelled", "The hub's operator expelled it."
+    CLUSTER_LEFT = "ClusterLeft", "Its operator ran `hanse leave`."
+    # decided by the edge
+    NO_POLICY = (
+        "NoPolicy",
+        "The edge has no EdgePolicy, so nothing may run there. Ask the data owner.",
+    )
+    POLICY_DENIED = (
+        "PolicyDenied",
+        "No rule allows the training, or a rule denies it. Ask the data owner.",
+    )
+    OUTSIDE_SCHEDULE = "OutsideSchedule", "The rule that allows the training does not allow it at this time."
+    APPROVAL_NEEDED = "ApprovalNeeded", "The rule needs the owner's approval, which is missing."
+    IMAGE_NOT_ALLOWED = "ImageNotAllowed", "The rule does not allow the client's image."
+    APP_NOT_ALLOWED = "AppNotAllowed", "The rule does not allow the app's digest or signature."
+    STRATEGY_NOT_ALLOWED = "StrategyNotAllowed", "The rule does not allow the training's strategy."
+    PRIVACY_INSUFFICIENT = "PrivacyInsufficient", "The training promises less privacy than the rule requires."
+    PRIVACY_BUDGET_EXCEEDED = "PrivacyBudgetExceeded", "The training would exceed the data set's budget."
+    PRIVACY_BUDGET_LOST = "PrivacyBudgetLost", "The edge cannot tell what the data set has spent."
+    LIMIT_EXCEEDED = "LimitExceeded", "The training asks for more than the rule's limits."
+    TOO_FEW_EXAMPLES = "TooFewExamples", "The data set has fewer examples than the rule requires."
+    DIGEST_MISMATCH = "DigestMismatch", "The edge received another app than the hub announced."
+    DATASET_UNAVAILABLE = (
+        "DatasetUnavailable",
+        "The data set's volume is not ready, or cannot be mounted or read.",
+    )
+    # the state of the client
+    APP_NOT_LOADABLE = (
+        "AppNotLoadable",
+        "The ClientApp cannot be imported at the edge. Correct the app, or use an image that has the "
+        "missing package.",
+    )
+    CLIENT_APP_FAILED = (
+        "ClientAppFailed",
+        "The ClientApp raised an exception; the message has the end of the traceback.",
+    )
+    CLIENT_EXITED = "ClientExited", "The client's process ended by itself."
+    CLIENT_START_FAILED = "ClientStartFailed", "The client's process or Job could not be created."
+    WAITING_FOR_QUOTA = (
+        "WaitingForQuota",
+        "The edge's Kueue has not admitted the client yet, or has preempted it. That counts as no restart. "
+        "A round that needs the client waits beyond its deadline. The edge's owner sets queue and priority.",
+    )
+    UNSCHEDULABLE = (
+        "Unschedulable",
+        "No node of the edge has room for the client, or none matches its requirements. Lower "
+        "spec.client.resources.requests, or ask the edge's operator for room.",
+    )
+    IMAGE_NOT_PULLED = "ImageNotPulled", "The edge cannot pull the client's image."
+    VOLUME_NOT_MOUNTED = "VolumeNotMounted", "A volume that the client needs cannot be mounted."
+    NOT_ADMITTED = "NotAdmitted", "The edge's Kubernetes API server rejects the client's pod."
+    CONTAINER_NOT_CREATED = "ContainerNotCreated", "The edge's node cannot create the client's container."
+    AGGREGATOR_NOT_ATTESTED = (
+        "AggregatorNotAttested",
+        "Its gate sends nothing, because the aggregator has not proved what the owner demands.",
+    )
+    NETWORK_NOT_READY = (
+        "NetworkNotReady",
+        "The client's pod has no network yet, or the hub's name cannot be resolved at the edge.",
+    )
+    OUT_OF_MEMORY = (
+        "OutOfMemory",
+        "The client exceeded its memory limit and was killed. Raise spec.client.resources.limits.memory.",
+    )
+    GPU_NOT_USABLE = (
+        "GpuNotUsable",
+        "The client was granted a GPU, and cannot use it. The message names the cause: the edge's driver, or "
+        "the app's torch.",
+    )
+    EVICTED = (
+        "Evicted",
+        "The edge's node evicted the client: it wrote too much, the node ran out of memory or disk, or the "
+        "node is drained.",
+    )
+    PREEMPTED = "Preempted", "A pod of higher priority took the client's place on its node."
+    REMOVED = "Removed", "The client's Job or pod was deleted at the edge."
+    NODE_LOST = "NodeLost", "The node that the client ran on does not answer or no longer exists."
+    NETWORK_NOT_RESTRICTED = (
+        "NetworkNotRestricted",
+        "The client could reach an address that must be blocked, so it did not open the data. The edge "
+        "needs a network plugin that enforces NetworkPolicies.",
+    )
+    PACKAGES_NOT_ALLOWED = (
+        "PackagesNotAllowed",
+        "The owner's rule does not allow a package that the app brings, or so many bytes. Ask the owner.",
+    )
+    FETCHING_PACKAGES = "FetchingPackages", "The edge fetches and unpacks the app's packages and files."
+    APP_TOO_LARGE = (
+        "AppTooLarge",
+        "The app is too large for the edge's Kubernetes API server; install it in an image.",
+    )
+    CREDENTIALS_REFUSED = "CredentialsRefused", "The hub did not issue or accept the client's certificate."
+    LINK_LOST = "LinkLost", "The connection broke; the edge reconnects by itself."
+    AGENT_EVICTED = "AgentEvicted", "The pod with the edge's agent and gate was evicted, as in a drain."
+    STORAGE_FULL = "StorageFull", "The edge has no space for the app or the messages."
+    STATE_LOST = (
+        "StateLost",
+        "The saved state of the client's app is damaged, or could not be saved. The other clusters "
+        "continue. This one can take part in a new training.",
+    )
+    # the state of its replies
+    DEADLINE_EXCEEDED = "DeadlineExceeded", "Its reply did not arrive before the round's deadline."
+    ENOUGH_REPORTED = "EnoughReported", "The round had enough replies and no longer waits for this one."
+    UPDATE_REFUSED = (
+        "UpdateRefused",
+        "Its update failed a check; the message names the array and the violation. If the app returns other "
+        "arrays than it receives, set spec.updateChecks.structure to Any.",
+    )
+    REPLY_STOPPED = (
+        "ReplyStopped",
+        "Its gate did not let the reply leave. If the message names no limit, ask its owner, whose audit log "
+        "has the cause.",
+    )
+    METRIC_MISSING = (
+        "MetricMissing",
+        "Its reply counts but lacks a metric that other clusters have; the metric is averaged over those.",
+    )
+    TRAINING_ENDED = "TrainingEnded", "The training has ended; the cluster had no problem."
