@@ -19,6 +19,7 @@ compile() {
     fi
 }
 compile base pyproject.toml requirements/build.in "$@"
+compile edge requirements/edge.in -c requirements/base.txt "$@"
 compile s3 pyproject.toml requirements/build.in --extra s3 --extra tracing -c requirements/base.txt "$@"
 compile sklearn pyproject.toml requirements/build.in --extra sklearn -c requirements/base.txt "$@"
 compile dev pyproject.toml requirements/build.in --extra dev --extra s3 --extra tracing -c requirements/s3.txt "$@"

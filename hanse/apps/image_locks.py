@@ -3,7 +3,7 @@
 `build` and manifests/images/Dockerfile install the same packages. The Dockerfile runs this file before
 anything is installed:
 
-    python image_locks.py REQUIREMENTS_DIRECTORY packages|stores|sklearn|torch|transformers|envoy
+    python image_locks.py REQUIREMENTS_DIRECTORY edge|packages|stores|sklearn|torch|transformers|envoy
 """
 
 from __future__ import annotations
@@ -65,7 +65,10 @@ def select(requirements: Path, selection: str) -> str:
         return entries((requirements / f"{name}.txt").read_text())
 
     return {
-        "packages": lambda: without(read("base"), NOT_IN_IMAGES),
+        # what the agent and the gate import
+        "edge": lambda: without(read("edge"), NOT_IN_IMAGES),
+        # what the hub and apps get besides
+        "packages": lambda: without(read("base"), {*NOT_IN_IMAGES, *read("edge")}),
         # the packages of the extra `s3`
         "stores": lambda: without(read("s3"), read("base")),
         # the packages of the extra `sklearn`

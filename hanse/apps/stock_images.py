@@ -54,7 +54,7 @@ def marker_values(machine: str = locks.MACHINES[0]) -> dict[str, str]:
 @functools.cache
 def packages(*parts: str) -> Mapping[str, str]:
     """Return the versions of the packages in the plain image and in these PARTS, by name."""
-    pins = "".join(image_locks.select(bundled.REQUIREMENTS, part) for part in ("packages", *parts))
+    pins = "".join(image_locks.select(bundled.REQUIREMENTS, part) for part in ("edge", "packages", *parts))
     return {
         name: version
         for name, version, marker in _PIN.findall(pins)

@@ -117,7 +117,7 @@ class RunProcesses:
 
     @property
     def _needs_sitecustomize(self) -> bool:
-        """Whether interpreters are made to lie about the time, to send everything twice, or to kill a gate."""
+        """Whether interpreters must lie about the time, send everything twice, or kill a gate."""
         return any(
             fault.kind in ("clock", "twice") or fault.target.startswith("gate.")
             for fault in self._plan.faults

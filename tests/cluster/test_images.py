@@ -32,9 +32,12 @@ address = "{root}/socket"
 """
 
 LOOKS = """
-import ctypes, importlib.metadata, json, os, pathlib
+import ctypes, importlib.metadata, importlib.util, json, os, pathlib
 import uv
-import coordinator.hub.app, edge_agent.agent.app, edge_agent.client.app, flwr, grpc, kubernetes, numpy
+import edge_agent.agent.app, edge_agent.gate.app, grpc, kubernetes, numpy
+
+if runs_apps := importlib.util.find_spec("hanse") is not None:
+    import coordinator.hub.app, edge_agent.client.app, flwr
 
 ctypes.CDLL("libgomp.so.1")  # LightGBM needs it
 
@@ -48,8 +51,9 @@ def writable(path):
 print(json.dumps({
     "uid": os.getuid(), "gid": os.getgid(), "hanse": importlib.metadata.version("hanse"),
     "writable": [path for path in ("/", "/etc", "/usr", "/var", "/tmp") if writable(path)],
-    "compiled": pathlib.Path(coordinator.hub.app.__cached__).exists(),
-    "layout": [str(pathlib.Path(path).resolve().parent) for path in (uv.find_uv_bin(), flwr.__path__[0])],
+    "compiled": pathlib.Path(edge_agent.agent.app.__cached__).exists(),
+    "runs_apps": runs_apps,
+    "layout": [str(pathlib.Path(path).resolve().parent) for path in (uv.find_uv_bin(), grpc.__path__[0])],
     "root_certificates": pathlib.Path(os.environ["SSL_CERT_FILE"]).stat().st_size > 100_000,
 }))
 """
@@ -136,6 +140,7 @@ def test_an_image_runs_as_nobody_on_a_read_only_root(
         "hanse": image.name.rpartition(":")[2],
         "writable": [],
         "compiled": True,
+        "runs_apps": target != "edge-agent",
         "layout": [PROGRAMS, site_packages("3.11")],
         "root_certificates": True,
     }
@@ -145,14 +150,16 @@ def test_an_image_runs_as_nobody_on_a_read_only_root(
 def test_every_first_command_is_there(containerd: Containerd, built: list[images.Built], target: str) -> None:
     """The entry point, and the commands that manifests name."""
     (image,) = (candidate for candidate in built if candidate.target == target)
-    for command in (TARGETS[target].entrypoint, ("python", "-P", "-m", "coordinator.aggregator")):
+    program = "edge_agent.gate" if target == "edge-agent" else "coordinator.aggregator"
+    for command in (TARGETS[target].entrypoint, ("python", "-P", "-m", program)):
         assert "--config" in containerd.run(image.name, *command, "--help")
-    assert "hanse" in containerd.run(image.name, "hanse", "--help")
+    if target != "edge-agent":
+        assert "hanse" in containerd.run(image.name, "hanse", "--help")
     if target == "coordinator":
         assert "envoy" in containerd.run(image.name, "envoy", "--version")
 
 
-@pytest.mark.parametrize("part", ["packages", "stores", "envoy", "torch"])
+@pytest.mark.parametrize("part", ["edge", "packages", "stores", "envoy", "torch"])
 @pytest.mark.parametrize("machine", ["x86_64", "aarch64"])
 def test_every_package_of_the_images_exists_for_the_machine(part: str, machine: str, tmp_path: Path) -> None:
     """With a hash that is locked: the Dockerfile builds for both. Nothing is downloaded."""

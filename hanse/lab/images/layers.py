@@ -1,7 +1,7 @@
 """Makes the layers of the images from Debian packages, locked wheels and Hanse's own files.
 
 Each layer is cached under a name that depends on its sources. So a change of Hanse's source only rebuilds the
-last, small layer.
+last two, small layers.
 """
 
 from __future__ import annotations
@@ -67,7 +67,8 @@ TORCH_UNUSED = ("triton",)
 """A compiler for GPUs that torch imports only if there is one."""
 
 _WHEELS = {
-    Layer.DEPENDENCIES: ("packages", "packages of requirements/base.txt"),
+    Layer.EDGE_PACKAGES: ("edge", "packages of requirements/edge.txt"),
+    Layer.DEPENDENCIES: ("packages", "other packages of requirements/base.txt"),
     Layer.STORES: ("stores", "packages for object stores"),
     Layer.SKLEARN: ("sklearn", "scikit-learn and pandas"),
     Layer.TORCH: ("torch", "PyTorch for CPUs"),
@@ -123,7 +124,8 @@ class Builder:
             Layer.BASE: self._base,
             Layer.ENVOY: self._envoy,
             Layer.MODELS: self._pretrained,
-            Layer.SOURCE: self._source,
+            Layer.EDGE_SOURCE: lambda: self._source(layer),
+            Layer.SOURCE: lambda: self._source(layer),
         }
         try:
             return builders[layer]() if layer in builders else self._wheels(layer, *_WHEELS[layer])
@@ -210,19 +212,22 @@ class Builder:
 
         return self._cached(Layer.ENVOY, _key(image_locks.ENVOY), fill, "Envoy")
 
-    def _source(self) -> BuiltLayer:
+    def _source(self, layer: Layer) -> BuiltLayer:
         python = self._python()
         place = site_packages(python).lstrip("/")
-        key = _key(place, *((str(path), original.read_bytes()) for path, original in source.files().items()))
+        key = _key(
+            layer, place, *((str(path), original.read_bytes()) for path, original in source.files().items())
+        )
 
         def fill(scratch: Path) -> list[Component]:
-            root = scratch / "root"
-            source.install(root / place, root / PROGRAMS.lstrip("/") / "hanse", f"{PROGRAMS}/python3")
+            rest, root = scratch / Layer.SOURCE, scratch / layer
+            source.install(rest / place, rest / PROGRAMS.lstrip("/") / "hanse", f"{PROGRAMS}/python3")
+            source.move_edge_part(rest / place, scratch / Layer.EDGE_SOURCE / place)
             wheels.compile_all(root / place, f"/{place}", python)
             archive.pack(root, scratch / "layer.tar")
-            return [Component("pypi", "hanse", VERSION, "Apache-2.0")]
+            return [Component("pypi", "hanse", VERSION, "Apache-2.0")] if layer is Layer.EDGE_SOURCE else []
 
-        return self._cached(Layer.SOURCE, key, fill, f"Hanse {VERSION}")
+        return self._cached(layer, key, fill, f"Hanse {VERSION}")
 
     def _cached(
         self,

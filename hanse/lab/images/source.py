@@ -2,7 +2,7 @@
 
 Both ways to build an image use it. manifests/images/Dockerfile runs:
 
-    python -m hanse.lab.images.source SITE_PACKAGES LAUNCHER
+    python -m hanse.lab.images.source SITE_PACKAGES LAUNCHER EDGE_SITE_PACKAGES
 """
 
 from __future__ import annotations
@@ -18,6 +18,9 @@ _KINDS = frozenset(
     {".css", ".html", ".js", ".json", ".proto", ".py", ".pyi", ".rego", ".svg", ".toml", ".typed"}
 )
 _LEFT_OUT = frozenset({"__pycache__", "binaries", bundled.INSTALLED_AT.name})
+
+_EDGE_PACKAGES = ("edge_agent", "federation")
+_METADATA = f"hanse-{VERSION}.dist-info"
 
 _LAUNCHER = """#!{python} -P
 import sys
@@ -56,7 +59,7 @@ def install(site_packages: Path, launcher: Path, python: str) -> None:
     python: the path of the interpreter in the image.
     """
     copy(site_packages)
-    metadata = site_packages / f"hanse-{VERSION}.dist-info"
+    metadata = site_packages / _METADATA
     metadata.mkdir()
     (metadata / "METADATA").write_text(
         f"Metadata-Version: 2.4\nName: hanse\nVersion: {VERSION}\nLicense-Expression: Apache-2.0\n"
@@ -66,5 +69,13 @@ def install(site_packages: Path, launcher: Path, python: str) -> None:
     launcher.chmod(0o755)
 
 
+def move_edge_part(site_packages: Path, target: Path) -> None:
+    """Move what the image `edge-agent` has of an installation to another directory."""
+    target.mkdir(parents=True)
+    for name in (*_EDGE_PACKAGES, _METADATA):
+        shutil.move(site_packages / name, target)
+
+
 if __name__ == "__main__":
     install(Path(sys.argv[1]), Path(sys.argv[2]), sys.executable)
+    move_edge_part(Path(sys.argv[1]), Path(sys.argv[3]))

@@ -20,14 +20,17 @@ class Layer(enum.StrEnum):
     """The layers of the images, from bottom to top."""
 
     BASE = "base"  # Python and the libraries that it needs, from Debian packages
-    DEPENDENCIES = "dependencies"  # requirements/base.txt
+    EDGE_PACKAGES = "edge-packages"  # requirements/edge.txt
+    DEPENDENCIES = "dependencies"  # the additional packages of requirements/base.txt
     STORES = "stores"  # the additional packages of requirements/s3.txt
     ENVOY = "envoy"
     SKLEARN = "sklearn"  # the additional packages of requirements/sklearn.txt
     TORCH = "torch"  # the additional packages of requirements/torch.txt
     TRANSFORMERS = "transformers"  # the additional packages of requirements/lora.txt
     MODELS = "models"  # pretrained models of this machine's user, only for simulations
-    SOURCE = "source"  # Hanse itself, which changes most often and is therefore last
+    # Hanse itself changes most often, and is therefore last.
+    EDGE_SOURCE = "edge-source"  # edge_agent and federation
+    SOURCE = "source"  # coordinator and hanse
 
 
 ENVIRONMENT: Mapping[str, str] = {
@@ -40,7 +43,7 @@ ENVIRONMENT: Mapping[str, str] = {
     "FLWR_TELEMETRY_ENABLED": "0",
 }
 PROGRAMS = "/usr/local/bin"
-"""It has python, python3, uv and hanse."""
+"""It has python, python3 and uv. Except in `edge-agent`, it also has hanse."""
 MODELS = "/usr/share/huggingface/hub"
 """Where Hugging Face's libraries look for pretrained models. Images derived from these add them there."""
 
@@ -57,7 +60,9 @@ class Target:
 
 _GPU = {"LD_LIBRARY_PATH": "/usr/local/nvidia/lib64"}
 """GKE mounts a GPU's driver there. Only clients have it: a confidential aggregator's policy refuses it."""
-_COMMON = (Layer.BASE, Layer.DEPENDENCIES)
+_COMMON = (Layer.BASE, Layer.EDGE_PACKAGES, Layer.DEPENDENCIES)
+_HANSE = (Layer.EDGE_SOURCE, Layer.SOURCE)
+"""Apps may import each of Hanse's packages, so all images in which apps run have them."""
 _TRANSFORMERS = (Layer.TORCH, Layer.TRANSFORMERS, Layer.MODELS)
 
 TARGETS: Mapping[str, Target] = {
@@ -65,59 +70,59 @@ TARGETS: Mapping[str, Target] = {
     for target in (
         Target(
             "coordinator",
-            (*_COMMON, Layer.STORES, Layer.ENVOY, Layer.SOURCE),
+            (*_COMMON, Layer.STORES, Layer.ENVOY, *_HANSE),
             ("python3", "-P", "-m", "coordinator"),
             "Hanse's coordinator, its aggregators and its door",
         ),
         Target(
             "edge-agent",
-            (*_COMMON, Layer.STORES, Layer.SOURCE),
+            (Layer.BASE, Layer.EDGE_PACKAGES, Layer.STORES, Layer.EDGE_SOURCE),
             ("python3", "-P", "-m", "edge_agent"),
             "Hanse's agent on an edge cluster",
         ),
         Target(
             "client",
-            (*_COMMON, Layer.SOURCE),
+            (*_COMMON, *_HANSE),
             ("python3", "-P", "-m", "edge_agent.client"),
             "Runs one client of a federated training",
             _GPU,
         ),
         Target(
             "client-sklearn",
-            (*_COMMON, Layer.SKLEARN, Layer.SOURCE),
+            (*_COMMON, Layer.SKLEARN, *_HANSE),
             ("python3", "-P", "-m", "edge_agent.client"),
             "Runs one client of a federated training, with scikit-learn and pandas",
             _GPU,
         ),
         Target(
             "aggregator-sklearn",
-            (*_COMMON, Layer.STORES, Layer.SKLEARN, Layer.SOURCE),
+            (*_COMMON, Layer.STORES, Layer.SKLEARN, *_HANSE),
             ("python3", "-P", "-m", "coordinator.aggregator"),
             "Runs the aggregator of one federated training, with scikit-learn and pandas",
         ),
         Target(
             "client-torch",
-            (*_COMMON, Layer.TORCH, Layer.SOURCE),
+            (*_COMMON, Layer.TORCH, *_HANSE),
             ("python3", "-P", "-m", "edge_agent.client"),
             "Runs one client of a federated training, with PyTorch",
             _GPU,
         ),
         Target(
             "aggregator-torch",
-            (*_COMMON, Layer.STORES, Layer.TORCH, Layer.SOURCE),
+            (*_COMMON, Layer.STORES, Layer.TORCH, *_HANSE),
             ("python3", "-P", "-m", "coordinator.aggregator"),
             "Runs the aggregator of one federated training, with PyTorch",
         ),
         Target(
             "client-transformers",
-            (*_COMMON, *_TRANSFORMERS, Layer.SOURCE),
+            (*_COMMON, *_TRANSFORMERS, *_HANSE),
             ("python3", "-P", "-m", "edge_agent.client"),
             "Runs one client of a federated training, with PyTorch, transformers and peft",
             {**_GPU, "HF_HUB_CACHE": MODELS},
         ),
         Target(
             "aggregator-transformers",
-            (*_COMMON, Layer.STORES, *_TRANSFORMERS, Layer.SOURCE),
+            (*_COMMON, Layer.STORES, *_TRANSFORMERS, *_HANSE),
             ("python3", "-P", "-m", "coordinator.aggregator"),
             "Runs the aggregator of one federated training, with PyTorch, transformers and peft",
             {"HF_HUB_CACHE": MODELS},

@@ -42,7 +42,7 @@ class Pretence:
 
     def pack(self, built: Sequence[images.Built]) -> Path:
         by_target = {image.target: image.image for image in built}
-        with tarfile.open(by_target["client"].layers[-1].path) as source:
+        with tarfile.open(by_target["edge-agent"].layers[-1].path) as source:
             packages = next(name for name in source.getnames() if name.endswith(ROOTS)).removesuffix(ROOTS)
         roots, certificate = pretended_chip.manufacturer()
         path = self.directory / "layer.tar"

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import functools
 import hashlib
+import importlib.metadata
 import json
 import os
 import re
@@ -11,7 +13,9 @@ import sys
 import tarfile
 from pathlib import Path
 
+import grimp
 import pytest
+from packaging.utils import canonicalize_name
 
 from hanse.apps import image_locks
 from hanse.lab import images
@@ -148,15 +152,21 @@ def test_the_dockerfile_agrees_on_what_is_inside(name: str) -> None:
     assert ("packages-torch" in copied) == (Layer.TORCH in TARGETS[name].layers)
     assert ("packages-sklearn" in copied) == (Layer.SKLEARN in TARGETS[name].layers)
     assert ("packages-transformers" in copied) == (Layer.TRANSFORMERS in TARGETS[name].layers)
-    assert "packages" in copied
+    assert ("packages" in copied) == (Layer.DEPENDENCIES in TARGETS[name].layers) == (name != "edge-agent")
+    assert ("--from=source /hanse " in inherited(name)) == (Layer.SOURCE in TARGETS[name].layers)
+    assert "packages-edge" in copied and "--from=source /hanse-edge " in inherited(name)
     assert copied[-1] == "source"
-    assert TARGETS[name].layers[-1] is Layer.SOURCE
+    assert TARGETS[name].layers[-1] is (Layer.EDGE_SOURCE if name == "edge-agent" else Layer.SOURCE)
 
 
 @pytest.mark.parametrize("name", TARGETS)
 def test_the_dockerfile_agrees_on_the_layout(name: str) -> None:
     places = set(re.findall(r"^COPY --from=\S+ \S+ (\S+)$", inherited(name), re.MULTILINE))
-    assert places - {f"{PROGRAMS}/envoy"} == {site_packages("3.11"), f"{PROGRAMS}/uv", f"{PROGRAMS}/hanse"}
+    commands = {"uv"} if name == "edge-agent" else {"uv", "hanse"}
+    assert places - {f"{PROGRAMS}/envoy"} == {
+        site_packages("3.11"),
+        *(f"{PROGRAMS}/{own}" for own in commands),
+    }
 
 
 def test_the_dockerfile_names_only_stages_that_there_are() -> None:
@@ -173,7 +183,7 @@ def test_the_dockerfile_names_only_stages_that_there_are() -> None:
 def test_every_package_in_the_dockerfile_is_checked_by_hash() -> None:
     """pip installs nothing that is not locked, and builds nothing."""
     installs = re.findall(r"pip install (.+?)(?:&&|$)", DOCKERFILE.replace("\\\n", " "), re.MULTILINE)
-    assert len(installs) == 6
+    assert len(installs) == 7
     for command in installs:
         assert "--no-deps" in command
         assert "--require-hashes" in command and "--only-binary=:all:" in command
@@ -181,8 +191,19 @@ def test_every_package_in_the_dockerfile_is_checked_by_hash() -> None:
 
 # --- what is in an image ------------------------------------------------------------------------------------
 
+PROGRAMS_OF_THE_AGENTS_IMAGE = (
+    *(f"edge_agent.{name}.__main__" for name in ("gate", "fetch", "packages", "parts")),
+    "edge_agent.__main__",
+    "edge_agent.client.network_check",
+    "edge_agent.gate.key_replacement",
+    "federation.audit.__main__",
+    "federation.trust.pinning",  # for `hanse doctor`
+)
 
-@pytest.mark.parametrize("selection", ["packages", "stores", "sklearn", "torch", "transformers", "envoy"])
+
+@pytest.mark.parametrize(
+    "selection", ["edge", "packages", "stores", "sklearn", "torch", "transformers", "envoy"]
+)
 def test_the_dockerfile_gets_its_locks_from_a_file_that_runs_alone(selection: str) -> None:
     """Nothing but Python is there yet: isolated, and outside the checkout."""
     done = subprocess.run(
@@ -193,9 +214,53 @@ def test_the_dockerfile_gets_its_locks_from_a_file_that_runs_alone(selection: st
     assert done.stdout.count("--hash=sha256:") >= 1
 
 
+def list_locked(*selections: str) -> set[str]:
+    return set(
+        image_locks.entries("".join(image_locks.select(ROOT / "requirements", own) for own in selections))
+    )
+
+
+def test_the_agents_image_has_what_its_programs_import_and_nothing_for_the_hub_or_apps() -> None:
+    graph = grimp.build_graph(
+        "edge_agent",
+        "federation",
+        include_external_packages=True,
+        exclude_type_checking_imports=True,
+        cache_dir=None,
+    )
+    imported, pending = set(), set(PROGRAMS_OF_THE_AGENTS_IMAGE)
+    while pending:
+        imported.add(module := pending.pop())
+        pending |= {
+            module.rpartition(".")[0] or module,
+            *graph.find_modules_directly_imported_by(module),
+        } - imported
+    libraries = {module for module in imported if "." not in module} - sys.stdlib_module_names
+    providers = importlib.metadata.packages_distributions()
+    locked = list_locked("edge", "stores")
+
+    for library in libraries - {"edge_agent", "federation"}:
+        assert locked & set(map(canonicalize_name, providers[library])), library
+    assert not locked & {"flwr", "kopf", "typer", "fastapi"}
+
+
+def test_the_edges_lock_agrees_with_the_base() -> None:
+    edge, base = (
+        image_locks.entries((ROOT / f"requirements/{name}.txt").read_text()) for name in ("edge", "base")
+    )
+    versions = functools.partial(re.findall, r"==([^\s;]+)")
+    assert {name: versions(entry) for name, entry in edge.items()} == {
+        name: versions(base[name]) for name in edge
+    }
+
+
 def test_the_images_have_what_hanse_imports_and_no_tools() -> None:
     """The lock of the packages is base.txt without what only a checkout needs."""
-    named = image_locks.entries(image_locks.select(ROOT / "requirements", "packages"))
+    named = list_locked("edge", "packages")
+    assert (
+        named
+        == set(image_locks.entries((ROOT / "requirements/base.txt").read_text())) - image_locks.NOT_IN_IMAGES
+    )
     assert {"flwr", "numpy", "grpcio", "kopf", "kubernetes", "pydantic", "cryptography", "uv"} <= set(named)
     assert not set(named) & image_locks.NOT_IN_IMAGES
     assert not set(named) & {"pytest", "ruff", "mypy", "torch"}
@@ -208,7 +273,7 @@ def test_more_packages_are_added_and_repeat_none(selection: str, has: set[str]) 
     """The layer above has only what the one below lacks."""
     added = image_locks.entries(image_locks.select(ROOT / "requirements", selection))
     assert has <= set(added)
-    assert not set(added) & set(image_locks.entries(image_locks.select(ROOT / "requirements", "packages")))
+    assert not set(added) & list_locked("edge", "packages")
 
 
 def test_clients_cannot_open_object_stores_or_send_traces() -> None:
@@ -237,7 +302,7 @@ def test_transformers_are_above_torch() -> None:
     """Their layer repeats no package of the layers below."""
     added = set(image_locks.entries(image_locks.select(ROOT / "requirements", "transformers")))
     assert {"transformers", "peft", "tokenizers"} <= added
-    for below in ("packages", "torch"):
+    for below in ("edge", "packages", "torch"):
         assert not added & set(image_locks.entries(image_locks.select(ROOT / "requirements", below)))
 
 
@@ -274,11 +339,19 @@ def test_docker_gets_a_context_from_which_it_installs_the_same_files(tmp_path: P
     with_docker.write_context(context)
     for paths in re.findall(r"^COPY (?!--)(.+) \S+$", DOCKERFILE, re.MULTILINE):
         assert all((context / path).exists() for path in paths.split())
-    (module,) = re.findall(r"python -B -m (\S+) /hanse /out/hanse", DOCKERFILE)
+    (module,) = re.findall(r"python -B -m (\S+) /hanse /out/hanse /hanse-edge", DOCKERFILE)
     subprocess.run(
-        [sys.executable, "-B", "-m", module, packages, tmp_path / "hanse"], cwd=context, check=True
+        [sys.executable, "-B", "-m", module, packages, tmp_path / "hanse", tmp_path / "edge"],
+        cwd=context,
+        check=True,
     )
-    installed = {path.relative_to(packages) for path in packages.rglob("*") if path.is_file()}
+    assert {path.name for path in packages.iterdir()} == {"coordinator", "hanse"}
+    installed = {
+        path.relative_to(part)
+        for part in (packages, tmp_path / "edge")
+        for path in part.rglob("*")
+        if path.is_file()
+    }
     assert {path.name for path in installed ^ set(source.files())} == {"METADATA"}
     assert os.access(tmp_path / "hanse", os.X_OK)
 
