@@ -48,5 +48,5 @@ def replace(state_directory: pathlib.Path, record: Callable[[str], None]) -> str
 
 
 def fingerprint(state_directory: pathlib.Path) -> str:
-    """Raises: OSError."""
+    """Return the text by which other owners list this gate. Raises: OSError."""
     return keys.fingerprint(keys.verifying_key(load(state_directory)))

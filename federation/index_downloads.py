@@ -53,7 +53,9 @@ class NotFetched(Exception):
 
 
 class Indexes:
-    """secrets: has a directory for each index with a Secret, named by the index's position.
+    """Holds the indexes and their logins.
+
+    secrets: has a directory for each index with a Secret, named by the index's position.
     is_private: errors go to another organisation, so they name no host.
     """
 

@@ -12,8 +12,12 @@ from federation.serving import pyfunc
 
 
 class Model(pyfunc.Model):
+    """Answers MLflow's calls with the app's predictor.
+
+    Raises: Error, OSError.
+    """
+
     def __init__(self, directory: Path) -> None:
-        """Raises: Error, OSError."""
         try:
             super().__init__(directory)
         except pyfunc.NotLoadable as error:

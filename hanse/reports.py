@@ -23,7 +23,10 @@ FILE = "report.html"
 
 @dataclasses.dataclass(frozen=True)
 class Report:
-    """summary: the sentence with which it begins; empty without a model."""
+    """Describes a written report.
+
+    summary: the sentence with which it begins; empty without a model.
+    """
 
     path: Path
     summary: str

@@ -519,7 +519,7 @@ class Driver:
         return result
 
     def raise_if_over(self) -> None:
-        """Raises: TrainingOver, if the training has ended."""
+        """Return only while the training goes on. Raises: TrainingOver, if the training has ended."""
         if self._over is not None:
             raise TrainingOver(self._over.reason, self._over.message)
 

@@ -144,7 +144,7 @@ class Keeper:
         return ca_rotation.adopt(keyring, stored.supplied, now)
 
     async def _store(self, secret: stores.Object, keyring: ca_rotation.Keyring) -> stores.Object:
-        """Raises: Conflict if the Secret has changed since it was read."""
+        """Write the CAs into their Secret. Raises: Conflict if the Secret has changed since it was read."""
         trainings = [holder.name for holder in self._aggregators_behind(keyring)]
         wanted = ca_secrets.written(secret, keyring, trainings, keeps_copy=not self._owns_ca)
         return secret if wanted["data"] == secret.get("data") else await self._hub.store.replace(wanted)

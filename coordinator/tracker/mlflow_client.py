@@ -182,7 +182,7 @@ class Client:
     async def _request(
         self, method: str, path: str, shape: type[_Shape], upload_bytes: int = 0, **content: Any
     ) -> _Shape:
-        """Raises: TrackerFailed."""
+        """Send one request, and return its checked answer. Raises: TrackerFailed."""
         seconds = ANSWER_SECONDS + upload_bytes / SLOWEST_BYTES_PER_SECOND
         timeout = aiohttp.ClientTimeout(seconds, sock_connect=CONNECT_SECONDS, sock_read=ANSWER_SECONDS)
         try:

@@ -38,7 +38,10 @@ _IMPORT: Final = re.compile(rf"^( *from ){_PACKAGE}\b", re.MULTILINE)
 
 @dataclasses.dataclass(frozen=True)
 class Loader:
-    """module: what MLflow imports. files: the sources by their paths below a directory of Python's path."""
+    """Holds the code that travels with a model.
+
+    module: what MLflow imports. files: the sources by their paths below a directory of Python's path.
+    """
 
     module: str
     files: Mapping[str, bytes]
@@ -47,7 +50,7 @@ class Loader:
 
 @functools.cache
 def loader(*, with_tables: bool = False) -> Loader:
-    """Raises: OSError."""
+    """Collect the modules that load a model. Raises: OSError."""
     sources: dict[str, str] = {}
     waiting = [_ENTRY]
     if with_tables:

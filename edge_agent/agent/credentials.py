@@ -97,7 +97,10 @@ class Enrollment(pydantic.BaseModel):
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class _Membership:
-    """has_owners_pin: false if the owner has named another CA since. Then only the key is still of use."""
+    """Holds the agent's certificate and the hub that issued it.
+
+    has_owners_pin: false if the owner has named another CA since. Then only the key is still of use.
+    """
 
     enrollment: Enrollment
     material: directory.Material

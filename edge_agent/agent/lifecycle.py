@@ -183,7 +183,10 @@ class _Phase(enum.Enum):
 
 @dataclasses.dataclass(slots=True)
 class _Running:
-    """started_with, started_under: what the client got. An adopted one has no decision at first."""
+    """Describes an assignment whose client has started.
+
+    started_with, started_under: what the client got. An adopted one has no decision at first.
+    """
 
     state: ClassVar = State.RUNNING
     started_with: Assignment
@@ -489,7 +492,10 @@ class Table:
                 self._move(entry, Trigger.READDRESSED)
 
     def _move(self, entry: _Entry, trigger: Trigger, stage: _Stage | None = None) -> None:
-        """stage: the data of the next state, if it needs any."""
+        """Change an assignment's state as `TRANSITIONS` says.
+
+        stage: the data of the next state, if it needs any.
+        """
         target = TRANSITIONS[entry.state].get(trigger)
         if target is None or target is entry.state:
             return

@@ -33,7 +33,10 @@ LOW_FREE_BYTES = 64 * 2**20
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Situation:
-    """waiting: by the policy's name. budgets: by the data set's spec.name."""
+    """Holds the facts from which the notices follow.
+
+    waiting: by the policy's name. budgets: by the data set's spec.name.
+    """
 
     owned: owner_objects.Owned
     waiting: Mapping[str, Sequence[approvals.ApprovalRequest]]
@@ -42,7 +45,10 @@ class Situation:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class _Notice:
-    """subject: what tells it from other notices of its reason."""
+    """Describes one thing that needs the owner's attention.
+
+    subject: what tells it from other notices of its reason.
+    """
 
     about: owner_objects.Declared
     reason: str

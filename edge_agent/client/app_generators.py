@@ -20,13 +20,13 @@ from federation.flower import generators, randomness
 
 
 class AppGenerators:
-    """Create it after the app's import, and use it on the thread that runs the app."""
+    """Create it after the app's import, and use it on the thread that runs the app.
+
+    is_of_app: whether the module with this name is the app's own.
+    lost: returns the variables that a restart would reset (default: all that have changed).
+    """
 
     def __init__(self, is_of_app: Callable[[str], bool], lost: Callable[[], list[str]] | None = None) -> None:
-        """is_of_app: whether the module with this name is the app's own.
-
-        lost: returns the variables that a restart would reset (default: all that have changed).
-        """
         self._lost = lost
         self._modules = module_variables.Modules(is_of_app, skipped=module_variables.libraries)
         self._imported = self._modules.names()

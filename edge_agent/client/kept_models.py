@@ -97,7 +97,7 @@ class KeptModels:
         return evaluation
 
     def _store(self, arrays: ArrayRecord, evaluation: Mapping[str, str]) -> None:
-        """Raises: OSError."""
+        """Replace the stored model and its evaluation at once. Raises: OSError."""
         place = self._model.directory / self._model.name
         with durable.replacing(place, synced=True) as fresh:
             fresh.mkdir(parents=True)

@@ -28,10 +28,12 @@ _SCALARS: Final = (bool, int, float, complex, type(None))
 
 
 class Modules:
-    """Those imported modules that a function selects."""
+    """Those imported modules that a function selects.
+
+    skipped: names that the function would not select.
+    """
 
     def __init__(self, is_selected: Callable[[str], bool], skipped: Set[str] = frozenset()) -> None:
-        """skipped: names that the function would not select."""
         self._is_selected, self._skipped = is_selected, skipped
         self._count = 0
         self._names: list[str] = []

@@ -34,10 +34,12 @@ def number_of(name: str) -> int:
 
 
 class Files:
-    """One directory and its key. `sync` writes a file to the disk, given its descriptor."""
+    """One directory and its key. `sync` writes a file to the disk, given its descriptor.
+
+    Raises: ValueError if the key is not encrypted_files.KEY_BYTES long.
+    """
 
     def __init__(self, directory: pathlib.Path, key: bytes, sync: Callable[[int], None]) -> None:
-        """Raises: ValueError if the key is not encrypted_files.KEY_BYTES long."""
         if len(key) != encrypted_files.KEY_BYTES:
             raise ValueError(
                 f"the key of a client's kept work has {len(key)} bytes, want {encrypted_files.KEY_BYTES}"

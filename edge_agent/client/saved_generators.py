@@ -52,7 +52,10 @@ class _Before(_Model):
 
 
 class _Saved(_Model):
-    """latest, unsaved: the results of `AppGenerators.read`."""
+    """Holds the generators' states as they are stored.
+
+    latest, unsaved: the results of `AppGenerators.read`.
+    """
 
     latest: str
     before: tuple[_Before, ...] = ()
@@ -60,7 +63,10 @@ class _Saved(_Model):
 
 
 class SavedGenerators:
-    """Call `open` first. Belongs to the thread that runs the app."""
+    """Call `open` first. Belongs to the thread that runs the app.
+
+    is_unconfirmed: whether the aggregator may lack the reply to the message with this id.
+    """
 
     def __init__(
         self,
@@ -71,7 +77,6 @@ class SavedGenerators:
         is_unconfirmed: Callable[[str], bool],
         sync: Callable[[int], None] = operating_system.sync,
     ) -> None:
-        """is_unconfirmed: whether the aggregator may lack the reply to the message with this id."""
         self._files = numbered_files.Files(directory, key, sync)
         self._generators, self._is_unconfirmed = generators, is_unconfirmed
         self._saved = _Saved(latest=generators.read()[0])

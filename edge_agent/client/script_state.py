@@ -31,10 +31,12 @@ _STATE, _REMOVED, _INSIDE = "state", "removed", "<inside>"
 
 
 class ScriptState:
-    """Create it when the script has handed over its client, and use it on the thread that runs the app."""
+    """Create it when the script has handed over its client, and use it on the thread that runs the app.
+
+    is_of_app: whether the module with this name is the app's own.
+    """
 
     def __init__(self, client: object, is_of_app: Callable[[str], bool]) -> None:
-        """is_of_app: whether the module with this name is the app's own."""
         self._is_of_app = is_of_app
         self._modules = module_variables.Modules(is_of_app, skipped=module_variables.libraries)
         self._holders: dict[str, Any] = {}

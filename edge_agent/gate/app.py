@@ -66,7 +66,10 @@ def handler_of(outlet: sessions.Outlet) -> sessions.RouteHandler:
 
 
 class Gate:
-    """The gate of one edge. `run` runs it until it is cancelled."""
+    """The gate of one edge. `run` runs it until it is cancelled.
+
+    roots: instead of AMD's, for tests. No setting or message may lead here.
+    """
 
     def __init__(
         self,
@@ -74,7 +77,6 @@ class Gate:
         now: Callable[[], dt.datetime] = _UTC_NOW,
         roots: snp.Roots | None = None,
     ) -> None:
-        """roots: instead of AMD's, for tests. No setting or message may lead here."""
         self._roots = roots
         self._config = config
         self._now = now
@@ -88,7 +90,10 @@ class Gate:
         """Known once `listening` is set."""
 
     async def run(self) -> None:
-        """Raises: OSError if the gate cannot use its state directory or its port."""
+        """Serve the routes that the agent publishes, until the call is cancelled.
+
+        Raises: OSError if the gate cannot use its state directory or its port.
+        """
         certificate = credentials.CredentialDirectory(self._config.routes_directory / routes.SERVER)
         while not certificate.exists():  # noqa: ASYNC110  (the agent writes it, and may start later)
             await asyncio.sleep(POLL_SECONDS)

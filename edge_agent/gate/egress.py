@@ -87,7 +87,7 @@ class Counts:
         self._by_digest: dict[str, DailyCount] = {}
 
     def of(self, policy: str, rule: str, today: dt.date) -> DailyCount:
-        """Raises: OSError."""
+        """Return a rule's count of bytes for today. Raises: OSError."""
         digest = hashlib.sha256(f"{policy}/{rule}".encode()).hexdigest()[:32]
         if digest not in self._by_digest:
             self._by_digest[digest] = DailyCount(self._directory / f"{digest}.json", today)
@@ -105,7 +105,10 @@ class _Limit(NamedTuple):
 
 
 class Egress:
-    """The daily limits as they apply to one route."""
+    """The daily limits as they apply to one route.
+
+    Raises: OSError.
+    """
 
     def __init__(
         self,
@@ -115,7 +118,6 @@ class Egress:
         hold_file: holds.HoldFile,
         now: Callable[[], dt.datetime],
     ) -> None:
-        """Raises: OSError."""
         self._cluster = cluster
         self._limits = [
             _Limit(rule, limit_bytes, counts.of(policy, rule, now().date()))

@@ -21,7 +21,10 @@ from federation.audit import events, writer
 
 
 def replace(config: configs.GateConfig, purposes: Collection[str]) -> dict[str, str]:
-    """Raises: OSError, writer.AuditError."""
+    """Replace the keys for these purposes, unless a training uses them.
+
+    Raises: OSError, writer.AuditError.
+    """
     in_use = sorted(
         f"{route.namespace}/{route.training}"
         for route in routes.RouteDirectory(config.routes_directory).read().values()

@@ -40,7 +40,10 @@ _READ_HEADER_BYTES = 512 * 1024
 
 @dataclasses.dataclass(slots=True)
 class _Note:
-    """rounds: of the hub's latest messages, by id. reply: the line of the latest part, as far as it left."""
+    """Holds what a restarted gate needs to finish its audit lines.
+
+    rounds: of the hub's latest messages, by id. reply: the line of the latest part, as far as it left.
+    """
 
     rounds: dict[str, int | None] = dataclasses.field(default_factory=dict)
     reply: events.Event | None = None

@@ -20,7 +20,9 @@ TRY_AGAIN = 75
 
 
 class Order(pydantic.BaseModel):
-    """lock: the app's pylock.toml. image: the file that `image_probe` has written.
+    """Tells the pod which environment to build.
+
+    lock: the app's pylock.toml. image: the file that `image_probe` has written.
     needed, limit_bytes: see `Store.shrink`.
     last_uses: when environments were last used without such a pod, by key, in Unix seconds.
     address, server_name: of the training's aggregator. proxy: the HTTP proxy to it, with its login.

@@ -151,7 +151,10 @@ class _NumberedTables:
         return f"{os.fsencode(name).hex()}/" if self._titles else ""
 
     def add(self, table: table_parts.Table, version: bytes) -> None:
-        """Raises: persons.NotDivisible if its rows may be the persons of an earlier table, in their order."""
+        """Record a table whose rows count as persons by their numbers.
+
+        Raises: persons.NotDivisible if its rows may be the persons of an earlier table, in their order.
+        """
         self._hash.update(self.prefix(PurePosixPath(table.title)).encode() + version)
         rows = len(table.row_parts)
         first = self._first_of_length.setdefault(rows, table)
@@ -170,7 +173,10 @@ class _NumberedTables:
 
 
 def _sentence(notes: Mapping[str, Sequence[str]], *first: str) -> str:
-    """notes: the tables for each note."""
+    """Return the notes about all tables as one bounded text.
+
+    notes: the tables for each note.
+    """
     lines = (f"{sentences.listed(titles, 1)}: {note}" for note, titles in notes.items())
     return "; ".join((*first, *lines)).encode(errors="replace").decode()[:MAXIMUM_TEXT_CHARACTERS]
 

@@ -38,7 +38,10 @@ class Persons:
         self._files[person].append(str(name))
 
     def add_table(self, table: table_parts.Table) -> None:
-        """table: was assigned with `number_of`. Raises: persons.NotDivisible, OSError."""
+        """Add each row of a table to its person.
+
+        table: was assigned with `number_of`. Raises: persons.NotDivisible, OSError.
+        """
         names = dict(enumerate(map(table_parts.folded, table.columns)))
         for person, cells in zip(table.row_parts, table.cells() if self._keeps_rows else (), strict=False):
             if person is not None:

@@ -35,7 +35,7 @@ class Table:
 
 
 def key_position(title: str, columns: Sequence[str], record_key: str) -> int:
-    """Raises: persons.NotDivisible."""
+    """Return the place of the column that names the persons. Raises: persons.NotDivisible."""
     names, name = list(map(folded, columns)), folded(record_key)
     if name not in names:
         raise no_key_column(title, record_key)

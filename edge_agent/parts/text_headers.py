@@ -25,7 +25,9 @@ _STATE_LINES = "set spec.privacy.headerLines to the number of lines above the fi
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Header:
-    """text: what each part begins with. lines: how many lines of the file it stands for.
+    """Describes the first lines of a table.
+
+    text: what each part begins with. lines: how many lines of the file it stands for.
 
     has_row_names: each row has a first cell for which the header has none, as R and pandas can write it.
     """
@@ -44,7 +46,10 @@ class Header:
 
 
 def find(file: TextFile, privacy: dataset_privacy.DatasetPrivacy) -> Header:
-    """Raises: persons.NotDivisible, OSError."""
+    """Return the header that the owner states, or else the one that the file shows.
+
+    Raises: persons.NotDivisible, OSError.
+    """
     if privacy.header_lines is not None:
         return _with_row_names(file, _stated(file, privacy.header_lines, privacy.record_key))
     header = _with_row_names(file, _first(file, privacy.record_key))

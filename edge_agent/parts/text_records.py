@@ -31,7 +31,10 @@ _ARCHIVE_MARKS = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0", b"PAR1\x15")
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Record:
-    """line: the number of its last line. text: with its line break, if it has one."""
+    """Holds one row of a text table, which can span lines.
+
+    line: the number of its last line. text: with its line break, if it has one.
+    """
 
     line: int
     text: str
@@ -53,7 +56,10 @@ class Record:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class TextFile:
-    """title: its name in messages. encoding: one that writes back the bytes that it has read."""
+    """Describes a file that can be split into records.
+
+    title: its name in messages. encoding: one that writes back the bytes that it has read.
+    """
 
     path: Path
     title: str
@@ -102,7 +108,7 @@ class TextFile:
 
 
 def text_file(path: Path, title: str) -> TextFile:
-    """Raises: persons.NotDivisible, OSError."""
+    """Find a file's encoding, and refuse one that is no text. Raises: persons.NotDivisible, OSError."""
     with _binary(path, title) as binary:
         start = binary.read(8)
     if start.startswith(_ARCHIVE_MARKS):

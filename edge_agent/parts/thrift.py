@@ -17,7 +17,7 @@ Struct = dict[int, tuple[int, Any]]
 
 
 def decode(content: bytes) -> Struct:
-    """Raises: ValueError, IndexError."""
+    """Return the structure with which these bytes begin. Raises: ValueError, IndexError."""
     struct: Struct = _read(io.BytesIO(content), STRUCT)
     return struct
 

@@ -20,7 +20,9 @@ from federation.api import approvals
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Part:
-    """term: the field of `approvals.Terms`. if_empty: what to show then; empty: nothing.
+    """Describes one line of a review.
+
+    term: the field of `approvals.Terms`. if_empty: what to show then; empty: nothing.
 
     is_verbatim: it is shown as code.
     """

@@ -287,7 +287,10 @@ def _epsilon(rule: api.PolicyRule) -> decimal.Decimal | None:
 
 
 def _trusts_trainer(rule: api.PolicyRule) -> bool:
-    """Raises: ValueError if the hub could choose the code. The schema refuses such a rule too."""
+    """Return whether a rule trusts its apps to clip each person's change.
+
+    Raises: ValueError if the hub could choose the code. The schema refuses such a rule too.
+    """
     if rule.privacy is None or rule.privacy.trainer is None:
         return False
     names_apps = rule.apps is not None and (rule.apps.digests, rule.apps.signed_by) != (None, None)

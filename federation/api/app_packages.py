@@ -27,7 +27,9 @@ def asks_for_gpu(*resources: Mapping[str, object]) -> bool:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Summary:
-    """names: of the packages, normalised and sorted.
+    """Describes the packages of a lock.
+
+    names: of the packages, normalised and sorted.
     size: the bytes of the wheels and files for one processor, the one that needs most.
     without_variants: the summary of the lock's first edition, which is all that older agents read.
     """

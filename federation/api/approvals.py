@@ -171,7 +171,10 @@ _VERDICTS = pydantic.TypeAdapter(tuple[Verdict, ...])
 
 @functools.lru_cache(maxsize=64)  # the agent decides every second
 def verdicts_in(annotation: str) -> tuple[Verdict, ...]:
-    """Raises: ValueError, also for an unknown field, which may be a restriction."""
+    """Return the verdicts that a policy's annotation holds.
+
+    Raises: ValueError, also for an unknown field, which may be a restriction.
+    """
     try:
         return _VERDICTS.validate_json(annotation or "[]")
     except pydantic.ValidationError as error:

@@ -53,7 +53,10 @@ class Target:
     def of_image(
         cls, machine: str, python: str = IMAGE_PYTHON, glibc_minor: int = IMAGE_GLIBC_MINOR
     ) -> Target:
-        """machine: one of `lock.MACHINES`."""
+        """Return the target of an image with this Python and this glibc.
+
+        machine: one of `lock.MACHINES`.
+        """
         platforms = [
             f"{name}_{machine}"
             for minor in range(glibc_minor, 4, -1)

@@ -38,7 +38,7 @@ class Image(pydantic.BaseModel):
 
     @classmethod
     def read(cls, path: pathlib.Path) -> Image:
-        """Raises: UnfitLock."""
+        """Read the file that the probe has written. Raises: UnfitLock."""
         try:
             if path.is_symlink() or not path.is_file():
                 raise FileNotFoundError(path)

@@ -58,7 +58,10 @@ _ANY = re.compile(r".{1,512}")
 
 @dataclasses.dataclass(frozen=True, order=True)
 class Blob:
-    """name: a wheel's file name, or a file's path within the app or the model."""
+    """Describes a file by its hash.
+
+    name: a wheel's file name, or a file's path within the app or the model.
+    """
 
     name: str
     sha256: str
@@ -67,7 +70,10 @@ class Blob:
 
 @dataclasses.dataclass(frozen=True)
 class Package:
-    """machines: the processors on which the app needs this version."""
+    """Describes one version of a package, with its wheels.
+
+    machines: the processors on which the app needs this version.
+    """
 
     name: str
     version: str
@@ -90,7 +96,10 @@ class Model:
 
 @dataclasses.dataclass(frozen=True)
 class Edition:
-    """is_for_cpus: it lacks what only a GPU needs, and follows an edition of its Python that has all."""
+    """Lists an app's packages for one further Python or kind of machine.
+
+    is_for_cpus: it lacks what only a GPU needs, and follows an edition of its Python that has all.
+    """
 
     python: str
     machines: tuple[str, ...]
@@ -100,7 +109,9 @@ class Edition:
 
 @dataclasses.dataclass(frozen=True)
 class Lock:
-    """python: as `3.11`. inputs: a hash of what `pyproject.toml` asked for; it shows a stale lock.
+    """Lists all that an app needs beside its code.
+
+    python: as `3.11`. inputs: a hash of what `pyproject.toml` asked for; it shows a stale lock.
 
     python, machines, packages: of the first edition. files: also those of the data sets.
     """

@@ -59,7 +59,10 @@ class Result(enum.StrEnum):
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Review:
-    """time: in the format of RFC 3339."""
+    """Holds what a reviewer says about an app.
+
+    time: in the format of RFC 3339.
+    """
 
     result: Result
     reviewer: str = ""

@@ -77,7 +77,7 @@ def unusable(name: str, error: Exception) -> errors.InvalidBlob:
 
 
 def _check(entry: zipfile.ZipInfo, data_directory: str) -> None:
-    """Raises: ValueError."""
+    """Refuse an entry that a wheel may not install. Raises: ValueError."""
     if entry.is_dir():
         return
     top, *rest = entry.filename.split("/")

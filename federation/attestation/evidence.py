@@ -28,7 +28,10 @@ class NotListed(snp.NotAttested):
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Attested:
-    """certificate_pem: one certificate, whose key only the guest has."""
+    """Holds what an aggregator has proved.
+
+    certificate_pem: one certificate, whose key only the guest has.
+    """
 
     report: snp.Report
     settings: guest_policy.Settings
@@ -78,7 +81,10 @@ def verify(evidence: pb.Evidence, challenge: bytes, roots: snp.Roots, now: dt.da
 
 
 def check(attested: Attested, demand: aggregators.Demand, assigned: Mapping[str, str]) -> None:
-    """assigned: fields of `guest_policy.Settings` as the edge has allowed them. Raises: snp.NotAttested."""
+    """Refuse an aggregator that the owner does not list, or that runs another training.
+
+    assigned: fields of `guest_policy.Settings` as the edge has allowed them. Raises: snp.NotAttested.
+    """
     stated = attested.settings.model_dump()
     if differing := [name.replace("_", " ") for name, value in assigned.items() if stated[name] != value]:
         raise snp.NotAttested(f"it has another {' and '.join(differing)} than the edge has allowed")

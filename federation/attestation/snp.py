@@ -154,7 +154,10 @@ def is_signed(report: bytes, chip_certificate: bytes) -> bool:
 
 
 def verify(report: bytes, chip_certificate: bytes, roots: Roots, now: dt.datetime) -> Report:
-    """chip_certificate: the VCEK, as DER or PEM. Raises: NotAttested."""
+    """Check a report's signature and its chip's certificate, and return its fields.
+
+    chip_certificate: the VCEK, as DER or PEM. Raises: NotAttested.
+    """
     is_known = number(report, "version") >= 2 and number(report, "sig_algo") == _ECDSA_P384
     if len(report) != REPORT_BYTES or not is_known:
         raise NotAttested("its report is not one of SEV-SNP")

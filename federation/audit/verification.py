@@ -43,7 +43,7 @@ class Report:
 
 
 def public_key(pem: str) -> ed25519.Ed25519PublicKey:
-    """Raises: ValueError."""
+    """Return the Ed25519 key in a PEM text. Raises: ValueError."""
     try:
         key = serialization.load_pem_public_key(pem.encode())
     except (ValueError, UnsupportedAlgorithm):

@@ -44,7 +44,10 @@ def state_of(generator: Any) -> Any:
 
 
 def set_state(generator: Any, state: Any) -> None:
-    """Raises: ValueError, TypeError, LookupError or OverflowError for an invalid state."""
+    """Restore a generator of Python or numpy.
+
+    Raises: ValueError, TypeError, LookupError or OverflowError for an invalid state.
+    """
     if isinstance(generator, random.Random):
         generator.setstate(state)
     # numpy accepts a position outside the table of MT19937 or Philox, and crashes at the next draw.

@@ -27,7 +27,10 @@ _FLOWERS: Final = re.compile(r"differentialprivacy(client|server)side|noise_mult
 
 @dataclasses.dataclass(frozen=True)
 class OwnNoise:
-    """place: the first sign, as `file:line`. uses_python: whether it may come from Python's `random`."""
+    """Describes where an app draws noise.
+
+    place: the first sign, as `file:line`. uses_python: whether it may come from Python's `random`.
+    """
 
     place: str
     uses_python: bool

@@ -125,10 +125,12 @@ def fingerprint(
 
 
 class OutsideState:
-    """Everything that the app's code could reach when this instance was created."""
+    """Everything that the app's code could reach when this instance was created.
+
+    directory: the app's working directory, which is lost with the process. Raises: Unsafe.
+    """
 
     def __init__(self, origins: object_state.Origins, directory: pathlib.Path) -> None:
-        """directory: the app's working directory, which is lost with the process. Raises: Unsafe."""
         self._origins, self._directory, self._is_of_app = origins, directory, origins.is_of_app
         self._opaque = {
             path: fingerprint(path, value)

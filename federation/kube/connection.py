@@ -271,7 +271,7 @@ class Connection:
         return response
 
     def _headers(self, credentials: logins.Credentials) -> multidict.CIMultiDict[str]:
-        """Raises: RuntimeError after `close`."""
+        """Return the headers of a request with these credentials. Raises: RuntimeError after `close`."""
         if self._closed:  # else the library would open another session, which would never be closed
             raise RuntimeError("the client was closed")
         headers = multidict.CIMultiDict({"Accept": "application/json", "User-Agent": self._user_agent})

@@ -28,7 +28,10 @@ _NONCE = bytes(12)
 
 
 class CurrentRound(messages.Message):
-    """masked, signed: digests of the one masked update and of the one list; empty until there is one."""
+    """Holds what a gate remembers of the round in progress.
+
+    masked, signed: digests of the one masked update and of the one list; empty until there is one.
+    """
 
     secret: messages.Key
     question: messages.Key

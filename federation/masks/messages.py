@@ -111,7 +111,10 @@ class Offer(Message):
 
 
 class Offered(Message):
-    """sealed: by holder, its shares of seed and mask key, which only it can decrypt."""
+    """Answers an invitation with a gate's keys and shares.
+
+    sealed: by holder, its shares of seed and mask key, which only it can decrypt.
+    """
 
     offer: Offer
     sealed: Sealed
@@ -152,13 +155,19 @@ class Plan(Message):
 
 
 class PlannedReceipt(Receipt):
-    """own_types: the type of the values of each masked array that the hub has not sent, in order."""
+    """Describes a masked update that follows the hub's plan.
+
+    own_types: the type of the values of each masked array that the hub has not sent, in order.
+    """
 
     own_types: Annotated[tuple[OwnType, ...], Field(max_length=MAXIMUM_OWN_ARRAYS)]
 
 
 class Arrivals(Message):
-    """receipts: the signature in the Receipt of each member whose update is in the sum."""
+    """Tells the gates whose updates have arrived.
+
+    receipts: the signature in the Receipt of each member whose update is in the sum.
+    """
 
     step: Literal["Arrivals"] = "Arrivals"
     view: View
@@ -170,7 +179,10 @@ class Signature(Message):
 
 
 class Unmask(Message):
-    """signatures: of the Arrivals, by member. sealed: for this gate, by the member that made them."""
+    """Asks a gate for the shares that remove the masks.
+
+    signatures: of the Arrivals, by member. sealed: for this gate, by the member that made them.
+    """
 
     step: Literal["Unmask"] = "Unmask"
     arrivals: Arrivals
@@ -192,7 +204,7 @@ _Parsed = TypeVar("_Parsed", bound=pydantic.BaseModel)
 
 
 def parse(kind: type[_Parsed], text: object) -> _Parsed:
-    """Raises: StepRefused."""
+    """Return a message of this kind from its JSON. Raises: StepRefused."""
     if not isinstance(text, str) or len(text) > MAXIMUM_CHARACTERS:
         raise StepRefused(f"the {kind.__name__} of secure aggregation is missing or too long")
     try:
@@ -213,7 +225,7 @@ def attach(header: pb.MessageHeader, message: Message) -> None:
 
 
 def plan_in(header: pb.MessageHeader) -> Plan | None:
-    """Raises: StepRefused."""
+    """Return the hub's plan in a message; None if it has none. Raises: StepRefused."""
     text = text_in(header, PLAN_RECORD)
     return None if text is None else parse(Plan, text)
 

@@ -76,7 +76,10 @@ class Grid:
             self._narrow = Scale(np.dtype("<u4"), step, (2**31 - 1) / Fraction(total))
 
     def scale(self, dtype: np.dtype[Any], shape: Sequence[int]) -> Scale:
-        """dtype, shape: of an array of the model."""
+        """Return the scale on which an array is masked.
+
+        dtype, shape: of an array of the model.
+        """
         is_narrow = dtype.kind == "f" and dtype.itemsize <= 4 and math.prod(shape) >= NARROW_FROM_ELEMENTS
         return self._narrow if is_narrow else self._wide
 
@@ -158,7 +161,10 @@ class Masker:
 
 
 def layout_of(source: Source) -> npy.Header:
-    """Raises: StepRefused unless the bytes are a .npy file of real numbers or booleans."""
+    """Return the type and the shape of an array's bytes.
+
+    Raises: StepRefused unless the bytes are a .npy file of real numbers or booleans.
+    """
     try:
         layout = npy.read_header(bytes(codec.slice_of(source, 0, min(len(source), npy.MAXIMUM_HEADER_BYTES))))
     except ValueError:

@@ -53,7 +53,9 @@ class Exhibit:
 
 @dataclasses.dataclass(frozen=True)
 class DataUse:
-    """warnings: what may make the model or its figures wrong. A report has them at its top.
+    """Holds the content of data-use.json.
+
+    warnings: what may make the model or its figures wrong. A report has them at its top.
 
     summary: with which a report begins, if the result is no model that predicts.
     """

@@ -23,7 +23,10 @@ Fields = Mapping[str, Any]
 
 @dataclasses.dataclass(frozen=True)
 class Training:
-    """resource: the whole object. It is empty for a simulation that has not begun."""
+    """Reads the fields of one training.
+
+    resource: the whole object. It is empty for a simulation that has not begun.
+    """
 
     resource: Fields
 

@@ -62,7 +62,9 @@ class Demand:
 
 
 def demand_of(config_maps: Mapping[str, Mapping[str, str]], known_members: int) -> Demand:
-    """known_members: 0 if no rule demands attestation.
+    """Read the owner's list of aggregators.
+
+    known_members: 0 if no rule demands attestation.
 
     Raises: ValueError, as a part of a sentence that the hub may read.
     """
@@ -89,7 +91,10 @@ def demand_of(config_maps: Mapping[str, Mapping[str, str]], known_members: int) 
 
 
 def _version(family: str, part: str, text: str) -> int:
-    """Raises: ValueError for a minimum that no chip can reach."""
+    """Return one number of the lowest firmware version.
+
+    Raises: ValueError for a minimum that no chip can reach.
+    """
     version = int(text, 16 if text.startswith("0x") else 10)
     place = f"{MINIMUM_TCB} in its ConfigMap {gate_terms.AGGREGATORS} has {part} {text} for {family}"
     if version > 255:

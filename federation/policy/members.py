@@ -67,7 +67,10 @@ def describe_without_release(terms: release.Release) -> list[str]:
 
 
 def known_keys(config_maps: Mapping[str, Mapping[str, str]], known_members: int) -> tuple[str, ...]:
-    """Raises: ValueError, as a part of a sentence that the hub may read."""
+    """Return the keys of the gates that the owner knows.
+
+    Raises: ValueError, as a part of a sentence that the hub may read.
+    """
     entries = config_maps.get(gate_terms.KNOWN_MEMBERS, {})
     fingerprints = {name: text.lstrip("\ufeff").strip().lower() for name, text in sorted(entries.items())}
     for name, fingerprint in fingerprints.items():

@@ -36,7 +36,10 @@ class Unusable(Exception):
 
 @dataclasses.dataclass(frozen=True)
 class Driver:
-    """cuda: the newest version of CUDA that it runs. cards: the compute capability of each GPU."""
+    """Describes the driver that has loaded.
+
+    cuda: the newest version of CUDA that it runs. cards: the compute capability of each GPU.
+    """
 
     cuda: tuple[int, int]
     cards: tuple[tuple[int, int], ...]

@@ -202,7 +202,7 @@ class Processes:
         return self._log_file or self._logs_directory / f"{name}.log"
 
     async def _launch(self, workload: port.Workload) -> Child:
-        """Raises: OSError, ValueError, port.WorkloadNotStarted."""
+        """Start the process of a workload. Raises: OSError, ValueError, port.WorkloadNotStarted."""
         return await Child.start(
             workload.argv,
             log=self.log_path(workload.name),
@@ -229,7 +229,10 @@ class Processes:
 
 
 def exit_of(name: str, status: int, log_tail: tuple[str, ...] = ()) -> port.Exited:
-    """status: as in `subprocess`, negative for a signal."""
+    """Describe how a process has ended.
+
+    status: as in `subprocess`, negative for a signal.
+    """
     if status < 0:
         return port.Exited(name, None, _signal_name(-status), log_tail)
     return port.Exited(name, status, None, log_tail)

@@ -74,7 +74,10 @@ class Predictor:
         self._example = dict(getattr(call, "example", None) or {})
 
     def read(self, body: protocol.Body) -> protocol.Request:
-        """Raises: protocol.InvalidRequest, with an example if the body has another form than a request."""
+        """Return the named arrays of a request.
+
+        Raises: protocol.InvalidRequest, with an example if the body has another form than a request.
+        """
         try:
             return protocol.read(body.data, body.json_length, self.inputs, self.optional)
         except protocol.WrongForm as error:
@@ -147,7 +150,7 @@ class Predictor:
 
 
 def _pairs(name: str, declared: Any) -> dict[str, tuple[float, float]]:
-    """Raises: NoPredictor."""
+    """Return the means and deviations that a predictor declares. Raises: NoPredictor."""
     try:
         return {str(key): (float(mean), float(deviation)) for key, (mean, deviation) in declared.items()}
     except (AttributeError, TypeError, ValueError) as error:

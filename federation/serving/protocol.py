@@ -70,10 +70,12 @@ Tensors = dict[str, Values]
 
 
 class RequestRefused(Exception):
-    """A request gets an error. The text is for the client."""
+    """A request gets an error. The text is for the client.
+
+    closes: the connection ends with the answer.
+    """
 
     def __init__(self, status: int, message: str, *, closes: bool = False) -> None:
-        """closes: the connection ends with the answer."""
         super().__init__(message[:MAXIMUM_ERROR_CHARACTERS])
         self.status = status
         self.closes = closes
@@ -84,10 +86,12 @@ class InvalidRequest(ValueError):
 
 
 class WrongForm(InvalidRequest):
-    """The body is not a request of the protocol. The text ends with one that is accepted."""
+    """The body is not a request of the protocol. The text ends with one that is accepted.
+
+    example: a request as JSON.
+    """
 
     def __init__(self, reason: str, example: str = EXAMPLE) -> None:
-        """example: a request as JSON."""
         super().__init__(f"{reason}; a request looks like {example}")
         self.reason = reason
 

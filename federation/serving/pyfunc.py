@@ -36,8 +36,12 @@ class NotLoadable(Exception):
 
 
 class Model:
+    """Answers MLflow's calls with the app's predictor.
+
+    Raises: NotLoadable, OSError.
+    """
+
     def __init__(self, directory: Path) -> None:
-        """Raises: NotLoadable, OSError."""
         app = Path(tempfile.mkdtemp(prefix=_PREFIX))
         weakref.finalize(self, shutil.rmtree, app, ignore_errors=True)
         try:

@@ -236,7 +236,10 @@ class ModelServer:
         return web.Response(body=self._metrics.text(), headers={"Content-Type": metrics.CONTENT_TYPE})
 
     def _check_name(self, request: web.Request) -> None:
-        """Raises: RequestRefused for another model or version."""
+        """Check the model's name and version in a request's path.
+
+        Raises: RequestRefused for another model or version.
+        """
         model, version = self._model, request.match_info.get("version", self._model.version)
         if request.match_info["name"] != model.name:
             raise RequestRefused(
@@ -272,7 +275,7 @@ class ModelServer:
         )
 
     async def _through_all_steps(self, request_body: protocol.Body) -> protocol.Body:
-        """Raises: RequestRefused."""
+        """Prepare a request, ask the model, and finish its answer. Raises: RequestRefused."""
         model = self._model
         try:
             work = functools.partial(self._answer, await self._chain.prepared(request_body))
@@ -369,7 +372,7 @@ class ModelServer:
 
 
 def _check_certificate(request: web.Request, tls: client_certificates.ServerTls) -> None:
-    """Raises: RequestRefused."""
+    """Refuse a client without an accepted certificate. Raises: RequestRefused."""
     if not request.get_extra_info("peercert"):
         raise RequestRefused(403, "this server answers clients with a certificate only")
     if not tls.still_trusts(request.get_extra_info("ssl_object")):
@@ -383,7 +386,10 @@ def _too_large(limits: Limits) -> RequestRefused:
 
 
 def _json_length(request: web.Request) -> int | None:
-    """Raises: RequestRefused."""
+    """Return the length of the JSON before a request's binary data; None if it has only JSON.
+
+    Raises: RequestRefused.
+    """
     text = request.headers.get(protocol.JSON_LENGTH)
     if text is None:
         return None

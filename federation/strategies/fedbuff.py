@@ -66,6 +66,8 @@ class FedBuff(FedAvg):
     maximum_failures: this many error replies in a row, from any clients, end the training.
     The other arguments are those of FedAvg. weighted_by_key applies to metrics only: apart from staleness,
     all updates have the same weight, independent of their examples.
+
+    Raises: ValueError if a number is out of its range.
     """
 
     def __init__(
@@ -85,7 +87,6 @@ class FedBuff(FedAvg):
         train_metrics_aggr_fn: AggregateMetrics | None = None,
         evaluate_metrics_aggr_fn: AggregateMetrics | None = None,
     ) -> None:
-        """Raises: ValueError if a number is out of its range."""
         super().__init__(
             fraction_evaluate=fraction_evaluate,
             min_evaluate_nodes=min_evaluate_nodes,

@@ -34,7 +34,10 @@ _Parts = Mapping[str, ColumnSummary]
 
 @dataclasses.dataclass
 class Agreement:
-    """remarks: by column, what was assumed about it, or why it is not used. warnings: whole sentences."""
+    """Holds the schema that follows from all summaries.
+
+    remarks: by column, what was assumed about it, or why it is not used. warnings: whole sentences.
+    """
 
     schema: Schema
     remarks: dict[str, list[str]] = dataclasses.field(default_factory=dict)
@@ -42,7 +45,7 @@ class Agreement:
 
 
 def agree(by_edge: Mapping[str, Summary], settings: Settings) -> Agreement:
-    """Raises: NoResult if no meaningful model follows from the summaries."""
+    """Choose the task and the columns. Raises: NoResult if no meaningful model follows from the summaries."""
     names = {name for summary in by_edge.values() for name in summary.names}
     for name, key in settings.named_columns.items():
         if name not in names:

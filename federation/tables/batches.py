@@ -46,7 +46,10 @@ def by_library(path: Path, how: table_formats.Layout) -> Iterator[Batch]:
 def by_rows(
     path: Path, how: table_formats.Layout, on_total: Callable[[list[str]], None] = lambda _: None
 ) -> Iterator[Batch]:
-    """on_total: receives each row of sums or averages, which is left out. Raises: Unreadable, OSError."""
+    """Yield the batches of a file that only the reader of rows can read.
+
+    on_total: receives each row of sums or averages, which is left out. Raises: Unreadable, OSError.
+    """
     rows = itertools.chain.from_iterable(row_reader.chunks(path, how, on_total))
     while chunk := list(itertools.islice(rows, _batch_rows(how))):
         yield [core.Array([cell or None for cell in cells], TEXT) for cells in zip(*chunk, strict=True)]

@@ -38,7 +38,9 @@ def category(value: Value) -> str:
 
 @dataclasses.dataclass(frozen=True)
 class Column:
-    """numbers: for each row; NaN for a text or a gap. codes: each row's index in `texts`, or NO_TEXT.
+    """Holds the cells of one column.
+
+    numbers: for each row; NaN for a text or a gap. codes: each row's index in `texts`, or NO_TEXT.
 
     A text may be in `texts` twice, or belong to no row. An array of equal values may be a view of one value.
     """

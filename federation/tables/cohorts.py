@@ -58,7 +58,10 @@ class Cohort:
             raise Refusal("condition", condition.label) from None
 
     def _add(self, name: str, expression: expressions.Expression, subject: str) -> None:
-        """subject: what a refusal names."""
+        """Compute an expression, and add it to the table as a column.
+
+        subject: what a refusal names.
+        """
         table, parts = self.table, list[cells.Column]()
         if not table.columns.keys() >= set(expression.columns):
             raise Refusal("column", subject)

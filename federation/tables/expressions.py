@@ -51,7 +51,10 @@ class NoNumbers(ValueError):
 
 @dataclasses.dataclass(frozen=True)
 class Expression:
-    """operation: `column`, `constant`, a sign or a function. values: the name, or the constants of it."""
+    """Holds one node of an expression's tree.
+
+    operation: `column`, `constant`, a sign or a function. values: the name, or the constants of it.
+    """
 
     operation: str
     operands: tuple[Expression, ...] = ()

@@ -30,7 +30,9 @@ _LETTER: Final = re.compile(r"[a-df-zA-DF-Z]")
 
 @dataclasses.dataclass(frozen=True)
 class Content:
-    """columns, signs, is_plain: for each name of the layout's header.
+    """Holds the columns of one file.
+
+    columns, signs, is_plain: for each name of the layout's header.
 
     left_out: sentences about the parts of the file that are no data.
     is_plain: each number of the column is written as programs write it, and no cell has blanks around it.
@@ -92,7 +94,10 @@ def _content(
     totals: list[list[str]] | None,
     levels: Mapping[int, Collection[str]],
 ) -> Content:
-    """totals: what the reader of rows has left out; None if the library splits the file."""
+    """Parse the batches of a file into columns.
+
+    totals: what the reader of rows has left out; None if the library splits the file.
+    """
     is_regular, keeps_empty_rows = totals is None, how.encoding == table_formats.PARQUET
     parsers = [
         _Parser(place in how.typed, is_regular, cells.GAPS.difference(levels.get(place, ())))
@@ -216,7 +221,10 @@ class _Parser:
         return meaning
 
     def column(self, read_number: Callable[[str], float | None]) -> cells.Column:
-        """read_number: returns a number with two meanings. Raises: Unreadable."""
+        """Return the cells of all batches as one column.
+
+        read_number: returns a number with two meanings. Raises: Unreadable.
+        """
         if self._evidence.marks == {".", ","} and self._is_regular:
             raise batches.Irregular  # Arrow may have read 1.250 before 3,5 came
         parts, self._parts = self._parts, []

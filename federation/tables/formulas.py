@@ -21,7 +21,10 @@ MAXIMUM_CHARACTERS: Final = 2000
 
 @dataclasses.dataclass(frozen=True)
 class Factor:
-    """is_category: its values are levels, even if they are numbers."""
+    """Describes one column or expression in a formula.
+
+    is_category: its values are levels, even if they are numbers.
+    """
 
     label: str
     expression: Expression
@@ -37,7 +40,10 @@ class Factor:
 
 @dataclasses.dataclass(frozen=True)
 class Formula:
-    """skeleton: the right side, with f0, f1, … for the `predictors`. An event is an outcome with levels."""
+    """Holds a formula that has been read.
+
+    skeleton: the right side, with f0, f1, … for the `predictors`. An event is an outcome with levels.
+    """
 
     text: str
     family: str

@@ -27,7 +27,10 @@ _SAMPLED_ROWS: Final = 2000
 
 @dataclasses.dataclass
 class _Column:
-    """members: some persons of each cell; empty if each row is a person."""
+    """Holds the counts of one column.
+
+    members: some persons of each cell; empty if each row is a person.
+    """
 
     cells: cells.Cells
     counts: list[int]
@@ -45,7 +48,10 @@ class _Column:
 
 @dataclasses.dataclass
 class Files:
-    """left_out: for each file, what is not counted in it. named: those whose names may leave."""
+    """Records what was read of each file.
+
+    left_out: for each file, what is not counted in it. named: those whose names may leave.
+    """
 
     left_out: dict[Path, str] = dataclasses.field(default_factory=dict)
     named: set[Path] = dataclasses.field(default_factory=set)

@@ -40,7 +40,10 @@ class Split:
 def split(
     table: reading.Table, names: Iterable[str], fraction: float, person: str = "", seed: object = 0
 ) -> Split:
-    """names: the label and the columns that the model uses. Raises: ValueError."""
+    """Divide a table's rows by their lots.
+
+    names: the label and the columns that the model uses. Raises: ValueError.
+    """
     content = np.zeros(len(table), np.uint64)
     for name in names:
         content += np.where(table[name].is_gap, 0, _mixed(_hashes(table[name]) ^ np.uint64(_digest(name))))

@@ -168,13 +168,19 @@ def _errors(predictions: Floats, targets: Floats, spread: float) -> dict[str, Fl
 
 
 def _of_errors(loss: float, baseline: float | None, spread: float) -> Metrics:
-    """loss, baseline: the mean squared errors of the scaled label, of the model and of the mean."""
+    """Return the metrics of a regression.
+
+    loss, baseline: the mean squared errors of the scaled label, of the model and of the mean.
+    """
     metrics = {"loss": loss, "rmse": max(loss, 0) ** 0.5 * spread}  # noise can make a loss negative
     return metrics if baseline is None else metrics | {"r2": 1 - loss / baseline if baseline > 0 else 0.0}
 
 
 def _sums(losses: Mapping[str, Floats], others: Mapping[str, Floats] | None, persons: Integers) -> Metrics:
-    """losses, others: by metric, its value for each row, of the model and of the reference."""
+    """Return the sums from which the hub computes metrics and their intervals.
+
+    losses, others: by metric, its value for each row, of the model and of the reference.
+    """
     sizes = np.bincount(persons)
     sums: Metrics = {
         EXAMPLES: len(persons),

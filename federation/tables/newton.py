@@ -28,7 +28,10 @@ _REMEMBERED_STEPS: Final = 30
 
 @dataclasses.dataclass
 class Search:
-    """point: where the edges evaluate next, and the result once `is_converged`."""
+    """Holds the state of Newton's method between rounds.
+
+    point: where the edges evaluate next, and the result once `is_converged`.
+    """
 
     point: Floats
     is_converged: bool = False

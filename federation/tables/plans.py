@@ -36,7 +36,10 @@ _MODEL: Final = re.compile(
 
 @dataclasses.dataclass(frozen=True)
 class Model:
-    """subset: a condition on the analysed rows."""
+    """Describes one named model of a plan.
+
+    subset: a condition on the analysed rows.
+    """
 
     name: str
     formula: formulas.Formula

@@ -26,6 +26,9 @@ def pack(weights: Weights, schema: Schema) -> ArrayRecord:
 
 
 def unpack(arrays: Mapping[str, Any]) -> tuple[Weights, Schema]:
-    """arrays: an ArrayRecord, or numpy arrays by name."""
+    """Return a model's weights and its schema.
+
+    arrays: an ArrayRecord, or numpy arrays by name.
+    """
     weights = {name: array.numpy() if isinstance(array, Array) else array for name, array in arrays.items()}
     return weights, Schema.parse(weights.pop(SCHEMA).tobytes())

@@ -115,10 +115,12 @@ def text_counts(
 
 
 class NumberReader:
-    """Reads the numbers of one file. It looks at other rows only for a number with two meanings."""
+    """Reads the numbers of one file. It looks at other rows only for a number with two meanings.
+
+    texts: all texts of each column, so that the file need not be read again.
+    """
 
     def __init__(self, path: Path, how: Layout, texts: Columns | None = None) -> None:
-        """texts: all texts of each column, so that the file need not be read again."""
         self._path, self._how = path, how
         row_chunks = _chunked(_complete_rows(path, how), CHUNK_ROWS)
         self._unseen = map(_columns, row_chunks) if texts is None else iter([texts])

@@ -75,7 +75,7 @@ class Schema(pydantic.BaseModel):
 
     @classmethod
     def parse(cls, text: bytes | str) -> Schema:
-        """Raises: NoResult."""
+        """Read a schema from its JSON. Raises: NoResult."""
         try:
             schema = cls.model_validate(json.loads(text))
         except pydantic.ValidationError as error:

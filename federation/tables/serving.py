@@ -17,7 +17,10 @@ FAR_DEVIATIONS: Final = 4
 
 
 class Predictor:
-    """predict: returns the probabilities of the classes for the rows of a table, or their scaled labels."""
+    """Turns requests into rows of a table, and predictions into an answer.
+
+    predict: returns the probabilities of the classes for the rows of a table, or their scaled labels.
+    """
 
     def __init__(self, schema: Schema, predict: Callable[[reading.Table], cells.Floats]) -> None:
         self._schema, self._predict = schema, predict

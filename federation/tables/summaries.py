@@ -82,7 +82,9 @@ class ColumnSummary:
 
 @dataclasses.dataclass
 class Summary:
-    """classes: the rows of each that enough persons have. target: the label, if it has numbers.
+    """Describes an edge's table for the hub.
+
+    classes: the rows of each that enough persons have. target: the label, if it has numbers.
 
     repeated_ids: ignored columns that may name a person. Only their names leave the edge.
     has_rare_label: some rows are left out, because too few persons have their label.
@@ -231,7 +233,10 @@ def _categories(table: reading.Table, name: str) -> ColumnSummary:
 
 
 def _numbers(table: reading.Table, name: str, rows: cells.Flags | None = None) -> ColumnSummary:
-    """rows: the others count as gaps."""
+    """Describe a column of numbers, which may have units.
+
+    rows: the others count as gaps.
+    """
     column = table[name] if rows is None else table[name].with_value(~rows, None)
     quantities = {text: quantity for text in column.text_counts if (quantity := measures.quantity(text))}
     has_words = any(text not in quantities and text.lower() != "none" for text in column.text_counts)
@@ -259,7 +264,10 @@ def _with_quantities(column: cells.Column) -> cells.Floats:
 
 
 def _of_values(table: reading.Table, name: str, numbers: cells.Floats, *, has_words: bool) -> ColumnSummary:
-    """numbers: NaN for a gap."""
+    """Describe plain numbers.
+
+    numbers: NaN for a gap.
+    """
     summary = ColumnSummary(numbers=_moments(table, name, numbers), has_words=has_words)
     if summary.numbers is None:
         return summary

@@ -25,7 +25,10 @@ SUMS = "sums"
 
 @dataclasses.dataclass(frozen=True)
 class Survey:
-    """summaries: by edge; empty if the edges were not asked. silent_edges: were asked, and have sent none."""
+    """Holds what the hub has learnt from the edges.
+
+    summaries: by edge; empty if the edges were not asked. silent_edges: were asked, and have sent none.
+    """
 
     agreement: agreement.Agreement
     summaries: Mapping[str, summaries.Summary] = dataclasses.field(default_factory=dict)
@@ -82,7 +85,10 @@ def ask(grid: Grid, settings: Settings, columns_file: Path) -> Survey:
 
 
 def check(schema: Schema, settings: Settings, origin: str) -> None:
-    """Raises: NoResult if the settings contradict a schema that the edges had no part in."""
+    """Compare the settings with a schema.
+
+    Raises: NoResult if the settings contradict a schema that the edges had no part in.
+    """
     hidden = {*settings.ignore, settings.person}
     contradictions = {
         "label": [schema.label] * (settings.label not in ("", schema.label)),

@@ -13,7 +13,10 @@ from federation.wire import hanse_pb2 as pb
 
 
 class Ability(enum.Enum):
-    """field: of the greeting; it is empty or false without the ability. action: follows "cannot"."""
+    """Describes something that a later release can do.
+
+    field: of the greeting; it is empty or false without the ability. action: follows "cannot".
+    """
 
     SERVING = "serves_models", "0.2.0", "serve models"
     MASKS = "masks_updates", "0.2.0", "mask updates, which spec.privacy.secureAggregation requires"

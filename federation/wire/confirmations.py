@@ -23,10 +23,12 @@ LONGEST_WAIT_SECONDS = 60.0
 
 
 class Confirmations(Generic[_Frame]):
-    """Use it on the session's event loop."""
+    """Use it on the session's event loop.
+
+    wake: tells the session's writer that the queue has something to send.
+    """
 
     def __init__(self, queue: outbox.FrameQueue[_Frame], wake: Callable[[], object]) -> None:
-        """wake: tells the session's writer that the queue has something to send."""
         self._queue: outbox.FrameQueue[_Frame] = queue
         self._wake = wake
         self._timer: asyncio.TimerHandle | None = None

@@ -54,7 +54,10 @@ class Arrivals:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class _SentChunk:
-    """sent_bytes, arrived_bytes: of its transfer, just after it was sent."""
+    """Records a chunk that the receiver has not confirmed.
+
+    sent_bytes, arrived_bytes: of its transfer, just after it was sent.
+    """
 
     end: int
     sent_at: float
@@ -63,10 +66,12 @@ class _SentChunk:
 
 
 class Pace:
-    """The sender's side of one connection."""
+    """The sender's side of one connection.
+
+    round_trip_seconds: between hello and welcome. clock: returns monotonic seconds.
+    """
 
     def __init__(self, chunk_bytes: int, round_trip_seconds: float, clock: Callable[[], float]) -> None:
-        """round_trip_seconds: between hello and welcome. clock: returns monotonic seconds."""
         self._least_bytes = FEWEST_CHUNKS_AHEAD * chunk_bytes
         self._round_trip_seconds = round_trip_seconds
         self._clock = clock

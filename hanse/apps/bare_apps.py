@@ -12,7 +12,10 @@ from hanse.session.errors import Refused
 
 
 def refuse(place: Path) -> None:
-    """Raises: Refused if the place is an app's directory without manifests."""
+    """Explain how to get a training, if a directory has only an app.
+
+    Raises: Refused if the place is an app's directory without manifests.
+    """
     if (place / bundle.PROJECT_FILE).is_file() and not manifests.manifest_files(place):
         new_command = suggestions.command("new", "DIR", "--app", shlex.quote(str(place)))
         raise Refused(f"{place} is a Flower app without a training; `{new_command}` writes one for it")

@@ -152,7 +152,10 @@ def write(session: Session, app: Path, *, upgrade: bool = False) -> locks.Lock:
 def _write(
     session: Session, app: Path, asked: needs.Needs, earlier: locks.Lock | None, *, renews: bool
 ) -> locks.Lock:
-    """renews: ask the indexes even if only declared files have changed."""
+    """Resolve what has changed, and write the lock.
+
+    renews: ask the indexes even if only declared files have changed.
+    """
     try:
         files = tuple(_files(app))
     except errors.InvalidProject as error:
@@ -223,7 +226,7 @@ def document(lock: locks.Lock) -> dict[str, object]:
 
 
 def _files(app: Path) -> Iterator[locks.Blob]:
-    """Raises: AppError."""
+    """Yield the files that an app declares, with their hashes. Raises: AppError."""
     for name, path in bundle.declared_files(app, must_match=True).items():
         with cache.explained(), path.open("rb") as stream:
             yield locks.Blob(name, hashlib.file_digest(stream, "sha256").hexdigest(), stream.tell())

@@ -43,7 +43,9 @@ class Model:
 
 @dataclasses.dataclass(frozen=True)
 class Needs:
-    """requirements: the dependencies except Flower and Hanse, by normalised name; a name may occur twice.
+    """Holds what an app declares.
+
+    requirements: the dependencies except Flower and Hanse, by normalised name; a name may occur twice.
 
     provided: the dependencies on Flower and Hanse. uv: the table `[tool.uv]`.
     uv_versions: the names and versions in the app's `uv.lock`.
@@ -98,7 +100,7 @@ def other_versions(requirements: tuple[Requirement, ...], present: Mapping[str, 
 
 
 def read(app: Path) -> Needs:
-    """Raises: AppError, OSError."""
+    """Read an app's `pyproject.toml`. Raises: AppError, OSError."""
     file = app / config.PROJECT_FILE
     dependencies = [_requirement(text, file) for text in config.load(app, needs_component=False).dependencies]
     tool = config.read_project(file).get("tool", {})

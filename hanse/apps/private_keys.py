@@ -26,7 +26,10 @@ _ROWS = ((0, 1, 2, 3), (5, 6, 7, 4), (10, 11, 8, 9), (15, 12, 13, 14))
 
 
 def load(text: str, source: str, password: Callable[[], bytes]) -> signatures.PrivateKey:
-    """password: called only for an encrypted key. Raises: UnusableSignature, which names `source`."""
+    """Return the signing key in a text.
+
+    password: called only for an encrypted key. Raises: UnusableSignature, which names `source`.
+    """
     try:
         key = _parse(text, password)
     except InvalidSignature as error:
@@ -44,7 +47,7 @@ def load(text: str, source: str, password: Callable[[], bytes]) -> signatures.Pr
 
 
 def _parse(text: str, password: Callable[[], bytes]) -> object:
-    """Raises: InvalidSignature for a wrong password."""
+    """Read a key in any of the formats. Raises: InvalidSignature for a wrong password."""
     if match := _COSIGN.search(text):
         return serialization.load_der_private_key(_decrypt(match[1], password()), None)
     read = (

@@ -101,7 +101,9 @@ def not_built(package: str, output: str) -> Unresolvable:
 
 @dataclasses.dataclass(frozen=True)
 class Resolver:
-    """from_source: the packages that are taken as source archives. uv runs their code to read their metadata.
+    """Runs uv for one app.
+
+    from_source: the packages that are taken as source archives. uv runs their code to read their metadata.
 
     on_source: if given, `resolve` adds each package without a wheel to `from_source`, and tells it here.
     python: that of the images for which it resolves.
@@ -174,7 +176,10 @@ class Resolver:
     def _wheels(
         self, wanted: Iterable[str], lists: Mapping[str, list[str]], preferred: Versions, *options: str
     ) -> list[Wheel]:
-        """lists: the lines of the files that options of uv name."""
+        """Run uv once, and return the wheels that it has chosen.
+
+        lists: the lines of the files that options of uv name.
+        """
         with scratch.directory("resolve") as place:
             output = place / locks.FILE
             rows = [{"name": name, "version": version} for name, version in preferred]

@@ -19,7 +19,10 @@ _SIGNED_PARTS = ("messageSignature", "dsseEnvelope", "base64Signature", "signatu
 
 
 def directory_of(app: pathlib.Path) -> pathlib.Path:
-    """app: a directory, or a packed app."""
+    """Return where an app's signatures lie.
+
+    app: a directory, or a packed app.
+    """
     return app / DIRECTORY if app.is_dir() else app.with_name(app.name + DIRECTORY)
 
 

@@ -32,7 +32,10 @@ def _digest(app: Path) -> str:
 
 @dataclasses.dataclass(frozen=True)
 class Verification:
-    """problem: completes a sentence that begins with the app's path; empty if the app is verified."""
+    """Holds the result of checking an app's signatures.
+
+    problem: completes a sentence that begins with the app's path; empty if the app is verified.
+    """
 
     digest: str
     verified: Sequence[signatures.Verified]

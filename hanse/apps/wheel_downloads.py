@@ -82,7 +82,7 @@ def _client(source: resolver.Resolver, url: str) -> httpx.Client:
 
 @functools.cache
 def _tls(roots: str | None, own_certificate: str | None, *, is_unchecked: bool) -> ssl.SSLContext:
-    """Raises: OSError."""
+    """Return the TLS settings for an index. Raises: OSError."""
     context = httpx.create_ssl_context(verify=not is_unchecked)
     context.load_default_certs()  # as uv does with `system-certs`
     if roots:

@@ -48,7 +48,7 @@ class Archive(pydantic.BaseModel):
 
 
 def seal(archive: Archive, passphrase: str) -> bytes:
-    """Raises: Refused if it is too large."""
+    """Return the encrypted file of an archive. Raises: Refused if it is too large."""
     text = archive.model_dump_json().encode()
     if len(text) > MAXIMUM_BYTES:
         raise Refused("the hub has more than 1 GiB of objects; delete finished trainings first")

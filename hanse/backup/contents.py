@@ -88,7 +88,7 @@ class _Content(_Part):
 
 
 def check(archive: archives.Archive) -> None:
-    """Raises: Refused."""
+    """Refuse an incomplete archive. Raises: Refused."""
     try:
         _Content.model_validate(dict(archive))
         for resource in archive.of_kind("FederatedTraining"):

@@ -29,7 +29,7 @@ _OF_THE_APP = ("runConfig", "parameters", "selector")
 
 
 async def read(session: Session, namespace: str) -> archives.Archive:
-    """Raises: Refused, KubernetesError."""
+    """Read all objects that an export has. Raises: Refused, KubernetesError."""
     settings = await hub_settings.read(session.api, namespace)
     ca_name = hub_settings.kubernetes_setting(settings, "ca_secret")
     if (authority := await stores.find(session.api, "Secret", ca_name, namespace)) is None:

@@ -38,7 +38,10 @@ _CONTENT = ("data", "binaryData")
 
 @dataclasses.dataclass
 class Plan:
-    """restarted: unfinished trainings without their journal. missing: claims and Secrets."""
+    """Describes what an import will do.
+
+    restarted: unfinished trainings without their journal. missing: claims and Secrets.
+    """
 
     authority: stores.Key
     restarted: list[stores.Key]
@@ -123,7 +126,7 @@ def _has_own_state(live: client.Object) -> bool:
 
 
 async def carry_out(session: Session, archive: archives.Archive, steps: Plan) -> None:
-    """Raises: Refused, KubernetesError."""
+    """Stop the hub, write the archive's objects, and start it again. Raises: Refused, KubernetesError."""
     deployment_key = stores.Key("Deployment", kube_api.COORDINATOR, steps.authority.namespace)
     deployment = await session.api.get(*deployment_key)
     replicas = int(

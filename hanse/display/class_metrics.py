@@ -46,7 +46,10 @@ _Cells = dict[tuple[str, str], float]
 
 @dataclasses.dataclass(frozen=True)
 class Cell:
-    """shade: from 0 to 1. warning: why the value says little, such as `only 2 rows`."""
+    """Describes one cell of a table.
+
+    shade: from 0 to 1. warning: why the value says little, such as `only 2 rows`.
+    """
 
     text: str = "–"
     shade: float = 0.0
@@ -64,7 +67,10 @@ class Table:
 
 @dataclasses.dataclass(frozen=True)
 class Breakdown:
-    """measures: classes by clusters. matrices: actual by predicted classes. note: what is left out."""
+    """Holds the tables of one round.
+
+    measures: classes by clusters. matrices: actual by predicted classes. note: what is left out.
+    """
 
     measures: Sequence[Table] = ()
     matrices: Sequence[Table] = ()

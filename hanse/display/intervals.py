@@ -58,7 +58,10 @@ class Sample:
 
 @dataclasses.dataclass(frozen=True)
 class Estimate:
-    """limits: None if there is no interval."""
+    """Holds a value with its interval.
+
+    limits: None if there is no interval.
+    """
 
     value: float
     limits: tuple[float, float] | None = None

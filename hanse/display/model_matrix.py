@@ -59,7 +59,10 @@ class Verdict(enum.Enum):
 
 @dataclasses.dataclass(frozen=True)
 class Gain:
-    """difference: the federated model's value less the other's."""
+    """Compares the federated model with another one.
+
+    difference: the federated model's value less the other's.
+    """
 
     difference: intervals.Estimate
     verdict: Verdict

@@ -26,7 +26,10 @@ _Section = Iterator[ET.Element]
 
 
 def worth(matrix: Matrix, metrics: Sequence[str]) -> _Section:
-    """metrics: those that get a matrix."""
+    """Yield the section that says whether federating is worth it.
+
+    metrics: those that get a matrix.
+    """
     rivals = matrix.rivals
     if len(matrix.models) > 1 and matrix.metric:
         yield _matrix(matrix, matrix.metric)

@@ -17,7 +17,10 @@ _NAMED_RUNS = 10
 
 @dataclasses.dataclass(frozen=True)
 class Line:
-    """points: (round, value) in round order. result: the value of the model that was kept."""
+    """Describes the curve of one run.
+
+    points: (round, value) in round order. result: the value of the model that was kept.
+    """
 
     label: str
     points: Sequence[tuple[int, float]]

@@ -47,7 +47,9 @@ class Source:
 def opened(
     session: Session, place: str, cluster: str, namespace: str, *, after: int = 0, needs_gate: bool = False
 ) -> Iterator[list[Source]]:
-    """place: empty for this machine's or the kubeconfig's edge. cluster: of a simulation. Raises: Refused.
+    """Yield the audit logs at a place.
+
+    place: empty for this machine's or the kubeconfig's edge. cluster: of a simulation. Raises: Refused.
 
     after: an edge need not send the lines up to this number.
     needs_gate: raise NoGate if none runs, instead of starting a pod that reads its claim.

@@ -35,7 +35,10 @@ class Request:
 
 @dataclasses.dataclass(frozen=True)
 class Plan:
-    """manifests: those of the agent, without namespace and CRDs."""
+    """Describes what a join will install.
+
+    manifests: those of the agent, without namespace and CRDs.
+    """
 
     request: Request
     installation: installed.Installed

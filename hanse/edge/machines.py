@@ -88,7 +88,7 @@ def foreground_directory() -> Path:
 
 
 def in_directory(directory: Path) -> Machine | None:
-    """Raises: Refused."""
+    """Return the edge whose settings are in a directory; None if there is none. Raises: Refused."""
     file = directory / places.CONFIG_NAME
     try:
         if b'"machine"' not in file.read_bytes():  # an agent's pod has such a file too

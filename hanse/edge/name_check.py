@@ -17,7 +17,10 @@ _FINAL = (denials.Reason.CLUSTER_NAME_TAKEN, denials.Reason.EXPELLED)
 
 
 async def check(invitation: edge_manifests.Invitation) -> None:
-    """Raises: Refused. Any other answer is left to the agent, because only it must reach the hub."""
+    """Refuse a name that another edge has.
+
+    Raises: Refused. Any other answer is left to the agent, because only it must reach the hub.
+    """
     if invitation.is_member or invitation.proxy or lab_addresses.is_hub(invitation.hub):
         return
     with contextlib.suppress(pinning.HubUnreachable, pinning.HubNotTrusted, OSError):

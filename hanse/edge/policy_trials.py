@@ -46,7 +46,10 @@ class _Edge:
 
 @dataclasses.dataclass(frozen=True)
 class _Trial:
-    """directory: of the app, if it is on this machine."""
+    """Holds a training as an edge would get it.
+
+    directory: of the app, if it is on this machine.
+    """
 
     assignment: assignments.Assignment
     lock: locks.Lock | None
@@ -166,7 +169,10 @@ async def _from_edge(api: client.Client, namespace: str) -> _Edge:
 def _document(
     request: decision.Request, decided: decision.Decision, eventual: decision.Decision
 ) -> dict[str, Any]:
-    """eventual: the decision after all waiting."""
+    """Return a decision as JSON.
+
+    eventual: the decision after all waiting.
+    """
     if isinstance(eventual, decision.Refused):
         decided = eventual
     document: dict[str, Any] = {

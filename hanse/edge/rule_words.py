@@ -12,7 +12,10 @@ from federation.api import policy as api
 
 @dataclasses.dataclass(frozen=True)
 class Words:
-    """scope: which trainings the rule is about. conditions: what they must meet. leaves: its protections."""
+    """Holds the sentences about one rule.
+
+    scope: which trainings the rule is about. conditions: what they must meet. leaves: its protections.
+    """
 
     scope: tuple[str, ...]
     conditions: tuple[str, ...] = ()

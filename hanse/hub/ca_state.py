@@ -29,7 +29,7 @@ class Place:
     rotates_itself: bool
 
     def read(self, secret: client.Object | None) -> ca_secrets.Stored:
-        """Raises: Refused."""
+        """Return the CAs in their Secret. Raises: Refused."""
         _, name, namespace = self.secret
         if secret is None:
             raise Refused(
@@ -44,7 +44,10 @@ class Place:
 
 @dataclasses.dataclass(frozen=True)
 class Member:
-    """needs_token_after_leak: the hub cannot trace its newest key back to its join."""
+    """Describes which CA an edge trusts.
+
+    needs_token_after_leak: the hub cannot trace its newest key back to its join.
+    """
 
     name: str
     standing: Standing
@@ -55,7 +58,10 @@ class Member:
 
 @dataclasses.dataclass(frozen=True)
 class Status:
-    """trainings, tokens: those for which the present phase waits."""
+    """Describes the CAs, and who is behind.
+
+    trainings, tokens: those for which the present phase waits.
+    """
 
     place: Place
     keyring: ca_rotation.Keyring
@@ -99,7 +105,7 @@ class Status:
 
 
 async def place_of(api: client.Client, namespace: str) -> Place:
-    """Raises: Refused if the hub's settings cannot be read."""
+    """Return where a hub keeps its CAs. Raises: Refused if the hub's settings cannot be read."""
     has_settings = await stores.find(api, "ConfigMap", kube_api.COORDINATOR, namespace) is not None
     settings = await hub_settings.read(api, namespace) if has_settings else {}
     return Place(
@@ -110,7 +116,7 @@ async def place_of(api: client.Client, namespace: str) -> Place:
 
 
 async def keyring(api: client.Client, namespace: str) -> ca_rotation.Keyring:
-    """Raises: Refused."""
+    """Read a hub's CAs. Raises: Refused."""
     place = await place_of(api, namespace)
     return place.read(await stores.find(api, *place.secret)).keyring
 
@@ -132,7 +138,7 @@ async def members(session: Session, current: ca_rotation.Keyring) -> tuple[Membe
 
 
 async def status(session: Session, namespace: str) -> Status:
-    """Raises: Refused."""
+    """Read the CAs and the state of each holder. Raises: Refused."""
     place = await place_of(session.api, namespace)
     stored = place.read(await stores.find(session.api, *place.secret))
     tokens = await token_store.TokenStore(session.api, namespace).holders(stored.keyring, datetime.now(UTC))

@@ -18,7 +18,10 @@ from hanse.session.session import Session
 
 
 class History(NamedTuple):
-    """gap: a sentence about what the rounds lack, if anything. deciding_metric: spec.model.keep.metric."""
+    """Holds the finished rounds of a training.
+
+    gap: a sentence about what the rounds lack, if anything. deciding_metric: spec.model.keep.metric.
+    """
 
     rounds: list[round_history.Round]
     gap: str
@@ -57,7 +60,7 @@ def _of_run(directory: Path) -> tuple[list[round_history.Round], str]:
 
 
 async def _of_hub(session: Session, training: str) -> History:
-    """Raises: Refused, KubernetesError."""
+    """Read the rounds that the hub has stored. Raises: Refused, KubernetesError."""
     current = await trainings.get(session, training)
     deciding = current.deciding_metric
     rounds = await stored.read(session.api, *kube_api.namespaced(training))

@@ -84,7 +84,10 @@ class Lab(abc.ABC):
 
     @abc.abstractmethod
     def _check_version(self, plan: port.Plan) -> None:
-        """Raises: LabError if this provider has no such Kubernetes."""
+        """Check the version of Kubernetes that a plan asks for.
+
+        Raises: LabError if this provider has no such Kubernetes.
+        """
 
     @abc.abstractmethod
     def cut(self, edge: str) -> None:

@@ -33,10 +33,11 @@ _CHUNK_BYTES = 1 << 20
 class DownloadFailed(Exception):
     """The file is not available or has a wrong checksum. The text says which file and why, without a full
     stop.
+
+    unreachable: the host did not respond, so other files from it need not be tried.
     """
 
     def __init__(self, text: str, *, unreachable: bool = False) -> None:
-        """unreachable: the host did not respond, so other files from it need not be tried."""
         super().__init__(text)
         self.unreachable = unreachable
 

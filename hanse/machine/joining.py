@@ -30,7 +30,10 @@ _LONGEST_SOCKET_PATH = 107
 
 @dataclasses.dataclass(frozen=True)
 class Plan:
-    """environment: the service's copy of Hanse; None for an agent in the foreground."""
+    """Describes what a join will install.
+
+    environment: the service's copy of Hanse; None for an agent in the foreground.
+    """
 
     machine: machines.Machine
     invitation: edge_manifests.Invitation

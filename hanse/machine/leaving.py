@@ -22,7 +22,10 @@ START_SECONDS = 30.0
 
 @dataclasses.dataclass(frozen=True)
 class Plan:
-    """deleted: what Hanse has made. purged: the owner's manifests and decisions."""
+    """Lists what leaving deletes, and what stays.
+
+    deleted: what Hanse has made. purged: the owner's manifests and decisions.
+    """
 
     machine: machines.Machine
     deleted: tuple[Path, ...]

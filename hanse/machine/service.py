@@ -72,7 +72,7 @@ WantedBy=multi-user.target
 
 
 def check_machine() -> None:
-    """Raises: Refused."""
+    """Refuse a machine that cannot run the agent as a service. Raises: Refused."""
     foreground = "or run the agent as an ordinary user, with --foreground"
     if not Path("/run/systemd/system").is_dir():
         raise Refused(f"this machine does not run systemd; use one that does, {foreground}")
@@ -185,7 +185,7 @@ def start(directory: Path, config: Path) -> None:
 
 
 def remove() -> None:
-    """Raises: Failed."""
+    """Stop the service, and delete its unit. Raises: Failed."""
     if machines.UNIT_FILE.exists():
         _run("systemctl", "disable", "--now", machines.UNIT)
         machines.UNIT_FILE.unlink()

@@ -38,7 +38,10 @@ _SHOWN_REASONS = 3
 
 @dataclasses.dataclass(frozen=True)
 class Listing:
-    """directories: the runs that the user may read, oldest first. skipped: a reason for each other run."""
+    """Lists the runs in a directory.
+
+    directories: the runs that the user may read, oldest first. skipped: a reason for each other run.
+    """
 
     directories: Sequence[Path] = ()
     skipped: Sequence[str] = ()

@@ -10,5 +10,8 @@ _OF_KIND = "192.168.65.254"
 
 
 def is_hub(address: str) -> bool:
-    """address: HOST:PORT."""
+    """Return whether an address is that of a lab's hub.
+
+    address: HOST:PORT.
+    """
     return addresses.split(address)[0] in (*_OF_BARE, _OF_KIND)

@@ -97,7 +97,10 @@ def with_first_model(plan: scenario.Scenario, checkpoint: checkpoints.Checkpoint
 def check_inputs(
     plan: scenario.Scenario, run: Path, checkpoint: checkpoints.Checkpoint, request: checkpoints.Request
 ) -> None:
-    """Raises: SimulationError if the further rounds would not belong to the same training."""
+    """Compare the app, the data and the settings with those of the unfinished run.
+
+    Raises: SimulationError if the further rounds would not belong to the same training.
+    """
     _check_journal(run, checkpoint, request)
     changed = fingerprints.changes(checkpoint.inputs, fingerprints.of(plan, fingerprints.app_files(plan)))
     if not changed:

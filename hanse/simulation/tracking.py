@@ -98,7 +98,7 @@ def text(result: dict[str, str]) -> str:
 
 
 async def _export(results: Path, url: str, configuration: Mapping[str, Any]) -> export.Logged:
-    """Raises: TrackerFailed, OSError."""
+    """Send what the tracker lacks of a simulation. Raises: TrackerFailed, OSError."""
     record = records.read(results)
     named = (record.training.spec.get("tracking") or {}).get("mlflow") or {}
     target = export.Target.of(

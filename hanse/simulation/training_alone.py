@@ -203,7 +203,7 @@ def _with_trainer(run: Record, plan: scenario.Scenario, trainer: str, place: Pat
 
 
 def _train(session: Session, run: Record, plan: scenario.Scenario, name: str) -> Model:
-    """Raises: SimulationError."""
+    """Simulate one cluster's own model, or the pooled one. Raises: SimulationError."""
     with scratch.directory("alone") as place:
         trainer = name or pooled_data.host_of(plan)
         plan = _with_trainer(run, plan, trainer, place)

@@ -37,10 +37,12 @@ _NAMES: Final = {TRAINING: "trainings", CLUSTER: "list of clusters", SERVICE: "m
 
 
 class Hub:
-    """One hub."""
+    """One hub.
+
+    session: a connected one. namespace: where to look if the user may not read all namespaces.
+    """
 
     def __init__(self, session: Session, namespace: str) -> None:
-        """session: a connected one. namespace: where to look if the user may not read all namespaces."""
         self._namespace = namespace
         self._session = session
         self._objects: dict[str, dict[str, client.Object]] = {kind: {} for kind in _NAMES}

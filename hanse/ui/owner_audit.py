@@ -25,7 +25,10 @@ SHARE_OF_TIME: Final = 0.1
 
 
 class Follower:
-    """reading: the last one; None while the log is empty or cannot be read."""
+    """Follows the audit log of one edge.
+
+    reading: the last one; None while the log is empty or cannot be read.
+    """
 
     def __init__(self, edge: access.Edge) -> None:
         self.reading: audit_reports.Reading | None = None

@@ -48,7 +48,10 @@ class _Action(pydantic.BaseModel, extra="forbid", strict=True):
 
 @dataclasses.dataclass
 class _Opened:
-    """review: the last one, whose files the page asks for. identity: the viewer's name, once it is known."""
+    """Holds what the page knows of one edge.
+
+    review: the last one, whose files the page asks for. identity: the viewer's name, once it is known.
+    """
 
     edge: access.Edge
     audit: owner_audit.Follower
@@ -72,7 +75,10 @@ class Pages:
         self.knows_cluster.set()
 
     def add_cluster(self, session: Session, namespace: str, *, is_first: bool) -> None:
-        """session: a connected one. is_first: whether the browser begins with this edge."""
+        """Offer a cluster's edge on the page.
+
+        session: a connected one. is_first: whether the browser begins with this edge.
+        """
         self._open(CLUSTER, access.OnCluster(dataclasses.replace(session, reporter=Reporter()), namespace))
         self._is_first = is_first
 

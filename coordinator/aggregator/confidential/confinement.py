@@ -15,7 +15,10 @@ MEMORY = pathlib.Path("/tmp")  # noqa: S108  (the guest's policy allows only mem
 
 
 def settings_of(configuration: bytes) -> guest_policy.Settings:
-    """Raises: ValueError with the next step, if a confidential aggregator cannot run with this file."""
+    """Return the settings that an attestation report vouches for.
+
+    Raises: ValueError with the next step, if a confidential aggregator cannot run with this file.
+    """
     config = configs.AggregatorConfig.read(configuration)
     spec = training.FederatedTrainingSpec.model_validate(config.spec, extra="ignore")
     if (image := re.fullmatch(r".+@(sha256:[0-9a-f]{64})", config.image)) is None:

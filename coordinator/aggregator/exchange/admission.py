@@ -11,8 +11,12 @@ from federation.wire import denials
 
 
 class Roster:
+    """Knows which clusters take part.
+
+    certified_since: Unix seconds. An older certificate belongs to an earlier training of this name.
+    """
+
     def __init__(self, certified_since: float) -> None:
-        """certified_since: Unix seconds. An older certificate belongs to an earlier training of this name."""
         self._certified_since = certified_since
         self._clusters: frozenset[str] | None = None
 
@@ -24,7 +28,7 @@ class Roster:
         self._clusters = frozenset(clusters)
 
     def admit(self, context: Any) -> None:
-        """Raises: Denied."""
+        """Refuse a caller that is no client of this training. Raises: Denied."""
         identity, caller = interceptors.peer_identity(context), interceptors.peer(context)
         assert isinstance(identity, identities.ClientIdentity)  # the authorisation table admits no other
         if caller is not None and certificates.issued_at(caller) < self._certified_since:

@@ -143,7 +143,10 @@ class Client:
 
 
 class Session:
-    """One open stream. It implements driver.Session."""
+    """One open stream. It implements driver.Session.
+
+    paces, short_wait_seconds: see ClientWelcome.
+    """
 
     def __init__(
         self,
@@ -155,7 +158,6 @@ class Session:
         paces: bool,
         short_wait_seconds: float,
     ) -> None:
-        """paces, short_wait_seconds: see ClientWelcome."""
         self._client = client
         self._write = write
         self._driver = driver

@@ -135,7 +135,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         allocator.collect_for(len(self._roster))
 
     def _admit(self, context: Any) -> None:
-        """Raises: Denied unless the caller takes part in this training."""
+        """Check the caller of a session. Raises: Denied unless the caller takes part in this training."""
         if self._guest is not None:
             self._guest.admit(context)
         self._roster.admit(context)

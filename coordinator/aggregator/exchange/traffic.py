@@ -27,7 +27,10 @@ class Settings:
 
 
 class Traffic:
-    """Survives the client's sessions. Use it on the event loop."""
+    """Survives the client's sessions. Use it on the event loop.
+
+    is_needed: whether the download of a message continues. show: sets the transfer in the status.
+    """
 
     def __init__(
         self,
@@ -38,7 +41,6 @@ class Traffic:
         is_needed: Callable[[str], bool],
         show: Callable[[events.Transfer | None], None],
     ) -> None:
-        """is_needed: whether the download of a message continues. show: sets the transfer in the status."""
         self._node, self._settings, self._driver = node, settings, driver
         self._is_needed, self._show = is_needed, show
         self._line = lines.Line()

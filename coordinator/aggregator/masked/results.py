@@ -99,7 +99,10 @@ class _Block:
 
 
 def of_averages(joints: Sequence[stand_ins.Joint], arrays: Arrays) -> Verdict:
-    """joints: the averages whose stand-ins the app has read."""
+    """Judge arrays that an app has computed from averages.
+
+    joints: the averages whose stand-ins the app has read.
+    """
     counterparts = [
         (joint, result) for joint in joints if (result := _counterpart(joint, arrays)) is not None
     ]

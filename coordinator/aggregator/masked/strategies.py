@@ -30,7 +30,10 @@ _WITHOUT_MASKS = "or leave out spec.privacy.secureAggregation"
 
 
 def check(strategy: object) -> None:
-    """Raises: TrainingOver, also for a wrapper around such a strategy."""
+    """Refuse a strategy that needs single updates.
+
+    Raises: TrainingOver, also for a wrapper around such a strategy.
+    """
     name = type(strategy).__name__
     if has_flowers_aggregation(strategy) and isinstance(strategy, _NEED_SINGLE_UPDATES):
         refuse(f"{name} needs each cluster's own update")

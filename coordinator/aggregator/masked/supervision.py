@@ -220,7 +220,10 @@ def _place_of(slot: updates.Slot) -> tuple[object, ...]:
 
 
 def _check_weights(joint: stand_ins.Joint, weights: Mapping[int, float], weighted_by: str) -> None:
-    """weights: what the app gives each reply in an average, by the reply's position."""
+    """Refuse an average whose weights are not those of the masked sum.
+
+    weights: what the app gives each reply in an average, by the reply's position.
+    """
     count = len(joint.examples)
     if len(weights) < count:
         strategies.refuse(f"The ServerApp averages only {len(weights)} of {count} updates")

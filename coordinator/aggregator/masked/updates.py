@@ -55,7 +55,7 @@ class Update:
 
 
 def answer_in(reply: Message, kind: type[_Answer]) -> _Answer:
-    """Raises: StepRefused."""
+    """Return the answer of secure aggregation in a reply. Raises: StepRefused."""
     record = reply.content.get(messages.RECORD) if reply.has_content() else None
     return messages.parse(kind, None if record is None else record.get(messages.FIELD))
 
@@ -69,7 +69,10 @@ def ability_in(reply: Message) -> messages.Ability:
 
 
 def read(reply: Message, sent: codec.OutgoingMessage, current: rules.Round, gate_key: bytes) -> Update:
-    """Raises: StepRefused."""
+    """Check a masked reply against the message that it answers, and return its update.
+
+    Raises: StepRefused.
+    """
     plan = messages.plan_in(sent.header)
     receipt = answer_in(reply, messages.Receipt if plan is None else messages.PlannedReceipt)
     if not keys.is_signed(gate_key, current.digest, receipt.signature):

@@ -26,7 +26,9 @@ _UPLOAD = "`hanse apply` with the app's directory uploads what is missing"
 
 
 class Order(pydantic.BaseModel):
-    """lock: the app's pylock.toml. processors: for which wheels are fetched, besides this machine's.
+    """Tells the program which wheels to fetch.
+
+    lock: the app's pylock.toml. processors: for which wheels are fetched, besides this machine's.
     pythons, gpus: see `contents.blobs_for`.
     needed, limit_bytes: see `Store.make_room`. maximum_bytes: of the wheels that one app may need.
     secrets: see `index_downloads.Indexes`.
@@ -52,7 +54,7 @@ class Incomplete(Exception):
 
 
 def fetch(order: Order) -> None:
-    """Raises: Incomplete."""
+    """Download the wheels that the store lacks. Raises: Incomplete."""
     store, lock = package_store.Store(order.store), locks.parse(order.lock.read_bytes())
     assert lock is not None  # the coordinator has read it
     # The aggregator starts when the wheels for its own processor are there, so these come last.

@@ -37,7 +37,7 @@ def why_no_room(store: package_store.Store, size: int) -> str:
 
 
 def receive(store: package_store.Store, source: BinaryIO) -> None:
-    """Raises: InvalidBlob, OSError, EOFError."""
+    """Read an order and its blobs, and add them to the store. Raises: InvalidBlob, OSError, EOFError."""
     order = json.loads(source.readline())
     with store.locked():
         blobs, needed = [locks.Blob(**blob) for blob in order["blobs"]], order.get("needed")

@@ -15,10 +15,12 @@ CHUNK_BYTES = 256 * 1024
 
 
 class Blobs:
-    """The blobs of one app. The store has those of other apps too, which no edge of this training gets."""
+    """The blobs of one app. The store has those of other apps too, which no edge of this training gets.
+
+    Raises: AppError, OSError.
+    """
 
     def __init__(self, store: pathlib.Path, app_bundle: pathlib.Path, app_digest: str) -> None:
-        """Raises: AppError, OSError."""
         self._store = package_store.Store(store)
         lock = locks.of_bundle(bundle.read_file(app_bundle, app_digest))
         self._blobs = {} if lock is None else {blob.sha256: blob for blob in lock.blobs}

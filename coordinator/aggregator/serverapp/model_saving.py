@@ -138,7 +138,7 @@ class ModelSaver:
         number: int,
         origin: Origin,
     ) -> final_report.Finished:
-        """Raises: NotNow."""
+        """Try once to store the model. Raises: NotNow."""
         config = self._config
         file = config.work_directory / model_store.MODEL
         archive: dict[str, pathlib.Path] = {}

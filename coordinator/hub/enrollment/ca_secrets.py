@@ -44,7 +44,10 @@ class _State(pydantic.BaseModel):
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Stored:
-    """supplied: the CA in tls.crt and tls.key. trainings: those whose aggregators are behind."""
+    """Holds the content of the CAs' Secret.
+
+    supplied: the CA in tls.crt and tls.key. trainings: those whose aggregators are behind.
+    """
 
     keyring: ca_rotation.Keyring
     supplied: CertificateAuthority

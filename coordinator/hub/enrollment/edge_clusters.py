@@ -257,6 +257,10 @@ class StatusWriter:
 
     `sessions/agents` writes that a cluster has connected. The replica that held the session may have ended
     since, so the disconnection is written here.
+
+    clusters: the known EdgeClusters.
+    has_session: whether a cluster has a session with this hub.
+    disconnected_at: since when a cluster is disconnected, in Unix seconds.
     """
 
     def __init__(
@@ -268,10 +272,6 @@ class StatusWriter:
         now: Callable[[], float],
         link_grace_seconds: float,
     ) -> None:
-        """clusters: the known EdgeClusters.
-        has_session: whether a cluster has a session with this hub.
-        disconnected_at: since when a cluster is disconnected, in Unix seconds.
-        """
         self._cluster_store = cluster_store
         self._clusters = clusters
         self._has_session = has_session

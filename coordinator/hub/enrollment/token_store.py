@@ -69,7 +69,7 @@ class TokenStore:
         return removed
 
     async def delete_all(self) -> None:
-        """Raises: KubernetesError."""
+        """Delete the Secret of each join token. Raises: KubernetesError."""
         for secret in (await self._store.list("Secret", self._namespace, labels=token_secrets.LABEL)).items:
             with contextlib.suppress(errors.NotFound):
                 await self._store.delete(*stores.key_of(secret))

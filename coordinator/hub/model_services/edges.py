@@ -38,10 +38,12 @@ _Key = tuple[str, str]
 
 
 class Edges:
-    """The part of all ModelServices that runs at edges."""
+    """The part of all ModelServices that runs at edges.
+
+    client_image: for trainings that name none; empty: each edge's own.
+    """
 
     def __init__(self, api: stores.Store, client_image: str, clock: Callable[[], float]) -> None:
-        """client_image: for trainings that name none; empty: each edge's own."""
         self._api = api
         self._client_image = client_image
         self._clock = clock

@@ -44,7 +44,12 @@ _AGAIN = (
 
 
 class Completed:
-    """Records completed trainings, and does what follows the end of any training."""
+    """Records completed trainings, and does what follows the end of any training.
+
+    trainings: the known FederatedTrainings.
+    history_limit: how many finished trainings are kept in each namespace; None for all.
+    on_change: called with a training that begins again.
+    """
 
     def __init__(
         self,
@@ -56,10 +61,6 @@ class Completed:
         *,
         on_change: Callable[[stores.Change], None],
     ) -> None:
-        """trainings: the known FederatedTrainings.
-        history_limit: how many finished trainings are kept in each namespace; None for all.
-        on_change: called with a training that begins again.
-        """
         self._store = store
         self._trainings = trainings
         self._aggregators = aggregators

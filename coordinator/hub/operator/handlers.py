@@ -92,12 +92,14 @@ async def _operate(memo: kopf.Memo, stop: threading.Event) -> None:
 
 
 class Feed:
-    """Gives its sinks the changes that `object_watch.follow` would yield, in the event loop of `run`."""
+    """Gives its sinks the changes that `object_watch.follow` would yield, in the event loop of `run`.
+
+    kubeconfig: None in a pod.
+    """
 
     def __init__(
         self, store: stores.Store, *sinks: Callable[[stores.Change], None], kubeconfig: pathlib.Path | None
     ) -> None:
-        """kubeconfig: None in a pod."""
         self._store = store
         self._sinks = sinks
         self._kubeconfig = kubeconfig

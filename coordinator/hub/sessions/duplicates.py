@@ -32,7 +32,9 @@ class Verdict(enum.Enum):
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Caller:
-    """instance: the name of its process; empty for agents of 0.2.0 and earlier.
+    """Describes an agent that asks for a session.
+
+    instance: the name of its process; empty for agents of 0.2.0 and earlier.
     is_duplicate: a hub has told this process that it is one.
     """
 

@@ -146,10 +146,12 @@ def _first_of(lines: bytes) -> int | None:
 
 
 class Files:
-    """Histories in files of this machine."""
+    """Histories in files of this machine.
+
+    path_of: returns the file of a training.
+    """
 
     def __init__(self, path_of: Callable[[Place], Path]) -> None:
-        """path_of: returns the file of a training."""
         self._path_of = path_of
         self._first: dict[Place, int] = {}
 

@@ -28,7 +28,7 @@ async def installed_runtime_class(api: stores.Store) -> str:
 
 
 def of(workload: runtimes.Workload, runtime_class: str) -> runtimes.Workload:
-    """Raises: WorkloadImpossible."""
+    """Return the aggregator's workload for a confidential guest. Raises: WorkloadImpossible."""
     (configuration,) = workload.files.values()
     try:
         settings = confinement.settings_of(configuration)

@@ -26,7 +26,10 @@ Track = Callable[[snapshot.Training], runtimes.Workload | None]
 
 
 class Exports:
-    """The exports of one hub."""
+    """The exports of one hub.
+
+    on_change: called with the uid of a training whose export has changed.
+    """
 
     def __init__(
         self,
@@ -35,7 +38,6 @@ class Exports:
         now: Callable[[], float],
         on_change: Callable[[str], None],
     ) -> None:
-        """on_change: called with the uid of a training whose export has changed."""
         self._runtime, self._track, self._now, self._on_change = runtime, track, now, on_change
         self._exports: dict[str, Export] = {}
         self._uids: dict[str, str] = {}

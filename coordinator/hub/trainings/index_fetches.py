@@ -191,7 +191,7 @@ class IndexFetches:
         pythons: tuple[str, ...],
         gpus: tuple[bool, ...],
     ) -> port.Workload:
-        """Raises: KubernetesError, OSError."""
+        """Return the workload that fetches an app's wheels. Raises: KubernetesError, OSError."""
         app, indexes = training.app, self._settings.package_indexes
         assert isinstance(app, snapshot.App)
         assert app.package_store is not None

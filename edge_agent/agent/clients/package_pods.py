@@ -34,7 +34,9 @@ _ROUTER_IN_THIS_CLUSTER = port.PodDestination(
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Prepared:
-    """lock: the app's pylock.toml. credentials: the files of the client's certificate.
+    """Holds what the agent has gathered for the pod.
+
+    lock: the app's pylock.toml. credentials: the files of the client's certificate.
     exit_addresses: what `Settings.exit_address` resolves to. proxy: the URL of the HTTP proxy, if any.
     mirror_ips: what the hosts of the owner's mirrors resolve to. hub_wheels: see `decision.Allowed`.
     near_claims: of the data set, while the claim for packages is bound to no node.
@@ -59,7 +61,10 @@ def workload(
     last_uses: Mapping[str, float],
     limit_bytes: int,
 ) -> port.Workload:
-    """needed: the keys of the environments that must stay. last_uses: see `Order`."""
+    """Return the pod that builds one environment.
+
+    needed: the keys of the environments that must stay. last_uses: see `Order`.
+    """
     directory = pathlib.Path(workloads.CONFIG_DIRECTORY)
     # As the gate, the pod connects only to the host with which the edge has joined, whatever the hub names.
     hub_host, number = addresses.split(settings.hub_address)

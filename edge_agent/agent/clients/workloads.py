@@ -339,7 +339,10 @@ def pod(
 def _network_check(
     client: config.ClientConfig, settings: Settings, resources: port.Resources
 ) -> port.Preparation:
-    """resources: those of the client, which a quota admits and the pod has anyway."""
+    """Return the step that checks whether a client's pod reaches more than its gate.
+
+    resources: those of the client, which a quota admits and the pod has anyway.
+    """
     argv = (
         *("python3", "-P", "-m", "edge_agent.client.network_check"),
         *("--gate", client.aggregator_address, "--nodes", json.dumps(client.node_addresses)),

@@ -22,13 +22,15 @@ _Reason = reasons.ClusterReason
 
 
 class Admission:
+    """Compares a training's allowance with what is left of a budget.
+
+    witnessed: the most that was ever seen spent, by mark. This object updates it.
+    storage_problem: why the gate's state directory is not durable.
+    """
+
     def __init__(
         self, state_directory: pathlib.Path, witnessed: dict[str, float], storage_problem: str = ""
     ) -> None:
-        """witnessed: the most that was ever seen spent, by mark. This object updates it.
-
-        storage_problem: why the gate's state directory is not durable.
-        """
         self._state_directory, self._witnessed = state_directory, witnessed
         self._storage_problem = storage_problem
         self._file = budget_file.BudgetFile(state_directory)
@@ -101,7 +103,7 @@ class Admission:
         return max(costs, default=0.0)
 
     def _ledger(self, protection: budget.Protection) -> budget.Ledger:
-        """Raises: budget_file.BudgetLost."""
+        """Read the charges of this edge. Raises: budget_file.BudgetLost."""
         if self._storage_problem:
             raise budget_file.BudgetLost(f"the budget cannot be stored: {self._storage_problem}")
         ledger = self._file.read(protection)

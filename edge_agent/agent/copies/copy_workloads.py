@@ -140,7 +140,10 @@ def copy_pod(
     state: Mapping[str, Any] | None,
     state_key: bytes,
 ) -> port.Workload:
-    """state: a claim of this copy alone; None for a volume of its pod."""
+    """Return the pod of one copy, which sees only its part of the data set.
+
+    state: a claim of this copy alone; None for a volume of its pod.
+    """
     assert offer.mount is not None
     scratch = next(mount for mount in client.pod.mounts if mount.path == workloads.SCRATCH)
     part = port.Mount(offer.mount.path, scratch.source)

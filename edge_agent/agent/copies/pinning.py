@@ -20,7 +20,10 @@ _FIELDS = {"unit", "record_key", "header_lines", "person_folders", "shared_files
 
 
 class Pin(pydantic.BaseModel):
-    """settings: from `settings_of`. The other fields are those of `division.Order`."""
+    """Records how a training's data set was first divided.
+
+    settings: from `settings_of`. The other fields are those of `division.Order`.
+    """
 
     settings: str
     secret: str = pydantic.Field(default_factory=secrets.token_hex, repr=False)

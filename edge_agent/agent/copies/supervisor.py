@@ -68,12 +68,14 @@ class _Group:
 
 
 class Supervisor:
-    """Stands between the agent and its runtime. Workloads that are no copies pass through."""
+    """Stands between the agent and its runtime. Workloads that are no copies pass through.
+
+    spawn: runs a coroutine until the agent ends.
+    """
 
     def __init__(
         self, backend: backends.Backend, spawn: Callable[[Coroutine[None, None, None]], object]
     ) -> None:
-        """spawn: runs a coroutine until the agent ends."""
         self._backend, self._spawn = backend, spawn
         self._groups: dict[str, _Group] = {}
         self._exits: dict[str, asyncio.Future[port.Exited]] = {}

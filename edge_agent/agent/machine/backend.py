@@ -96,7 +96,7 @@ class MachineBackend(process_backend.ProcessBackend):
         return await asyncio.to_thread(self._confined, client, assignment, allowed, offer)
 
     def _check(self, offer: offers.Offer) -> None:
-        """Raises: offers.DatasetUnavailable."""
+        """Refuse a data set that a sandbox may not see. Raises: offers.DatasetUnavailable."""
         self.file_problems.pop(offer.name, None)
         if not (fault := self.fault_of(offer)) and offer.directory is not None:
             fault = self.file_problems[offer.name] = data_checks.of_files(offer.directory)

@@ -27,7 +27,9 @@ _BLANKS = b" \t\r\n\0-.\xef\xbb\xbf"
 
 
 class Decisions(pydantic.BaseModel, extra="forbid"):
-    """annotations: approvals and rejections, by policy. An empty text hides an annotation of the manifest.
+    """Holds what the owner's commands have decided.
+
+    annotations: approvals and rejections, by policy. An empty text hides an annotation of the manifest.
     policies: those that stop a training, by name.
     """
 
@@ -40,7 +42,7 @@ class Unusable(Exception):
 
 
 def decisions(at: places.Places) -> Decisions:
-    """Raises: Unusable."""
+    """Read the owner's decisions; none if the file is missing. Raises: Unusable."""
     try:
         return Decisions.model_validate_json(at.decisions.read_bytes())
     except FileNotFoundError:

@@ -18,7 +18,9 @@ _LOCK_TRIES, _LOCK_SECONDS = 20, 0.05
 
 
 class Situation(pydantic.BaseModel):
-    """python: the agent's interpreter. started_at: Unix seconds.
+    """Describes a running agent for its owner's commands.
+
+    python: the agent's interpreter. started_at: Unix seconds.
     is_connected: a session is open; otherwise `connection_error` may say why not.
     copy_seen_at: when the hub last said that a second agent has this edge's certificate.
     end: why the agent has ended for good. has_left: the hub has confirmed that this edge has left.
@@ -60,7 +62,7 @@ def is_running(at: places.Places) -> bool:
 
 @contextlib.contextmanager
 def as_only_agent(at: places.Places) -> Iterator[None]:
-    """Raises: port.RuntimeFailure."""
+    """Keep a second agent from using the same state during the block. Raises: port.RuntimeFailure."""
     with at.lock.open("ab") as file:
         for _ in range(_LOCK_TRIES):  # `is_running` holds the lock for a moment
             with contextlib.suppress(BlockingIOError):

@@ -69,6 +69,11 @@ class _Server:
 
 
 class ModelServers:
+    """Runs the model servers of one edge.
+
+    claims: size and class of the claims. declared: the owner's resources.
+    """
+
     def __init__(
         self,
         api: client.Client,
@@ -78,7 +83,6 @@ class ModelServers:
         declared: Callable[[], Awaitable[owner_files.Resources]],
         now: Callable[[], dt.datetime],
     ) -> None:
-        """claims: size and class of the claims. declared: the owner's resources."""
         self._api = api
         self._settings = settings
         self._platform = platform
@@ -403,7 +407,7 @@ class ModelServers:
         server.saved = text
 
     async def _remove_pods(self, server: _Server) -> None:
-        """Raises: KubernetesError."""
+        """Delete the objects that serve a model. Raises: KubernetesError."""
         if server.applied == []:
             return
         name = server_pods.name_of(*server.record.wanted.key)

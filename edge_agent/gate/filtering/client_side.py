@@ -88,7 +88,7 @@ class ClientSide:
             self._send(pb.AggregatorFrame(goodbye=goodbye))
 
     async def serve(self, call: sessions.ClientCall) -> None:
-        """Raises: denials.Denied, sessions.Interrupted."""
+        """Exchange frames with one copy until its call ends. Raises: denials.Denied, sessions.Interrupted."""
         await call.admit()
         try:
             if await self._welcome(call):

@@ -120,7 +120,9 @@ def of_error(error: Exception) -> Findings:
 def of_reply(
     header: pb.MessageHeader, taken: replies.Reply, filtered: replies.Reply, examples: int | None
 ) -> Findings:
-    """header: of the app's reply.
+    """Compare an app's reply with what leaves of it.
+
+    header: of the app's reply.
 
     taken, filtered: its allowed values, before and after the filters.
     examples: the declared count; None for a copy, which has only a part of them.
@@ -174,7 +176,10 @@ def _dropped(header: pb.MessageHeader, filtered: replies.Reply) -> dict[str, int
 
 
 def _changed_percent(pairs: Iterable[tuple[replies.Array, replies.Array]]) -> int:
-    """pairs: arrays before and after the filters."""
+    """Return by how much the filters have changed an update.
+
+    pairs: arrays before and after the filters.
+    """
     update = removed = 0.0
     with np.errstate(all="ignore"):
         for before, after in pairs:

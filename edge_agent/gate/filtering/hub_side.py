@@ -33,7 +33,11 @@ _LINK_ERRORS = (
 
 
 class HubSide:
-    """Puts the hub's messages into the spool, and sends replies until they are confirmed."""
+    """Puts the hub's messages into the spool, and sends replies until they are confirmed.
+
+    on_settled: gets the id of each message that is withdrawn, or whose reply is confirmed.
+    takes_messages: otherwise they stay unconfirmed, and the hub sends them again in the next session.
+    """
 
     def __init__(
         self,
@@ -46,10 +50,6 @@ class HubSide:
         on_goodbye: Callable[[pb.Goodbye], None],
         takes_messages: bool = True,
     ) -> None:
-        """on_settled: gets the id of each message that is withdrawn, or whose reply is confirmed.
-
-        takes_messages: otherwise they stay unconfirmed, and the hub sends them again in the next session.
-        """
         self._takes_messages = takes_messages
         self._aggregator, self._spool, self._greet = aggregator, spool, greet
         self._on_message, self._on_settled, self._on_goodbye = on_message, on_settled, on_goodbye

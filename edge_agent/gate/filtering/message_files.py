@@ -52,7 +52,7 @@ class _StoredArray:
 
 
 def read(path: pathlib.Path) -> codec.OutgoingMessage:
-    """Raises: OSError, also for a damaged file."""
+    """Open a stored message. Its arrays stay on the disk. Raises: OSError, also for a damaged file."""
     file = _OpenFile(path)
     end = os.fstat(file.descriptor).st_size - _END.size
     try:

@@ -288,7 +288,10 @@ class Filtering:
         return self._steps.filters(self._release)
 
     def _request(self, entry: spools.Entry, message: codec.OutgoingMessage) -> reading.Request:
-        """Raises: replies.Refused."""
+        """Return what the reply to a message may contain, if the release allows a further one.
+
+        Raises: replies.Refused.
+        """
         release, examples = self._release, self._route.examples or 0
         if entry.count > release.maximum_replies:
             raise replies.Refused(

@@ -101,7 +101,9 @@ def _entries(header: pb.MessageHeader) -> list[tuple[tuple[str, str], pb.ArrayEn
 def _of_sent(
     array: replies.Array, content: Content, plan: messages.Plan | None, grid: ring.Grid, weight: int
 ) -> _Steps:
-    """content: the bytes that would leave without masks. They have the hub's type, so the sum holds no more
+    """Return an array that the hub has sent as integers on the grid.
+
+    content: the bytes that would leave without masks. They have the hub's type, so the sum holds no more
     bits than a release allows.
     """
     is_summed = plan is not None and not plan.has_model
@@ -156,7 +158,10 @@ def _add_entries(header: pb.MessageHeader, own_arrays: Sequence[replies.OwnArray
 
 
 def _of_own(own: replies.OwnArray, grid: ring.Grid, weight: int | None) -> _Steps:
-    """weight: None for an array that is summed. Raises: replies.Refused."""
+    """Return an array of the app's own as integers on the grid.
+
+    weight: None for an array that is summed. Raises: replies.Refused.
+    """
     try:
         layout = ring.layout_of(own.source)
     except messages.StepRefused as refusal:

@@ -32,7 +32,7 @@ class BudgetFile:
         self._parsed: tuple[bytes, budget.Ledger] | None = None
 
     def read(self, protection: budget.Protection) -> budget.Ledger:
-        """Raises: BudgetLost."""
+        """Return all charges, and check that none has been lost. Raises: BudgetLost."""
         try:
             has_existed = self._parsed is not None or self._mark.exists()
             try:

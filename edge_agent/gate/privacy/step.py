@@ -57,7 +57,10 @@ class PrivacyStep:
         return () if self._terms.has_trainer else chain.load(rule)
 
     async def combine(self, request: reading.Request, ask: steps.Ask) -> replies.Reply:
-        """Raises: replies.Refused, OSError. Neither depends on the data."""
+        """Return one noisy reply for all copies.
+
+        Raises: replies.Refused, OSError. Neither depends on the data.
+        """
         question = self._question(request)
         reply = request.unchanged
         if question.size:

@@ -29,7 +29,7 @@ _LARGEST_SUM = 2**52
 
 
 def check(request: reading.Request) -> None:
-    """Raises: replies.Refused."""
+    """Refuse a message that a reviewed trainer may not get. Raises: replies.Refused."""
     if request.message.total_bytes() > MAXIMUM_MESSAGE_BYTES:
         raise replies.Refused(
             f"a reviewed trainer takes messages of up to {MAXIMUM_MESSAGE_BYTES >> 20} MiB; send only the "
@@ -59,7 +59,10 @@ class Metrics(mechanism.Metrics):
 
 
 def _exact(reply: replies.Reply, sums: grid.Reals) -> grid.Integers:
-    """Raises: replies.Stopped for the reply of an ordinary app, which an owner has trusted by mistake."""
+    """Return a trainer's sums as integers.
+
+    Raises: replies.Stopped for the reply of an ordinary app, which an owner has trusted by mistake.
+    """
     if reply.claimed_steps != grid.STEPS:
         raise replies.Stopped(f"the app is no trainer: it does not report {dataset_privacy.TRAINER_STEPS}")
     if not (np.abs(sums) <= _LARGEST_SUM).all() or (sums != np.trunc(sums)).any():

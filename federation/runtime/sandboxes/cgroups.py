@@ -61,7 +61,10 @@ def take_over() -> pathlib.Path:
 
 
 def create(path: pathlib.Path, limits: Mapping[str, str], most_processes: int) -> None:
-    """limits: Kubernetes quantities, of which zero is no limit. Raises: OSError, ValueError."""
+    """Make the cgroup of one sandbox.
+
+    limits: Kubernetes quantities, of which zero is no limit. Raises: OSError, ValueError.
+    """
     with contextlib.suppress(FileNotFoundError):
         path.rmdir()  # of an earlier start, with its limits and its count of kills
     path.mkdir()

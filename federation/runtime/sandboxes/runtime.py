@@ -35,7 +35,9 @@ _SIGNALS = range(129, 129 + signal.NSIG - 1)
 
 @dataclasses.dataclass(frozen=True)
 class Settings:
-    """scratch_bytes: the size of each of /tmp and /dev/shm. most_processes: threads count too.
+    """Holds the limits that all sandboxes of a machine share.
+
+    scratch_bytes: the size of each of /tmp and /dev/shm. most_processes: threads count too.
     cgroup: from `cgroups.take_over`. Without one, no workload with a limit for memory or processors starts.
     """
 

@@ -37,7 +37,10 @@ _MOST_SET_APART: Final = 0.25
 
 @dataclasses.dataclass(frozen=True)
 class Examples:
-    """features: rows x numbers. targets: numbers of classes, or the scaled label."""
+    """Holds the rows of one side as numbers.
+
+    features: rows x numbers. targets: numbers of classes, or the scaled label.
+    """
 
     features: Floats
     targets: npt.NDArray[Any]
@@ -55,7 +58,9 @@ class Examples:
 
 @dataclasses.dataclass(frozen=True)
 class Division:
-    """clusters: for each held-out row, the number of the person whom the training's settings name.
+    """Holds the training rows and the held-out rows of an edge.
+
+    clusters: for each held-out row, the number of the person whom the training's settings name.
 
     withheld: for the label and then each input, 1 if values are left out or replaced; or `[STAYS_OUT]`.
     refusal: why the edge uses no row; empty if it does.

@@ -91,7 +91,11 @@ class BuiltLayer:
 
 
 class Builder:
-    """Makes layers, or takes them from the cache. The caller holds the cache's lock."""
+    """Makes layers, or takes them from the cache. The caller holds the cache's lock.
+
+    refresh: use the current Debian packages with their security updates.
+    models: the directories for the layer with pretrained models.
+    """
 
     def __init__(
         self,
@@ -101,10 +105,6 @@ class Builder:
         refresh: bool = False,
         models: Sequence[Path] = (),
     ) -> None:
-        """refresh: use the current Debian packages with their security updates.
-
-        models: the directories for the layer with pretrained models.
-        """
         self._root = root
         self._models = sorted(models)
         self._on_progress = on_progress

@@ -37,7 +37,10 @@ _SENTENCES = {
 
 @dataclasses.dataclass(frozen=True)
 class Layout:
-    """separate: the edges with processes of their own. direct: the names of pooled edges without a gate."""
+    """Says in which process each edge runs.
+
+    separate: the edges with processes of their own. direct: the names of pooled edges without a gate.
+    """
 
     separate: tuple[scenario.Edge, ...]
     pools: tuple[tuple[scenario.Edge, ...], ...]

@@ -111,7 +111,10 @@ def completed(
 
 
 def _with_datasets(plan: scenario.Scenario, change: Callable[[dict[str, Any]], None]) -> scenario.Scenario:
-    """change: edits the spec of each EdgeDataset. Raises: ManifestError."""
+    """Return a scenario with changed data sets.
+
+    change: edits the spec of each EdgeDataset. Raises: ManifestError.
+    """
 
     def changed(resource: scenario.EdgeResource) -> scenario.EdgeResource:
         if not isinstance(resource, EdgeDataset):

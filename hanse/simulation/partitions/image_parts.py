@@ -19,12 +19,16 @@ _HELD_OUT = frozenset({"val", "valid", "validation", "test"})
 
 
 class Partition:
-    """rows: the number of images at each edge, by its name. notes: sentences about what was left out."""
+    """Divides a folder of images.
+
+    rows: the number of images at each edge, by its name. notes: sentences about what was left out.
+
+    Raises: SimulationError, OSError.
+    """
 
     label, task = "folder", "classification"
 
     def __init__(self, folder: Path, scheme: schemes.Scheme) -> None:
-        """Raises: SimulationError, OSError."""
         if scheme.by or scheme.label or scheme.person:
             raise SimulationError(
                 "--by, --label and --person name columns; the class of an image is its folder"

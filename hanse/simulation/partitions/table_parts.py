@@ -53,12 +53,13 @@ class Partition:
     notes: sentences about what was left out or assumed.
     task, ignored: for a template, what it does with the label, and the columns that it must not use.
     coefficients: about how many a linear model of the table has.
+
+    Raises: SimulationError, OSError.
     """
 
     def __init__(
         self, path: Path, scheme: schemes.Scheme, reporter: Reporter, *, for_template: bool = False
     ) -> None:
-        """Raises: SimulationError, OSError."""
         if not path.is_file():
             raise SimulationError(f"--partition {path}: no such file; name a CSV, Parquet or Excel file")
         if path.stat().st_size > MAX_BYTES:

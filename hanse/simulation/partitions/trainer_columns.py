@@ -21,7 +21,10 @@ _COUNTED_TEXTS = 10_000
 
 @dataclasses.dataclass
 class _Column:
-    """texts: all cells that are no gaps, as the template compares them."""
+    """Collects what the cells of one column show.
+
+    texts: all cells that are no gaps, as the template compares them.
+    """
 
     texts: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
     text_count: int = 0

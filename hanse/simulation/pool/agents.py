@@ -102,7 +102,10 @@ async def _run_edge(
     dial: credentials.Dial,
     settled: asyncio.Event,
 ) -> None:
-    """settled: set once the edge has a session or has failed."""
+    """Run one edge's agent and gate until they end.
+
+    settled: set once the edge has a session or has failed.
+    """
     agent = edge.agent
     assert agent.resource_directory is not None
     paths = workloads.AgentPaths(

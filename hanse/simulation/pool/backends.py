@@ -26,10 +26,12 @@ def _parsed(document_json: str) -> meta.Resource | manifests.ConfigMap | None:
 
 
 class FixedDirectory(owner_files.Directory):
-    """The owner's resources as they were at the start. So an edge without a gate never comes to need one."""
+    """The owner's resources as they were at the start. So an edge without a gate never comes to need one.
+
+    Raises: OSError, ManifestError.
+    """
 
     def __init__(self, path: pathlib.Path) -> None:
-        """Raises: OSError, ManifestError."""
         super().__init__(path)
         documents = json.loads((path / config.RESOURCES_NAME).read_bytes())
         self._resources = owner_files.resources_of([_parsed(json.dumps(document)) for document in documents])

@@ -18,10 +18,12 @@ _in_force: list[ExitHandlers] = []
 
 
 class ExitHandlers:
-    """The functions of one client."""
+    """The functions of one client.
+
+    is_own: whether the module with this name is the client's.
+    """
 
     def __init__(self, is_own: Callable[[str], bool]) -> None:
-        """is_own: whether the module with this name is the client's."""
         self.is_own = is_own
         self.calls: list[functools.partial[Any]] = []
 

@@ -63,11 +63,15 @@ Turns = queue.SimpleQueue[tuple["_HostedClient", Message | _Step] | None]
 
 
 class _HostedClient:
+    """Holds one client of a shared process.
+
+    Raises: OSError.
+    """
+
     state: process_state.ProcessState
     client: app.Client
 
     def __init__(self, order: config.Start, turns: Turns, arrays: shared_arrays.SharedArrays) -> None:
-        """Raises: OSError."""
         self.order = order
         self.settings = settings = client_config.ClientConfig.read(order.config.read_bytes())
         assert settings.state_key_file is not None
@@ -104,8 +108,12 @@ class _HostedClient:
 
 
 class Host:
+    """Runs the clients in turns.
+
+    turn: see `config.TURN_BYTES`. It tells the agents whose app has crashed the process.
+    """
+
     def __init__(self, turn: mmap.mmap) -> None:
-        """turn: see `config.TURN_BYTES`. It tells the agents whose app has crashed the process."""
         self._turn = turn
         self._turns = Turns()
         self._arrays = shared_arrays.SharedArrays()

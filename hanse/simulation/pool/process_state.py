@@ -19,12 +19,14 @@ from hanse.simulation.pool import app_modules, edge_logs, exit_handlers, random_
 
 
 class ProcessState:
-    """Use it on the main thread only."""
+    """Use it on the main thread only.
+
+    environment: that of the process before any app has run.
+    """
 
     def __init__(
         self, settings: config.ClientConfig, log: pathlib.Path, environment: Mapping[str, str]
     ) -> None:
-        """environment: that of the process before any app has run."""
         self._settings, self._log, self._environment = settings, log, environment
         self._directory = settings.state_directory.parent
         package = (settings.client_app or "").partition(":")[0].partition(".")[0]
@@ -37,7 +39,7 @@ class ProcessState:
 
     @contextlib.contextmanager
     def entered(self) -> Iterator[None]:
-        """Raises: OSError."""
+        """Give the process this client's output, directory, generators and variables. Raises: OSError."""
         with _output_to(self._log), contextlib.chdir(self._directory), self.generators.in_force():
             _set_environment(self._environment)
             app.prepare_process(self._settings)

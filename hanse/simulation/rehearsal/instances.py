@@ -70,7 +70,10 @@ class Instances:
         return worker.Worker(call, context)
 
     def check(self) -> None:
-        """Raises: SimulationError if one instance may have met something of another."""
+        """Check that the instances were kept apart.
+
+        Raises: SimulationError if one instance may have met something of another.
+        """
         if self._why_not_shared:
             raise SimulationError(
                 f"this runs all edges in one process, and {self._why_not_shared}; change that in the app, or "

@@ -46,7 +46,10 @@ class Strategy(FedAvg):
         return model.new(inputs.shape[1], len(self.schema.classes), self.config)
 
     def begin(self, arrays: ArrayRecord) -> None:
-        """arrays: empty, unless spec.model.from names a model. That keeps its columns and scales."""
+        """Agree on the columns, and make the first model.
+
+        arrays: empty, unless spec.model.from names a model. That keeps its columns and scales.
+        """
         if arrays[records.SCHEMA].numpy().size:
             self.weights, self.schema = records.unpack(arrays)
             survey.check(self.schema, self.settings, "the model of spec.model.from")

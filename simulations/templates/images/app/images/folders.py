@@ -17,7 +17,9 @@ Image = tuple[Path, str]
 
 @dataclasses.dataclass
 class Listing:
-    """training, validation: paths with their classes. unused: by reason, the other files.
+    """Lists the files of a data set.
+
+    training, validation: paths with their classes. unused: by reason, the other files.
 
     subfolders: for each image, its folder below that of the class; empty if it has none.
     """

@@ -24,7 +24,10 @@ NEVER = -50.0  # the intercept of a class without rows, whose optimum is at minu
 
 
 def new(feature_count: int, class_count: int, settings: Mapping[str, Any]) -> Weights:
-    """class_count: 0 for a regression. Two classes have one row, for the odds of the second."""
+    """Return the model before any training.
+
+    class_count: 0 for a regression. Two classes have one row, for the odds of the second.
+    """
     rows = class_count if class_count > 2 else 1
     return {"coef": np.zeros((rows, feature_count)), "intercept": np.zeros(rows)}
 

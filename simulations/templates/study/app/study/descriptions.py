@@ -42,7 +42,10 @@ class Variable:
 
 @dataclasses.dataclass(frozen=True)
 class Description:
-    """left_out: the sum of `compare_left_out`. curves: that of `count_survival`, if there are times."""
+    """Holds the sums for Table 1 and the curves.
+
+    left_out: the sum of `compare_left_out`. curves: that of `count_survival`, if there are times.
+    """
 
     variables: list[Variable]
     left_out: Floats
@@ -53,7 +56,10 @@ class Description:
 def describe(
     plan: plans.Plan, levels: Mapping[str, Sequence[str]], group_count: int, typed_times: str
 ) -> Task[Description]:
-    """levels: by column."""
+    """Ask the sites until the bins fit the data.
+
+    levels: by column.
+    """
     factors, times = list(filter(None, [*plan.table_one, plan.main.time])), _read_times(typed_times)
     first = yield Request("variables", {}, reals={"columns": (len(factors), 4), "left-out": (3,)})
     variables = [

@@ -23,7 +23,10 @@ Levels = Mapping[str, Sequence[str]]
 
 @dataclasses.dataclass(frozen=True)
 class Coefficient:
-    """levels: for each factor of the term, its level; None for a number."""
+    """Describes one column of a model.
+
+    levels: for each factor of the term, its level; None for a number.
+    """
 
     name: str
     term: Term
@@ -78,7 +81,10 @@ def _to_term(formula: Formula, term: Any) -> Term:
 
 
 def _to_coefficient(formula: Formula, name: str, levels: Levels) -> Coefficient:
-    """name: as formulaic writes it, such as `f0[T.2]:f3`."""
+    """Return the term and the levels of a column.
+
+    name: as formulaic writes it, such as `f0[T.2]:f3`.
+    """
     factors, own_levels, names = [], [], []
     for part in name.split(":") if name != INTERCEPT else ():
         key, _, code = part.removesuffix("]").partition("[")

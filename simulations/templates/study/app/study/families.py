@@ -13,7 +13,10 @@ from federation.tables.cells import Flags, Floats, Indices
 
 @dataclasses.dataclass(frozen=True)
 class Rows:
-    """matrix: rows x coefficients. outcome: 1 for an event. persons: each row's, if one may have several."""
+    """Holds one site's rows for one model.
+
+    matrix: rows x coefficients. outcome: 1 for an event. persons: each row's, if one may have several.
+    """
 
     matrix: Floats
     outcome: Floats

@@ -16,7 +16,10 @@ KINDS = {"gaussian": "linear", "binomial": "logistic", "poisson": "Poisson", "co
 
 @dataclasses.dataclass(frozen=True)
 class FittedModel:
-    """place: in the plan. moments: the sum of `families.Rows.moments`."""
+    """Holds one model of the plan with its estimates.
+
+    place: in the plan. moments: the sum of `families.Rows.moments`.
+    """
 
     model: plans.Model
     place: int
@@ -36,7 +39,10 @@ class FittedModel:
 
 @dataclasses.dataclass(frozen=True)
 class Findings:
-    """kinds: the sum of `steps.describe_kinds`. own_estimates: by site, those of `fitting.fit_one_site`."""
+    """Holds all from which the tables and figures are made.
+
+    kinds: the sum of `steps.describe_kinds`. own_estimates: by site, those of `fitting.fit_one_site`.
+    """
 
     config: Mapping[str, Any]
     plan: plans.Plan

@@ -69,7 +69,10 @@ def to_chi_squared_p(statistic: float, degrees: int) -> float:
 
 
 def mean_and_spread(moments: Floats, rows: int) -> tuple[Floats, Floats]:
-    """moments: sums and sums of squares. A column that hardly varies gets the size of its mean, or 1."""
+    """Return the scale of each column.
+
+    moments: sums and sums of squares. A column that hardly varies gets the size of its mean, or 1.
+    """
     means, squares = np.transpose(moments) / rows
     spreads = np.sqrt(np.maximum(squares - means**2, 0))
     return means, np.where(spreads > 1e-7 * np.abs(means), spreads, np.where(means, np.abs(means), 1))

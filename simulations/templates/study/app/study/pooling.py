@@ -11,7 +11,9 @@ from . import fitting
 
 @dataclasses.dataclass(frozen=True)
 class Pooled:
-    """fixed, random: estimate and standard error. between: the variance between the sites, tau squared.
+    """Holds the result of a meta-analysis.
+
+    fixed, random: estimate and standard error. between: the variance between the sites, tau squared.
 
     inconsistency: I², from Cochran's Q. p: that of Q.
     """

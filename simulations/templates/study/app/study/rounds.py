@@ -34,7 +34,9 @@ Task = Generator[Request, Sums, Result]
 
 
 class Sites:
-    """agreed: see `Site.accept`; empty before the levels are known. leveled: the labels of factors with
+    """Sends the tasks' requests to the sites, and adds up their answers.
+
+    agreed: see `Site.accept`; empty before the levels are known. leveled: the labels of factors with
     levels.
 
     withholding: for the curves and then each further model, the sites that have withheld it.

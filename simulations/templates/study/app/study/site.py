@@ -24,7 +24,10 @@ MAXIMUM_COEFFICIENTS = 500
 
 @dataclasses.dataclass(frozen=True)
 class Accepted:
-    """models: the rows of each; None for one that the site withholds. groups: of Table 1, for each row."""
+    """Holds what a site may send sums of.
+
+    models: the rows of each; None for one that the site withholds. groups: of Table 1, for each row.
+    """
 
     models: list[families.Rows | None]
     groups: Indices

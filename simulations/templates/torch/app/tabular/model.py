@@ -23,7 +23,10 @@ def network(feature_count: int, hidden_units: int, output_count: int) -> nn.Modu
 
 
 def new(feature_count: int, class_count: int, settings: Mapping[str, Any]) -> Weights:
-    """class_count: 0 for a regression."""
+    """Return the model before any training.
+
+    class_count: 0 for a regression.
+    """
     torch.manual_seed(0)
     return _weights(network(feature_count, settings["hidden-units"], class_count or 1))
 

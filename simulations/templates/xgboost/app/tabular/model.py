@@ -17,7 +17,10 @@ from federation.tables.records import Weights
 
 
 def new(feature_count: int, class_count: int, settings: Mapping[str, Any]) -> Weights:
-    """class_count: 0 for a regression."""
+    """Return the model before any training.
+
+    class_count: 0 for a regression.
+    """
     options = {"objective": "multi:softprob", "num_class": class_count, "base_score": 0.5}
     if not class_count:
         options = {"objective": "reg:squarederror", "base_score": 0.0}
