@@ -28,7 +28,7 @@ def main() -> int:
             reference.compose(dp_accounting.GaussianDpEvent(multiplier), messages)
         cost = sum(messages / multiplier**2 for multiplier, messages in history)
         for delta in (1e-3, 1e-5, 1e-9):
-            ours, theirs = accountant.epsilon_of(cost, delta), reference.get_epsilon(delta)
+            ours, theirs = accountant.compute_epsilon(cost, delta), reference.get_epsilon(delta)
             print(f"{history} delta {delta:g}: Hanse {ours:.6f}, dp-accounting {theirs:.6f}")
             largest_error = max(largest_error, abs(ours - theirs))
     print(f"largest difference: {largest_error:.1e}")

@@ -93,12 +93,12 @@ def _event(
 ) -> events.Event:
     if isinstance(decided, decision.Allowed):
         kind, reason = events.Kind.ALLOWED, ""
-        message = f"may send {summaries.of_release(decided.owners_release)}"
+        message = f"may send {summaries.describe_release(decided.owners_release)}"
         if decided.masks is not None and decided.owners_release is None:
             message = "may send arrays and metrics of any name and size"
         if (terms := decided.privacy) is not None:
-            epsilon = accountant.spent_text(terms.allowance, terms.delta)
-            message = f"may send {summaries.of_privacy(terms, epsilon, has_trainer=terms.has_trainer)}"
+            epsilon = accountant.format_spent(terms.allowance, terms.delta)
+            message = f"may send {summaries.describe_privacy(terms, epsilon, has_trainer=terms.has_trainer)}"
             details["trainer_persons"] = str(terms.trainer_persons or "")
         if decided.approved_replies:
             message += f"; at most {decided.approved_replies:,} replies"

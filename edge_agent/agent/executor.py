@@ -209,7 +209,7 @@ class Agent:
         waiting = self._approval_requests()
         if (reviewed_apps := self._backend.reviewed_apps) is not None:
             digests = (request.terms.app_digest for requests in waiting.values() for request in requests)
-            reviewed_apps.want(list(filter(None, digests)), rules.approved_apps(self._declared.policies))
+            reviewed_apps.want(list(filter(None, digests)), rules.list_approved_apps(self._declared.policies))
         self._backend.show_budgets(
             {
                 offer.name: self._admission.status(offer.protection, self._supervisor.sentence(offer.name))
@@ -229,9 +229,9 @@ class Agent:
             available = 0.0
             if (protection := offer.protection) is not None:
                 left = float(self._admission.status(protection).left_epsilon)
-                available = accountant.cost_of(left, protection.delta)
+                available = accountant.compute_cost(left, protection.delta)
             try:
-                request = reviews.approval_request(
+                request = reviews.build_approval_request(
                     self._request(assignment, offer),
                     decided.rule,
                     self._declared.policies,
@@ -344,7 +344,7 @@ class Agent:
             message = f"the privacy of data set {offer.name} has changed; its client is stopped first"
             return decision.Waiting(reasons.ClusterReason.DATASET_UNAVAILABLE, "", None, message)
         now = self._settings.now()
-        eventual = functools.partial(decision.after_waiting, request, self._declared.policies, now)
+        eventual = functools.partial(decision.decide_after_waiting, request, self._declared.policies, now)
         decided = self._backend.restrict(assignment, self._declared.decide(request, now), eventual)
         decided = self._admission.restrict(
             assignment, request, decided, offer.protection, self._table.assignments()
@@ -354,7 +354,7 @@ class Agent:
         return dataclasses.replace(decided, setup=self._backend.setup_of(decided, _as_given(offer, decided)))
 
     def _request(self, assignment: assignments.Assignment, offer: offers.Offer) -> decision.Request:
-        return decision.request_of(
+        return decision.read_request(
             assignment,
             hub=self._hub,
             cluster=self._settings.cluster,

@@ -37,7 +37,7 @@ class GateAccess:
 
     def issue_pass(self, assignment: assignments.Assignment, copy: int = 0) -> directory.Material:
         """Return the credentials of a client. Earlier ones stay valid."""
-        purpose = passes.purpose_of(assignment.dataset, assignment.proven_digest)
+        purpose = passes.compute_purpose(assignment.dataset, assignment.proven_digest)
         name = workloads.name_of(assignment.uid, assignment.name)
         return self._authority.issue(passes.Pass(name, copy, purpose))
 
@@ -93,7 +93,7 @@ class GateAccess:
 
     def mark_failure(self, name: str, has_failed: bool) -> None:
         """Tell the gate whether to wait for a client. A changed route would show the moment to the hub."""
-        mark = routes.failure_mark(self.state_directory, name)
+        mark = routes.locate_failure_mark(self.state_directory, name)
         if not has_failed:
             mark.unlink(missing_ok=True)
         elif mark.parent.exists() and not mark.exists():
@@ -106,7 +106,7 @@ class GateAccess:
         """Remove a client's route, its certificate, and the messages that the gate has kept for it."""
         self._routes.withdraw(name)
         processes.remove_tree(self.routes_directory / name)
-        processes.remove_tree(routes.state_of(self.state_directory, name))
+        processes.remove_tree(routes.locate_state(self.state_directory, name))
 
     def remove_credentials(self) -> None:
         """Remove the certificates with which the gate connects. It waits until there are new ones."""
@@ -115,7 +115,7 @@ class GateAccess:
 
     def prune(self, is_wanted: Callable[[str], bool]) -> None:
         """Discard what an earlier agent has left."""
-        for parent in (self.routes_directory, routes.state_of(self.state_directory)):
+        for parent in (self.routes_directory, routes.locate_state(self.state_directory)):
             for path in list(parent.glob("client-*")):
                 if not is_wanted(path.name):
                     self.discard(path.name)

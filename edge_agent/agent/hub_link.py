@@ -461,10 +461,10 @@ def _offered(offer: offers.Offer, policies: Sequence[policy.EdgePolicy]) -> hans
         name=offer.name,
         examples=offer.examples,
         labels=offer.labels,
-        rules=summaries.of_dataset(offer.name, policies, offer.protection),
+        rules=summaries.describe_rules(offer.name, policies, offer.protection),
         requirements_json=[
             json.dumps(entry.manifest(defaults=False))
-            for entry in summaries.requirements(offer.name, policies)
+            for entry in summaries.list_requirements(offer.name, policies)
         ],
         schema_digest=offer.schema_digest or "",
         keeps_results=offer.results is not None or offer.results_mount is not None,

@@ -39,9 +39,9 @@ POLL_SECONDS = 0.5
 _UTC_NOW = functools.partial(dt.datetime.now, dt.UTC)
 
 
-def handler_of(outlet: sessions.Outlet) -> sessions.RouteHandler:
+def create_handler(outlet: sessions.Outlet) -> sessions.RouteHandler:
     if outlet.route.release is None:
-        if not routes.last_filtered_file(outlet.state_directory, outlet.route.name).exists():
+        if not routes.locate_last_filtered(outlet.state_directory, outlet.route.name).exists():
             return streaming.Streaming(outlet)
         from edge_agent.gate.filtering import removed_release
 
@@ -97,7 +97,7 @@ class Gate:
         certificate = credentials.CredentialDirectory(self._config.routes_directory / routes.SERVER)
         while not certificate.exists():  # noqa: ASYNC110  (the agent writes it, and may start later)
             await asyncio.sleep(POLL_SECONDS)
-        async with _alone_in(self._config.state_directory):
+        async with _lock_state(self._config.state_directory):
             with contextlib.suppress(OSError, writer.AuditError):  # each route tries again, and reports it
                 stream_audit.recover(self._config.state_directory, self._audit)
             listener, self.port = await server.listen(self._config.listen_address, certificate, self._serve)
@@ -132,13 +132,15 @@ class Gate:
                     _log.info("route closed", name=name)
             for name in published.keys() - self._open.keys():
                 try:
-                    self._open[name] = _OpenRoute(published[name], handler_of(self._outlet(published[name])))
+                    self._open[name] = _OpenRoute(
+                        published[name], create_handler(self._create_outlet(published[name]))
+                    )
                 except Exception:  # one route must not end the others
                     _log.exception("route not opened", name=name)
                 else:
                     _log.info("route opened", name=name)
 
-    def _outlet(self, route: routes.Route) -> sessions.Outlet:
+    def _create_outlet(self, route: routes.Route) -> sessions.Outlet:
         config = self._config
         hold_file = holds.HoldFile(config.routes_directory, route)
         verifier = (
@@ -161,7 +163,7 @@ class _OpenRoute:
 
     def __init__(self, route: routes.Route, handler: sessions.RouteHandler) -> None:
         self.route = route
-        self.purpose = passes.purpose_of(route.dataset, route.app_digest)
+        self.purpose = passes.compute_purpose(route.dataset, route.app_digest)
         self.is_over = False
         self._handler = handler
         self._calls: dict[int, asyncio.Task[None]] = {}
@@ -205,7 +207,7 @@ async def _end(*running: asyncio.Task[None]) -> None:
 
 
 @contextlib.asynccontextmanager
-async def _alone_in(state_directory: pathlib.Path) -> AsyncIterator[None]:
+async def _lock_state(state_directory: pathlib.Path) -> AsyncIterator[None]:
     """Wait until an earlier gate has ended. Two gates would each spend the same limits."""
     durable.make_directory(state_directory, 0o700)
     with (state_directory / "gate.lock").open("ab") as lock:

@@ -68,7 +68,7 @@ class Verifier:
         attest = channel.unary_unary(
             exchange_call.ATTEST, pb.Challenge.SerializeToString, pb.Evidence.FromString
         )
-        with _refusals():
+        with _translate_refusals():
             answer = await attest(pb.Challenge(nonce=nonce), timeout=EVIDENCE_SECONDS)
         answer = answer or pb.Evidence()  # None: gRPC cannot parse it
         attested = evidence.verify(answer, nonce, self._roots, dt.datetime.now(dt.UTC))
@@ -98,13 +98,13 @@ class Verifier:
         )
         digest = evidence.introduction_digest(attested.key_sha256, introduction)
         introduction.signature = keys.sign(signing_key, digest)
-        with _refusals():
+        with _translate_refusals():
             await pinned.unary_unary(exchange_call.INTRODUCE)(
                 introduction.SerializeToString(), timeout=INTRODUCTION_SECONDS
             )
         if demand.known_members > 1:
             _require_first_aggregator(
-                routes.state_of(state_directory, self._route.name) / "aggregator", attested.key_sha256
+                routes.locate_state(state_directory, self._route.name) / "aggregator", attested.key_sha256
             )
         message = f"the aggregator runs {attested.settings.image_digest} on AMD SEV-SNP"
         await self._record(events.Kind.ALLOWED, "", message)
@@ -146,7 +146,7 @@ def _require_first_aggregator(path: pathlib.Path, key_sha256: str) -> None:
 
 
 @contextlib.contextmanager
-def _refusals() -> Iterator[None]:
+def _translate_refusals() -> Iterator[None]:
     """Name the errors that users must see. Any other also ends the attempt, as a lost link."""
     try:
         yield

@@ -29,7 +29,9 @@ class AuditOutput:
 
     def print_new_lines(self) -> None:
         """The first call of an edge prints the whole log. Raises: OSError."""
-        tail = self._tail = self._tail or files.Tail(self._state_directory / files.DIRECTORY, self._printed())
+        tail = self._tail = self._tail or files.Tail(
+            self._state_directory / files.DIRECTORY, self._read_printed_count()
+        )
         before = tail.sequence
         for _, line in tail.read():
             self._stream.write(line)
@@ -58,7 +60,7 @@ class AuditOutput:
                     _log.warning("audit lines not printed", error=str(error))
                 last_error = str(error)
 
-    def _printed(self) -> int:
+    def _read_printed_count(self) -> int:
         """Return 0 also for the note of an earlier log, which had another key or more lines."""
         try:
             number, _, key = (self._state_directory / _PRINTED).read_text(errors="replace").partition("\n")

@@ -134,7 +134,7 @@ class Egress:
         Raises: OSError; then nothing may leave.
         """
         if exceeded := self._add_to_all(size_bytes):
-            hold = self._hold(size_bytes, *exceeded)
+            hold = self._describe_hold(size_bytes, *exceeded)
             on_hold(hold)
             self._holds.show(hold)
             while self._add_to_all(size_bytes):  # noqa: ASYNC110  (no event reports a new day)
@@ -157,7 +157,7 @@ class Egress:
             undo.pop_all()
         return None
 
-    def _hold(self, size_bytes: int, rule: str, limit_bytes: int, count: DailyCount) -> holds.Hold:
+    def _describe_hold(self, size_bytes: int, rule: str, limit_bytes: int, count: DailyCount) -> holds.Hold:
         limit = f"policy {rule} of {self._cluster} lets {limit_bytes:,} bytes leave in a day"
         request = "ask its owner to raise limits.egressBytesPerDay"
         until = None

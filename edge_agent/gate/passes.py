@@ -35,7 +35,7 @@ class Pass:
 
     route: the route's name.
     copy: which copy of the app the client is, from 0.
-    purpose: see `purpose_of`.
+    purpose: see `compute_purpose`.
     """
 
     route: str
@@ -43,7 +43,7 @@ class Pass:
     purpose: str
 
 
-def purpose_of(dataset: str, app_digest: str) -> str:
+def compute_purpose(dataset: str, app_digest: str) -> str:
     """Return what binds a pass to data and app. A client that outlives a change of either has no route."""
     return hashlib.sha256(f"{dataset} {app_digest}".encode()).hexdigest()
 
@@ -75,12 +75,12 @@ class Authority:
 
     def issue(self, client: Pass) -> directory.Material:
         uri = f"hanse://pass/{client.route}/{client.copy}/{client.purpose}"
-        return self._leaf(x509.UniformResourceIdentifier(uri), ExtendedKeyUsageOID.CLIENT_AUTH)
+        return self._issue_leaf(x509.UniformResourceIdentifier(uri), ExtendedKeyUsageOID.CLIENT_AUTH)
 
     def issue_for_gate(self) -> directory.Material:
-        return self._leaf(x509.DNSName(SERVER_NAME), ExtendedKeyUsageOID.SERVER_AUTH)
+        return self._issue_leaf(x509.DNSName(SERVER_NAME), ExtendedKeyUsageOID.SERVER_AUTH)
 
-    def _leaf(self, name: x509.GeneralName, usage: x509.ObjectIdentifier) -> directory.Material:
+    def _issue_leaf(self, name: x509.GeneralName, usage: x509.ObjectIdentifier) -> directory.Material:
         key = keys.generate()
         chain_pem = _sign(
             self._key,

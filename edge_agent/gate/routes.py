@@ -75,7 +75,7 @@ class Route(pydantic.BaseModel):
     """Of a route with attestation; empty for an app with its own ServerApp."""
 
     @pydantic.model_validator(mode="after")
-    def _protections_need_filtering(self) -> Route:
+    def _require_filtering(self) -> Route:
         if (self.masks or self.privacy) is not None and self.release is None:
             raise ValueError("a route with masks or privacy needs a release")
         return self
@@ -95,19 +95,19 @@ class Route(pydantic.BaseModel):
         return hashlib.sha256(text.encode()).hexdigest()
 
 
-def state_of(state_directory: pathlib.Path, name: str = "") -> pathlib.Path:
+def locate_state(state_directory: pathlib.Path, name: str = "") -> pathlib.Path:
     """Return the directory of a route's durable files. The agent removes it with the assignment."""
     return state_directory / "routes" / name
 
 
-def failure_mark(state_directory: pathlib.Path, name: str) -> pathlib.Path:
+def locate_failure_mark(state_directory: pathlib.Path, name: str) -> pathlib.Path:
     """Return the file that exists while the agent has given up a client and does not tell the hub."""
-    return state_of(state_directory, name) / "client-failed"
+    return locate_state(state_directory, name) / "client-failed"
 
 
-def last_filtered_file(state_directory: pathlib.Path, name: str) -> pathlib.Path:
+def locate_last_filtered(state_directory: pathlib.Path, name: str) -> pathlib.Path:
     """Return the file with the last route that had a `release`, while messages of it may be open."""
-    return state_of(state_directory, name) / "last-filtered-route.json"
+    return locate_state(state_directory, name) / "last-filtered-route.json"
 
 
 class RouteDirectory:

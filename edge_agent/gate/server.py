@@ -39,7 +39,7 @@ async def listen(
     address: str, certificate: credentials.CredentialDirectory, serve: Serve
 ) -> tuple[grpc.aio.Server, int]:
     """Start a server, and return it with its port. Raises: OSError."""
-    methods = {"Session": grpc.stream_stream_rpc_method_handler(functools.partial(_session, serve))}
+    methods = {"Session": grpc.stream_stream_rpc_method_handler(functools.partial(_handle_session, serve))}
     server = grpc.aio.server(
         handlers=[grpc.method_handlers_generic_handler("hanse.v1.Exchange", methods)], options=OPTIONS
     )
@@ -51,7 +51,7 @@ async def listen(
     return server, port
 
 
-async def _session(serve: Serve, _requests: object, context: grpc.aio.ServicerContext) -> None:
+async def _handle_session(serve: Serve, _requests: object, context: grpc.aio.ServicerContext) -> None:
     denial, detail = None, ""
     try:
         client = passes.read(bytes(context.auth_context()["x509_pem_cert"][0]))

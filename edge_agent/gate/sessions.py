@@ -59,7 +59,7 @@ class Outlet:
     @property
     def directory(self) -> pathlib.Path:
         """For the route's durable files. The handler creates it; the agent removes it with the assignment."""
-        return routes.state_of(self.state_directory, self.route.name)
+        return routes.locate_state(self.state_directory, self.route.name)
 
 
 class RouteHandler(Protocol):

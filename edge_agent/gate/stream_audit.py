@@ -55,7 +55,7 @@ _NOTE = pydantic.TypeAdapter(_Note)
 
 def recover(state_directory: pathlib.Path, log: writer.AuditLog) -> None:
     """Write the lines that a killed gate has left open. Raises: OSError, writer.AuditError."""
-    for path in routes.state_of(state_directory).glob(f"*/{_NOTE_NAME}"):
+    for path in routes.locate_state(state_directory).glob(f"*/{_NOTE_NAME}"):
         _close_part(path, _read_note(path), log)
     log.sync()
 
@@ -91,10 +91,10 @@ class StreamAudit:
         if isinstance(frame, frames.Chunk):
             self._chunk_ends.append((self._arriving_id, frame.end))
             if frame.offset == 0 and self._arriving_id in rounds:
-                header = _header_in(frame.data)
+                header = _read_header(frame.data)
                 group = header.group_id  # Flower's older strategies put the round there
                 fallback = int(group) if group.isdecimal() and len(group) < 10 else None
-                rounds[self._arriving_id] = _integer(header, "server-round") or fallback
+                rounds[self._arriving_id] = _read_integer(header, "server-round") or fallback
                 with contextlib.suppress(OSError):  # only the next gate needs it
                     _write_note(self._path, self._note)
             return False
@@ -112,11 +112,11 @@ class StreamAudit:
         """Audit frames that are about to leave. Raises also: codec.WireError if they are out of order."""
         for frame, following in itertools.zip_longest(together, together[1:]):
             if isinstance(frame, frames.Chunk):
-                self._chunk(frame)
+                self._audit_chunk(frame)
             else:
-                self._small_frame(frame, has_chunk=isinstance(following, frames.Chunk))
+                self._audit_small_frame(frame, has_chunk=isinstance(following, frames.Chunk))
 
-    def _small_frame(self, frame: pb.ClientFrame, *, has_chunk: bool) -> None:
+    def _audit_small_frame(self, frame: pb.ClientFrame, *, has_chunk: bool) -> None:
         kind, content = frame.WhichOneof("body"), frame.SerializeToString()
         if kind == "begin":
             self.interrupt()
@@ -167,7 +167,7 @@ class StreamAudit:
         self.lines += not self._note.is_audited
         _close_part(self._path, self._note, self._log)
 
-    def _chunk(self, chunk: frames.Chunk) -> None:
+    def _audit_chunk(self, chunk: frames.Chunk) -> None:
         transfer, note = self._transfer, self._note
         if chunk.offset != transfer.total_bytes - self.unsent_bytes or not (
             0 < len(chunk.data) <= chunk.end - chunk.offset <= self.unsent_bytes
@@ -197,9 +197,9 @@ class StreamAudit:
         if first.offset and earlier is not None and earlier.details["id"] == transfer.transfer_id:
             message_type, examples = earlier.message_type, earlier.examples
         else:
-            header = _header_in(b"" if first.offset else first.data)
+            header = _read_header(b"" if first.offset else first.data)
             message_type = header.message_type[: limits.MAX_ID_CHARACTERS] or "reply"
-            examples = _integer(header, "num-examples", "num_examples")
+            examples = _read_integer(header, "num-examples", "num_examples")
         return dataclasses.replace(
             self._line,
             round=self._note.rounds.get(outbox.answered_by(transfer.transfer_id) or ""),
@@ -243,7 +243,7 @@ def _write_note(path: pathlib.Path, note: _Note) -> None:
         os.close(descriptor)
 
 
-def _header_in(first_chunk: codec.Buffer) -> pb.MessageHeader:
+def _read_header(first_chunk: codec.Buffer) -> pb.MessageHeader:
     """Return the header with which a message begins, unchecked; an empty one if it is not all here."""
     length = int.from_bytes(first_chunk[len(codec.MAGIC) : len(codec.MAGIC) + 4])
     if length <= min(_READ_HEADER_BYTES, len(first_chunk) - codec.PREAMBLE_BYTES):
@@ -252,7 +252,7 @@ def _header_in(first_chunk: codec.Buffer) -> pb.MessageHeader:
     return pb.MessageHeader()
 
 
-def _integer(header: pb.MessageHeader, *names: str) -> int | None:
+def _read_integer(header: pb.MessageHeader, *names: str) -> int | None:
     for record in header.records:
         for entry in record.metrics.entries or record.config.entries:
             if entry.name in names and entry.value.HasField("integer"):

@@ -98,7 +98,7 @@ class Streaming:
         if frames.serialised_bytes(together) != len(message):  # it has bytes that belong to no frame
             message = frames.serialise(together)
         chunk_bytes = sum(len(frame.data) for frame in together if isinstance(frame, frames.Chunk))
-        announced_bytes = _announced_bytes(together)
+        announced_bytes = _count_announced_bytes(together)
         due_bytes = len(message) - chunk_bytes + announced_bytes
         if announced_bytes:
             self._audit.interrupt()  # if the client has given up the rest of the previous reply
@@ -125,7 +125,7 @@ class Streaming:
             self._synced_lines = lines
 
 
-def _announced_bytes(together: Sequence[pb.ClientFrame | frames.Chunk]) -> int:
+def _count_announced_bytes(together: Sequence[pb.ClientFrame | frames.Chunk]) -> int:
     """Return how many bytes the transfers have that begin in these frames. Raises: codec.WireError."""
     begins = [
         frame.begin for frame in together if not isinstance(frame, frames.Chunk) and frame.HasField("begin")

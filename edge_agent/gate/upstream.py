@@ -50,7 +50,7 @@ class _NoDestination(Exception):
     """The gate cannot or must not connect. The text is a sentence for users."""
 
 
-def why_closed(ips: Sequence[str], port: int, closed_addresses: Sequence[str]) -> str:
+def find_closed_reason(ips: Sequence[str], port: int, closed_addresses: Sequence[str]) -> str:
     """Return why the gate must not connect to a name with these IP addresses; empty if it may."""
     for ip in map(addresses.ip, ips):
         place = addresses.join(str(ip), port)
@@ -121,7 +121,7 @@ class Upstream:
         channel = await opened.enter_async_context(self._credentials.channel(*destination))
         self._holds.clear(ClusterReason.NETWORK_NOT_READY)
         if self._verifier is not None:
-            attested = await self._unless_changed(self._verifier.challenge(channel), target, stamp)
+            attested = await self._await_unless_changed(self._verifier.challenge(channel), target, stamp)
             await channel.close()
             pinned = self._credentials.channel(*destination, pinned_pem=attested.certificate_pem)
             channel = await opened.enter_async_context(pinned)
@@ -129,10 +129,10 @@ class Upstream:
         # An attested call does not wait for the next aggregator, which needs a new challenge.
         call = channel.stream_stream(exchange_call.METHOD)(wait_for_ready=self._verifier is None)
         opened.callback(call.cancel)
-        await self._unless_changed(calls.admitted(call), target, stamp)
+        await self._await_unless_changed(calls.admitted(call), target, stamp)
         return call
 
-    async def _unless_changed(
+    async def _await_unless_changed(
         self, answer: Awaitable[_Result], target: str, stamp: tuple[object, ...]
     ) -> _Result:
         """Wait for the aggregator. Raises: _Changed."""
@@ -179,7 +179,7 @@ class Upstream:
             raise _NoDestination(
                 f"the aggregator's address {address} cannot be found: {error}; check the edge's name server"
             ) from error
-        if refusal := why_closed(ips, port, self._config.closed_addresses):
+        if refusal := find_closed_reason(ips, port, self._config.closed_addresses):
             raise _NoDestination(refusal)
         scheme = "ipv6" if ":" in ips[0] else "ipv4"
         self._target = f"{scheme}:" + ",".join(addresses.join(ip, port) for ip in ips)

@@ -46,7 +46,8 @@ def of(allowed: decision.Allowed, *, dataset_bytes: int | None, examples: int | 
 def _with_noise(allowed: decision.Allowed, terms: budget.Terms) -> list[str]:
     effect = (
         "Your gate adds noise to all that leaves. Whoever tries to tell two versions of one person apart is "
-        f"right at most {accountant.best_guess(terms.allowance):.0%} of the time; a coin is right 50%."
+        f"right at most {accountant.compute_best_guess(terms.allowance):.0%} of the time; a coin is right "
+        "50%."
     )
     if terms.has_trainer:
         answer = [

@@ -73,7 +73,7 @@ HARMLESS: Mapping[str, str] = {
 """Why a field of an assignment or a served model needs no approval."""
 
 
-def shown(terms: approvals.Terms) -> list[tuple[Part, str]]:
+def list_shown_parts(terms: approvals.Terms) -> list[tuple[Part, str]]:
     """Return the parts that a review shows, each with its value. An empty value stands for `if_empty`."""
     values = ((part, str(getattr(terms, part.term) or "")) for part in PARTS)
     return [(part, "" if value == "{}" else value) for part, value in values if value or part.if_empty]

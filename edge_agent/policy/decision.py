@@ -187,7 +187,7 @@ class _Finding:
 _Check = Callable[[Request, rules.Rule, dt.datetime], _Finding | None]
 
 
-def request_of(
+def read_request(
     assignment: assignments.Assignment,
     *,
     hub: str,
@@ -233,24 +233,24 @@ def decide(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetim
     )
 
 
-def after_waiting(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetime) -> Decision:
+def decide_after_waiting(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetime) -> Decision:
     """Return the decision once the owner has approved the training, at the next time at which it may run."""
     names = frozenset({f"{request.namespace}/{request.training}"})
     approved = [
         dataclasses.replace(rule, approved=names) for policy in policies for rule in rules.read(policy)
     ]
-    return _at_next_opening(request, approved, now, len(policies))
+    return _decide_at_next_opening(request, approved, now, len(policies))
 
 
 def without_approval(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetime) -> Decision:
-    """Like `after_waiting`, by the rules that need no approval."""
+    """Like `decide_after_waiting`, by the rules that need no approval."""
     automatic = [
         rule for policy in policies for rule in rules.read(policy) if rule.denies or not rule.manual_approval
     ]
-    return _at_next_opening(request, automatic, now, len(policies))
+    return _decide_at_next_opening(request, automatic, now, len(policies))
 
 
-def _at_next_opening(
+def _decide_at_next_opening(
     request: Request, candidates: Sequence[rules.Rule], now: dt.datetime, policies: int
 ) -> Decision:
     decided = decide_by_rules(request, candidates, now, policies)
@@ -259,7 +259,7 @@ def _at_next_opening(
     return decided
 
 
-def _in_order(candidates: Sequence[rules.Rule]) -> list[rules.Rule]:
+def _sort_rules(candidates: Sequence[rules.Rule]) -> list[rules.Rule]:
     """Sort by names. The content decides only among equal names, because comparing it is slow."""
     counts = collections.Counter((rule.policy, rule.name) for rule in candidates)
     return sorted(
@@ -278,12 +278,12 @@ def decide_by_rules(
             f"ask its owner to allow {request.namespace}/{request.training} in one"
         )
         return Refused(_Reason.NO_POLICY, "", message)
-    ordered = _in_order(candidates)
+    ordered = _sort_rules(candidates)
     for rule in ordered:
         if _denies(request, rule) and (rule.unusable or _applies(request, rule, now)):
-            return Refused(_Reason.POLICY_DENIED, rule.name, _denial(request, rule))
+            return Refused(_Reason.POLICY_DENIED, rule.name, _describe_denial(request, rule))
     for rule in ordered:
-        if rejection := next(_verdicts(request, rule, approvals.Result.REJECTED), None):
+        if rejection := next(_find_verdicts(request, rule, approvals.Result.REJECTED), None):
             message = f"the owner of {request.cluster} has rejected it: {rejection.reason}"
             return Refused(_Reason.POLICY_DENIED, "", message, rejection)
     allowing: list[rules.Rule] = []
@@ -292,7 +292,7 @@ def decide_by_rules(
     for rule in trusting or ordered:
         if rule.denies:
             continue
-        depth, finding = _first_finding(request, rule, now)
+        depth, finding = _find_first_obstacle(request, rule, now)
         if finding is None:
             allowing.append(rule)
             continue
@@ -303,7 +303,7 @@ def decide_by_rules(
             closest = (rank, rule, finding)
     if allowing:
         binding = [rule for rule in ordered if not rule.denies and _binds(request, rule, now)]
-        masked = _with_masks(request, binding, _by_strictest(request, allowing, binding, now))
+        masked = _with_masks(request, binding, _decide_by_strictest(request, allowing, binding, now))
         return _with_attestation(request, binding, masked)
     if closest is None:
         message = (
@@ -323,7 +323,7 @@ def _trusts(request: Request, rule: rules.Rule, now: dt.datetime) -> bool:
     """Whether a rule allows the training as a reviewed trainer, now or after a wait."""
     if rule.denies or not rule.trusts_trainer:
         return False
-    _, finding = _first_finding(request, rule, now)
+    _, finding = _find_first_obstacle(request, rule, now)
     return finding is None or finding.waits
 
 
@@ -338,7 +338,7 @@ def _binds(request: Request, rule: rules.Rule, now: dt.datetime) -> bool:
     )
 
 
-def _by_strictest(
+def _decide_by_strictest(
     request: Request, allowing: Sequence[rules.Rule], binding: Sequence[rules.Rule], now: dt.datetime
 ) -> Decision:
     """Choose among the rules that allow a training, and add the limits of all that select it."""
@@ -356,17 +356,17 @@ def _by_strictest(
         )
         return Refused(_Reason.POLICY_DENIED, strictest.name, message)
     # This is no part of _CHECKS, because a small data set would then be left to a rule without `release`.
-    if release and (finding := _too_few(request, release.minimum_examples or 1, "release")):
+    if release and (finding := _check_minimum_examples(request, release.minimum_examples or 1, "release")):
         message = f"policy {strictest.name} of {request.cluster} {finding.message}"
         return Refused(finding.reason, strictest.name, message)
     limiting = rule if by_egress[0].egress_bytes_per_day is None else by_egress[0]
-    verdict = _valid_approval(request, rule, now) if rule.manual_approval else None
+    verdict = _find_valid_approval(request, rule, now) if rule.manual_approval else None
     is_approved = request.use is Use.TRAINING and all(candidate.manual_approval for candidate in allowing)
     return Allowed(
         rule.name,
-        _granted(request, rule),
+        _grant_resources(request, rule),
         policy=rule.policy,
-        signed_by=_signatures(request, rule),
+        signed_by=_verify_signatures(request, rule),
         verdict=verdict,
         is_approved_by_name=rule.manual_approval and verdict is None,
         trusts_trainer=rule.trusts_trainer,
@@ -449,7 +449,7 @@ def _denies(request: Request, rule: rules.Rule) -> bool:
     return rule.denies or (request.use is not Use.TRAINING and rule.serves is False)
 
 
-def _first_finding(request: Request, rule: rules.Rule, now: dt.datetime) -> tuple[int, _Finding | None]:
+def _find_first_obstacle(request: Request, rule: rules.Rule, now: dt.datetime) -> tuple[int, _Finding | None]:
     for depth, check in enumerate(_CHECKS):
         finding = check(request, rule, now)
         if finding is not None:
@@ -466,7 +466,7 @@ def _applies(request: Request, rule: rules.Rule, now: dt.datetime) -> bool:
     return not rule.denies or rule.windows is None or rules.is_open(rule.windows, now)
 
 
-def _denial(request: Request, rule: rules.Rule) -> str:
+def _describe_denial(request: Request, rule: rules.Rule) -> str:
     if rule.unusable:
         return f"policy {rule.name} of {request.cluster} cannot be enforced: {rule.unusable}; ask its owner"
     if not rule.denies:
@@ -475,23 +475,26 @@ def _denial(request: Request, rule: rules.Rule) -> str:
             f"{request.training} answer requests; ask its owner for `serve: Allow`"
         )
     stated = [
-        f"trainings {_one_of([f'{match.namespace}/{match.name} of {match.hub}' for match in rule.trainings])}"
+        "trainings "
+        f"{_format_choices([f'{match.namespace}/{match.name} of {match.hub}' for match in rule.trainings])}"
         if rule.trainings is not None
         else "",
         "certain creators, and trainings without one" if rule.creators is not None else "",
-        f"purposes {_one_of([*rule.purposes, 'none'])}" if rule.purposes is not None else "",
-        f"data sets {_one_of(rule.datasets)}" if rule.datasets is not None else "",
-        f"images {_images(rule.images)}" if rule.images is not None else "",
-        f"apps with digest {_one_of(rule.digests)}" if rule.digests is not None else "",
-        f"apps signed by {_one_of(rule.signers)}" if rule.signers is not None else "",
-        f"strategies {_one_of(rule.strategies)}" if rule.strategies is not None else "",
-        f"it during {_one_of([window.text for window in rule.windows])}" if rule.windows is not None else "",
+        f"purposes {_format_choices([*rule.purposes, 'none'])}" if rule.purposes is not None else "",
+        f"data sets {_format_choices(rule.datasets)}" if rule.datasets is not None else "",
+        f"images {_format_images(rule.images)}" if rule.images is not None else "",
+        f"apps with digest {_format_choices(rule.digests)}" if rule.digests is not None else "",
+        f"apps signed by {_format_choices(rule.signers)}" if rule.signers is not None else "",
+        f"strategies {_format_choices(rule.strategies)}" if rule.strategies is not None else "",
+        f"it during {_format_choices([window.text for window in rule.windows])}"
+        if rule.windows is not None
+        else "",
     ]
     scope = ", ".join(part for part in stated if part) or "everything"
     return f"policy {rule.name} of {request.cluster} denies {scope}; ask its owner to change it"
 
 
-def _usable(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+def _check_usable(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     if rule.unusable is None:
         return None
     return _Finding(
@@ -499,7 +502,7 @@ def _usable(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | 
     )
 
 
-def _training(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+def _check_training(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     if rule.trainings is None or any(
         globs.matches(match.hub, request.hub)
         and globs.matches(match.namespace, request.namespace)
@@ -507,7 +510,7 @@ def _training(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding 
         for match in rule.trainings
     ):
         return None
-    allowed = _one_of([f"{match.namespace}/{match.name} of {match.hub}" for match in rule.trainings])
+    allowed = _format_choices([f"{match.namespace}/{match.name} of {match.hub}" for match in rule.trainings])
     return _Finding(
         _Reason.POLICY_DENIED,
         f"allows trainings {allowed} only, not {request.namespace}/{request.training} of {request.hub}; "
@@ -515,8 +518,8 @@ def _training(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding 
     )
 
 
-def _creator(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
-    if _states(request.creator, rule.creators, request, rule):
+def _check_creator(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+    if _selects_by(request.creator, rule.creators, request, rule):
         return None
     problem = f"not {request.creator}; ask its owner"
     if not request.creator:
@@ -524,16 +527,17 @@ def _creator(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding |
     return _Finding(_Reason.POLICY_DENIED, f"allows certain creators only, {problem}")
 
 
-def _purpose(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
-    if _states(request.purpose, rule.purposes, request, rule):
+def _check_purpose(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+    if _selects_by(request.purpose, rule.purposes, request, rule):
         return None
     return _Finding(
         _Reason.POLICY_DENIED,
-        f"allows the purposes {_one_of(rule.purposes or ())} only; check spec.purpose, or ask its owner",
+        f"allows the purposes {_format_choices(rule.purposes or ())} only; check spec.purpose, or ask its "
+        "owner",
     )
 
 
-def _states(text: str, patterns: Sequence[str] | None, request: Request, rule: rules.Rule) -> bool:
+def _selects_by(text: str, patterns: Sequence[str] | None, request: Request, rule: rules.Rule) -> bool:
     """Whether a rule selects a training by its creator or purpose. Leaving one out lifts no denial."""
     if patterns is None:
         return True
@@ -544,7 +548,7 @@ def _states(text: str, patterns: Sequence[str] | None, request: Request, rule: r
     return any(globs.matches(pattern, text) for pattern in patterns)
 
 
-def _service(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+def _check_service(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     if request.use is Use.TRAINING or rule.serves:
         return None
     return _Finding(
@@ -553,28 +557,28 @@ def _service(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding |
     )
 
 
-def _dataset(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+def _check_dataset(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     if rule.datasets is None or request.dataset in rule.datasets:
         return None
     return _Finding(
         _Reason.POLICY_DENIED,
-        f"allows data sets {_one_of(rule.datasets)} only, "
+        f"allows data sets {_format_choices(rule.datasets)} only, "
         f"not {request.dataset}; ask its owner or use an allowed one",
     )
 
 
-def _image(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+def _check_image(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     if rule.images is None:
-        return _image_beside_apps(request, rule)
+        return _check_image_beside_apps(request, rule)
     if any(images.matches(pattern, request.image) for pattern in rule.images):
         return None
     return _Finding(
         _Reason.IMAGE_NOT_ALLOWED,
-        f"allows images {_images(rule.images)} only; ask its owner or use an allowed image",
+        f"allows images {_format_images(rule.images)} only; ask its owner or use an allowed image",
     )
 
 
-def _image_beside_apps(request: Request, rule: rules.Rule) -> _Finding | None:
+def _check_image_beside_apps(request: Request, rule: rules.Rule) -> _Finding | None:
     is_own = images.full_name(request.image) == images.full_name(request.own_image)
     if _denies(request, rule) or not rule.needs_own_image or is_own:
         return None
@@ -586,11 +590,11 @@ def _image_beside_apps(request: Request, rule: rules.Rule) -> _Finding | None:
     )
 
 
-def _app(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+def _check_app(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     if rule.digests is not None and request.app_digest not in rule.digests:
         return _Finding(
             _Reason.APP_NOT_ALLOWED,
-            f"allows apps with digest {_one_of(rule.digests)} only, and this one is "
+            f"allows apps with digest {_format_choices(rule.digests)} only, and this one is "
             f"{request.app_digest or 'without a digest'}; ask its owner to review and add it",
         )
     if request.predictor and rule.digests is not None and not _denies(request, rule):
@@ -599,18 +603,19 @@ def _app(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | Non
             "allows apps by digest, which covers only the predictor that the app names; "
             "leave out spec.predictor",
         )
-    if rule.signers is not None and (problem := _signature_problem(request, rule)):
+    if rule.signers is not None and (problem := _find_signature_problem(request, rule)):
         return _Finding(
-            _Reason.APP_NOT_ALLOWED, f"allows apps signed by {_one_of(rule.signers)} only, and {problem}"
+            _Reason.APP_NOT_ALLOWED,
+            f"allows apps signed by {_format_choices(rule.signers)} only, and {problem}",
         )
     return None
 
 
-def _signature_problem(request: Request, rule: rules.Rule) -> str:
-    verified = _signatures(request, rule)
+def _find_signature_problem(request: Request, rule: rules.Rule) -> str:
+    verified = _verify_signatures(request, rule)
     if _denies(request, rule):  # nothing that the hub adds may lift a denial
         return "" if any(signature.approves for signature in verified) else "this one is not"
-    if not any(map(signatures.public_keys, _keys(request, rule).values())):
+    if not any(map(signatures.public_keys, _list_signing_keys(request, rule).values())):
         return f"its ConfigMap {api.SIGNING_KEYS} has no such public key; ask its owner to add it"
     if not request.app_digest:
         return "an app that is installed in an image has no signature; pack the app"
@@ -623,21 +628,21 @@ def _signature_problem(request: Request, rule: rules.Rule) -> str:
     return f"the training has no such signature of {request.app_digest}; have it signed with `hanse app sign`"
 
 
-def _keys(request: Request, rule: rules.Rule) -> dict[str, str]:
+def _list_signing_keys(request: Request, rule: rules.Rule) -> dict[str, str]:
     entries = request.config_maps.get(api.SIGNING_KEYS, {})
     return {name: text for name, text in entries.items() if signatures.key_name(name) in (rule.signers or ())}
 
 
-def _signatures(request: Request, rule: rules.Rule) -> tuple[signatures.Verified, ...]:
-    return signatures.verify(request.app_digest, request.signatures or (), _keys(request, rule))
+def _verify_signatures(request: Request, rule: rules.Rule) -> tuple[signatures.Verified, ...]:
+    return signatures.verify(request.app_digest, request.signatures or (), _list_signing_keys(request, rule))
 
 
-def _packages(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
-    problem = "" if request.packages is None else _package_problem(request.packages, rule)
+def _check_packages(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+    problem = "" if request.packages is None else _find_package_problem(request.packages, rule)
     return _Finding(_Reason.PACKAGES_NOT_ALLOWED, problem) if problem else None
 
 
-def _package_problem(packages: app_packages.Summary, rule: rules.Rule) -> str:
+def _find_package_problem(packages: app_packages.Summary, rule: rules.Rule) -> str:
     if rule.relies_on_images:
         return (
             f"names {'signers' if rule.images is None else 'images'} and no packages, and this app brings "
@@ -660,7 +665,7 @@ def _run_config(request: Request, rule: rules.Rule, now: dt.datetime) -> _Findin
     return _Finding(_Reason.POLICY_DENIED, problem) if problem else None
 
 
-def _strategy(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+def _check_strategy(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     if rule.strategies is not None and request.use is not Use.TRAINING:  # a model has none
         return _Finding(_Reason.STRATEGY_NOT_ALLOWED, "is about trainings") if rule.denies else None
     if rule.strategies is None or any(
@@ -670,16 +675,16 @@ def _strategy(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding 
     strategy = request.strategy or "a ServerApp of the app's own"
     return _Finding(
         _Reason.STRATEGY_NOT_ALLOWED,
-        f"allows strategies {_one_of(rule.strategies)} only, "
+        f"allows strategies {_format_choices(rule.strategies)} only, "
         f"not {strategy}; ask its owner or use an allowed one",
     )
 
 
-def _privacy(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+def _check_privacy(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     if rule.maximum_epsilon is None or request.use is Use.SERVICE:  # its evaluation was checked
         return None
-    demand = f"demands differential privacy with an epsilon of at most {_plain(rule.maximum_epsilon)}"
-    epsilon = rules.promised_epsilon(request.privacy)
+    demand = f"demands differential privacy with an epsilon of at most {_format_number(rule.maximum_epsilon)}"
+    epsilon = rules.read_promised_epsilon(request.privacy)
     if epsilon is None:
         return _Finding(
             _Reason.PRIVACY_INSUFFICIENT, f"{demand}, and the training promises none; set spec.privacy"
@@ -688,11 +693,12 @@ def _privacy(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding |
         return None
     return _Finding(
         _Reason.PRIVACY_INSUFFICIENT,
-        f"{demand}, and the training promises {_plain(epsilon)}; lower it in spec.privacy or ask its owner",
+        f"{demand}, and the training promises {_format_number(epsilon)}; lower it in spec.privacy or ask "
+        "its owner",
     )
 
 
-def _limits(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+def _check_limits(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     for resource, ceiling in sorted(rule.ceilings.items()):
         most = meta.quantity(ceiling)
         for wishes in (request.requests, request.limits):
@@ -727,11 +733,15 @@ def _limits(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | 
     return None
 
 
-def _examples(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
-    return None if rule.minimum_examples is None else _too_few(request, rule.minimum_examples, "limits")
+def _check_examples(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+    return (
+        None
+        if rule.minimum_examples is None
+        else _check_minimum_examples(request, rule.minimum_examples, "limits")
+    )
 
 
-def _too_few(request: Request, minimum: int, section: str) -> _Finding | None:
+def _check_minimum_examples(request: Request, minimum: int, section: str) -> _Finding | None:
     demand = f"demands at least {minimum} examples" if minimum > 1 else "demands a count of examples"
     if request.declared_examples is None:
         return _Finding(
@@ -748,28 +758,28 @@ def _too_few(request: Request, minimum: int, section: str) -> _Finding | None:
     )
 
 
-def _schedule(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+def _check_schedule(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     # Windows keep clients from the data at other times. A model server does not open the data.
     if rule.windows is None or request.use is Use.SERVICE or rules.is_open(rule.windows, now):
         return None
-    until = rules.next_opening(rule.windows, now)
+    until = rules.find_next_opening(rule.windows, now)
     zone = rule.windows[0].zone if rule.windows else dt.UTC
     opening = f"at {until.astimezone(zone):%Y-%m-%d %H:%M} {zone}" if until else "never"
     return _Finding(
         _Reason.OUTSIDE_SCHEDULE,
-        f"allows it only during {_one_of([window.text for window in rule.windows])}; it may run next "
+        f"allows it only during {_format_choices([window.text for window in rule.windows])}; it may run next "
         f"{opening}",
         waits=True,
         until=until,
     )
 
 
-def _approval(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+def _check_approval(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     training = f"{request.namespace}/{request.training}"
-    if not rule.manual_approval or training in rule.approved or _valid_approval(request, rule, now):
+    if not rule.manual_approval or training in rule.approved or _find_valid_approval(request, rule, now):
         return None
     cause = ""
-    if any(_verdicts(request, rule, approvals.Result.APPROVED)):
+    if any(_find_verdicts(request, rule, approvals.Result.APPROVED)):
         cause = ", because the last one has expired"
     elif any(
         verdict.terms.training == training and verdict.result is approvals.Result.APPROVED
@@ -784,12 +794,14 @@ def _approval(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding 
     )
 
 
-def _valid_approval(request: Request, rule: rules.Rule, now: dt.datetime) -> approvals.Verdict | None:
-    approved = _verdicts(request, rule, approvals.Result.APPROVED)
+def _find_valid_approval(request: Request, rule: rules.Rule, now: dt.datetime) -> approvals.Verdict | None:
+    approved = _find_verdicts(request, rule, approvals.Result.APPROVED)
     return next((verdict for verdict in approved if not verdict.has_expired(now)), None)
 
 
-def _verdicts(request: Request, rule: rules.Rule, result: approvals.Result) -> Iterator[approvals.Verdict]:
+def _find_verdicts(
+    request: Request, rule: rules.Rule, result: approvals.Result
+) -> Iterator[approvals.Verdict]:
     """Yield the verdicts about this request. The approval of a training also covers the use of its model."""
     if not rule.verdicts:
         return
@@ -822,30 +834,38 @@ _NOT_COMPARED: Mapping[tuple[Use, Use], set[str]] = {
 }
 """The terms that may differ, by the approved and the asked use."""
 
-_SELECTORS: tuple[_Check, ...] = (_training, _creator, _purpose, _dataset, _image, _app, _strategy)
+_SELECTORS: tuple[_Check, ...] = (
+    _check_training,
+    _check_creator,
+    _check_purpose,
+    _check_dataset,
+    _check_image,
+    _check_app,
+    _check_strategy,
+)
 
 _CHECKS: tuple[_Check, ...] = (
-    _usable,
-    _training,
-    _creator,
-    _purpose,
-    _dataset,
-    _service,
-    _image,
-    _app,
-    _strategy,
-    _packages,
+    _check_usable,
+    _check_training,
+    _check_creator,
+    _check_purpose,
+    _check_dataset,
+    _check_service,
+    _check_image,
+    _check_app,
+    _check_strategy,
+    _check_packages,
     _run_config,
-    _privacy,
-    _limits,
-    _examples,
-    _schedule,
-    _approval,
+    _check_privacy,
+    _check_limits,
+    _check_examples,
+    _check_schedule,
+    _check_approval,
 )
 """The checks in order: first the training's identity, last the conditions that may change with time."""
 
 
-def _granted(request: Request, rule: rules.Rule) -> dict[str, str]:
+def _grant_resources(request: Request, rule: rules.Rule) -> dict[str, str]:
     """Return the client's limits: the requested ones, or the rule's limits if none were requested.
 
     A trainer gets only its devices from the hub. With a tight limit, one person could make it fail.
@@ -861,22 +881,22 @@ def _granted(request: Request, rule: rules.Rule) -> dict[str, str]:
     return {**rule.ceilings, **requested}
 
 
-def _one_of(names: Sequence[str]) -> str:
+def _format_choices(names: Sequence[str]) -> str:
     if not names:
         return "in an empty list"
     return ", ".join(names[:-1]) + " or " + names[-1] if len(names) > 1 else names[0]
 
 
-def _images(patterns: Sequence[str]) -> str:
+def _format_images(patterns: Sequence[str]) -> str:
     """Return `of registry.example` if each pattern is a whole registry or repository, otherwise
     the patterns.
     """
     places = [pattern.removesuffix("/*") for pattern in patterns]
     is_prefix = [pattern.endswith("/*") and "*" not in pattern[:-2] for pattern in patterns]
     if is_prefix and all(is_prefix):
-        return f"of {_one_of(places)}"
-    return _one_of(patterns)
+        return f"of {_format_choices(places)}"
+    return _format_choices(patterns)
 
 
-def _plain(number: decimal.Decimal) -> str:
+def _format_number(number: decimal.Decimal) -> str:
     return f"{number.normalize():f}"

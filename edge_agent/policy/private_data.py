@@ -40,12 +40,14 @@ def restrict(
         allowed = dataclasses.replace(
             allowed, release=None, masks=dataclasses.replace(allowed.masks, has_all_metrics=False)
         )
-    rule = allowed.release or _default_release(protection)
-    epsilon = _smallest(
-        rule.epsilon, _promised(request, "epsilon"), default=float(protection.privacy.epsilon)
+    rule = allowed.release or _make_default_release(protection)
+    epsilon = _find_smallest(
+        rule.epsilon, _read_promise(request, "epsilon"), default=float(protection.privacy.epsilon)
     )
-    clip_norm = _smallest(rule.clip_norm, _promised(request, "clippingNorm"), default=DEFAULT_CLIP_NORM)
-    if cause := _unsuitable(request, epsilon, clip_norm):
+    clip_norm = _find_smallest(
+        rule.clip_norm, _read_promise(request, "clippingNorm"), default=DEFAULT_CLIP_NORM
+    )
+    if cause := _find_obstacle(request, epsilon, clip_norm):
         return decision.Refused(_Reason.PRIVACY_INSUFFICIENT, allowed.rule, f"{title} is private, {cause}")
     if allowed.trusts_trainer and rule.filters:
         message = (
@@ -53,9 +55,9 @@ def restrict(
             "all persons before the noise; ask its owner to remove them for this app"
         )
         return decision.Refused(_Reason.POLICY_DENIED, allowed.rule, message)
-    allowance = accountant.cost_of(epsilon, protection.delta)
+    allowance = accountant.compute_cost(epsilon, protection.delta)
     if allowance > available + budget.TOLERANCE:
-        message = f"{title} {_shortfall(request.rounds, allowance, available, protection.delta)}"
+        message = f"{title} {_describe_shortfall(request.rounds, allowance, available, protection.delta)}"
         return decision.Refused(_Reason.PRIVACY_BUDGET_EXCEEDED, allowed.rule, message)
     if protection.privacy.reply_time is dataset_privacy.ReplyTime.FIXED and not rule.reply_interval_seconds:
         # After the turns, the gate removes the copies' files. The grid hides how long that takes.
@@ -77,7 +79,7 @@ def restrict(
 
 def describe(terms: budget.Terms, rule: release.Release) -> list[str]:
     """Return what leaves, as sentences for the owner."""
-    privacy, epsilon = terms.privacy, accountant.spent_text(terms.allowance, terms.delta)
+    privacy, epsilon = terms.privacy, accountant.format_spent(terms.allowance, terms.delta)
     source = (
         f"Only the noisy average of {privacy.parts} copies of the app, each beside its own part of the data."
     )
@@ -97,7 +99,7 @@ def describe(terms: budget.Terms, rule: release.Release) -> list[str]:
         source,
         f"Arrays: {', '.join(rule.arrays) or 'none'}. Metrics: {', '.join(rule.app_metrics) or 'none'}.",
         "Arrays of integers do not change in a model that has floats.",
-        f"This spends epsilon {epsilon} of {privacy.epsilon}: {accountant.meaning(terms.allowance)}.",
+        f"This spends epsilon {epsilon} of {privacy.epsilon}: {accountant.explain_cost(terms.allowance)}.",
         f"Each reply takes {len(terms.turns) * privacy.turn_seconds} s; a round's deadline must be longer."
         if privacy.reply_time is dataset_privacy.ReplyTime.FIXED
         else "The time of each reply, which the app can choose: spec.privacy.replyTime is WhenReady.",
@@ -105,7 +107,7 @@ def describe(terms: budget.Terms, rule: release.Release) -> list[str]:
     ]
 
 
-def _default_release(protection: budget.Protection) -> release.Release:
+def _make_default_release(protection: budget.Protection) -> release.Release:
     """Return the release of a rule without one. Budget and turns limit the number and time of replies."""
     return release.Release(
         arrays=("*",),
@@ -116,7 +118,7 @@ def _default_release(protection: budget.Protection) -> release.Release:
     )
 
 
-def _unsuitable(request: decision.Request, epsilon: float, clip_norm: float) -> str:
+def _find_obstacle(request: decision.Request, epsilon: float, clip_norm: float) -> str:
     if request.use is not decision.Use.TRAINING:
         return "so no model service may evaluate on it; ask its owner for another data set"
     # The gate would refuse the queries of `hanse datasets compare`. This spares starting the copies.
@@ -137,23 +139,23 @@ def _unsuitable(request: decision.Request, epsilon: float, clip_norm: float) -> 
     return ""
 
 
-def _shortfall(rounds: int, allowance: float, available: float, delta: float) -> str:
-    left = accountant.left_text(available, delta)
+def _describe_shortfall(rounds: int, allowance: float, available: float, delta: float) -> str:
+    left = accountant.format_remaining(available, delta)
     amounts = (
-        f"has epsilon {left} left, and the training needs {accountant.spent_text(allowance, delta)}; at its "
-        f"noise the budget allows {max(0, math.floor(rounds * available / allowance))} of {rounds} rounds"
+        f"has epsilon {left} left, and the training needs {accountant.format_spent(allowance, delta)}; at "
+        f"its noise the budget allows {max(0, math.floor(rounds * available / allowance))} of {rounds} rounds"
     )
     if float(left) < MINIMUM_EPSILON:
         return f"{amounts}; ask its owner"
     return f'{amounts}; set these rounds and spec.privacy.differentialPrivacy.epsilon: "{left}"'
 
 
-def _promised(request: decision.Request, field: str) -> object:
+def _read_promise(request: decision.Request, field: str) -> object:
     promise = request.privacy.get("differentialPrivacy")
     return promise.get(field) if isinstance(promise, Mapping) else None
 
 
-def _smallest(*texts: object, default: float) -> float:
+def _find_smallest(*texts: object, default: float) -> float:
     """Return the smallest of the stated numbers; 0 if the hub has sent something else."""
     try:
         numbers = [float(str(text)) for text in texts if text is not None]

@@ -13,7 +13,7 @@ from federation.apps import owner_settings, signatures
 from federation.policy import members
 
 
-def what_leaves(allowed: decision.Allowed, *, states_rounds: bool) -> list[str]:
+def describe_replies(allowed: decision.Allowed, *, states_rounds: bool) -> list[str]:
     release = allowed.release
     leaves = release_words.describe(release, states_rounds=states_rounds, replies=allowed.approved_replies)
     if allowed.masks is not None and allowed.masks.has_all_metrics and release is not None:
@@ -32,7 +32,7 @@ def what_leaves(allowed: decision.Allowed, *, states_rounds: bool) -> list[str]:
     return leaves
 
 
-def approval_request(
+def build_approval_request(
     request: decision.Request,
     rule: str,
     policies: Sequence[api.EdgePolicy],
@@ -49,12 +49,12 @@ def approval_request(
 
     protection, available: of a private data set, and what is left of its budget.
     """
-    eventual = decision.after_waiting(request, policies, now)
+    eventual = decision.decide_after_waiting(request, policies, now)
     if isinstance(eventual, decision.Allowed):
         eventual = private_data.restrict(request, eventual, protection, available)
     if isinstance(eventual, decision.Allowed):
         answer = answers.of(eventual, dataset_bytes=dataset_bytes, examples=request.declared_examples)
-        leaves = what_leaves(eventual, states_rounds=request.rounds > 0)
+        leaves = describe_replies(eventual, states_rounds=request.rounds > 0)
     else:
         answer, leaves = [], [f"Nothing for now, even with an approval: {eventual.message}."]
     keys = request.config_maps.get(api.SIGNING_KEYS, {})
@@ -64,14 +64,14 @@ def approval_request(
     return approvals.ApprovalRequest(
         terms=request.terms,
         rule=rule,
-        answer=_bounded(answer),
+        answer=_shorten(answer),
         mirror=mirror,
         installed=installed,
         check=_describe_check(
             node_config or {}, eventual if isinstance(eventual, decision.Allowed) else None
         ),
-        signatures=_bounded(signature.description for signature in rejections_first),
-        leaves=_bounded(leaves),
+        signatures=_shorten(signature.description for signature in rejections_first),
+        leaves=_shorten(leaves),
         automatic_rule=automatic.rule if isinstance(automatic, decision.Allowed) else "",
     )
 
@@ -93,7 +93,7 @@ def _describe_check(
     )
 
 
-def _bounded(texts: Iterable[str]) -> tuple[str, ...]:
+def _shorten(texts: Iterable[str]) -> tuple[str, ...]:
     short = [sentences.bounded(text, approvals.MAXIMUM_TEXT_CHARACTERS) for text in texts]
     if len(short) > approvals.MOST_SENTENCES:
         shown_count = approvals.MOST_SENTENCES - 1

@@ -68,7 +68,7 @@ def parse(text: str) -> Window:
         zone_info = zoneinfo.ZoneInfo(zone or "UTC")
     except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError) as error:
         raise InvalidWindow(text, f"there is no time zone {zone}") from error
-    return Window(text, _days(text, days), opens, closes, zone_info)
+    return Window(text, _parse_days(text, days), opens, closes, zone_info)
 
 
 def is_open(windows: Iterable[Window], now: dt.datetime) -> bool:
@@ -78,22 +78,24 @@ def is_open(windows: Iterable[Window], now: dt.datetime) -> bool:
     return any(
         opening <= now < closing
         for window in windows
-        for opening, closing in _openings(window, now - dt.timedelta(days=2), 4)
+        for opening, closing in _list_openings(window, now - dt.timedelta(days=2), 4)
     )
 
 
-def next_opening(windows: Iterable[Window], now: dt.datetime) -> dt.datetime | None:
+def find_next_opening(windows: Iterable[Window], now: dt.datetime) -> dt.datetime | None:
     """Return when a window opens next, strictly after `now`, in UTC; None if there are no windows."""
     openings = [
         opening
         for window in windows
-        for opening, _ in _openings(window, now - dt.timedelta(days=1), _HORIZON_DAYS)
+        for opening, _ in _list_openings(window, now - dt.timedelta(days=1), _HORIZON_DAYS)
         if opening > now
     ]
     return min(openings, default=None)
 
 
-def _openings(window: Window, start: dt.datetime, days: int) -> Iterator[tuple[dt.datetime, dt.datetime]]:
+def _list_openings(
+    window: Window, start: dt.datetime, days: int
+) -> Iterator[tuple[dt.datetime, dt.datetime]]:
     first = start.astimezone(window.zone).date()
     for offset in range(days):
         day = first + dt.timedelta(days=offset)
@@ -102,20 +104,20 @@ def _openings(window: Window, start: dt.datetime, days: int) -> Iterator[tuple[d
         closes = window.closes_minutes
         if closes <= window.opens_minutes:
             closes += _DAY_MINUTES
-        opening = _instant(day, window.opens_minutes, window.zone)
-        closing = _instant(day, closes, window.zone)
+        opening = _to_utc(day, window.opens_minutes, window.zone)
+        closing = _to_utc(day, closes, window.zone)
         if opening < closing:
             yield opening, closing
 
 
-def _instant(day: dt.date, minutes: int, zone: zoneinfo.ZoneInfo) -> dt.datetime:
+def _to_utc(day: dt.date, minutes: int, zone: zoneinfo.ZoneInfo) -> dt.datetime:
     # Add the minutes to the local time first, then apply the time zone. Convert to UTC, because Python
     # compares two times of one time zone by their local times.
     wall = dt.datetime.combine(day, dt.time()) + dt.timedelta(minutes=minutes)
     return wall.replace(tzinfo=zone).astimezone(dt.UTC)
 
 
-def _days(text: str, days: str) -> frozenset[int]:
+def _parse_days(text: str, days: str) -> frozenset[int]:
     chosen: set[int] = set()
     for part in days.split(","):
         first, dash, last = part.partition("-")
@@ -210,7 +212,7 @@ def read(policy: api.EdgePolicy) -> tuple[Rule, ...]:
     )
 
 
-def approved_apps(policies: Iterable[api.EdgePolicy]) -> list[str]:
+def list_approved_apps(policies: Iterable[api.EdgePolicy]) -> list[str]:
     """Return the digests of the approved apps, the oldest approval first."""
     verdicts = [verdict for policy in policies for rule in read(policy)[:1] for verdict in rule.verdicts]
     return [
@@ -220,7 +222,7 @@ def approved_apps(policies: Iterable[api.EdgePolicy]) -> list[str]:
     ]
 
 
-def promised_epsilon(privacy: Mapping[str, object]) -> decimal.Decimal | None:
+def read_promised_epsilon(privacy: Mapping[str, object]) -> decimal.Decimal | None:
     """Return the epsilon in a training's spec.privacy; None if it has no valid one."""
     promise = privacy.get("differentialPrivacy")
     epsilon = promise.get("epsilon") if isinstance(promise, Mapping) else None
@@ -267,10 +269,10 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
         return dataclasses.replace(
             read_part,
             windows=tuple(parse(text) for text in rule.schedule.windows) if rule.schedule else None,
-            maximum_epsilon=_epsilon(rule),
+            maximum_epsilon=_read_maximum_epsilon(rule),
             trusts_trainer=_trusts_trainer(rule),
-            ceilings=_ceilings(limits),
-            package_bytes=_package_bytes(rule),
+            ceilings=_read_resource_limits(limits),
+            package_bytes=_read_package_limit(rule),
             maximum_rounds=limits.rounds,
             verdicts=approvals.verdicts_in(policy.metadata.annotations.get(approvals.ANNOTATION, "")),
             minimum_examples=limits.minimum_examples,
@@ -279,7 +281,7 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
         return dataclasses.replace(read_part, unusable=str(error))
 
 
-def _epsilon(rule: api.PolicyRule) -> decimal.Decimal | None:
+def _read_maximum_epsilon(rule: api.PolicyRule) -> decimal.Decimal | None:
     privacy = rule.privacy.differential_privacy if rule.privacy else None
     if privacy is None or privacy.maximum_epsilon is None:
         return None
@@ -299,12 +301,12 @@ def _trusts_trainer(rule: api.PolicyRule) -> bool:
     return True
 
 
-def _package_bytes(rule: api.PolicyRule) -> int | None:
+def _read_package_limit(rule: api.PolicyRule) -> int | None:
     size = None if rule.packages is None else rule.packages.maximum_size
     return None if size is None else int(meta.quantity(size))
 
 
-def _ceilings(limits: api.Limits) -> dict[str, str]:
+def _read_resource_limits(limits: api.Limits) -> dict[str, str]:
     ceilings = {"cpu": limits.cpu, "memory": limits.memory}
     stated = {name: text for name, text in ceilings.items() if text is not None}
     if limits.gpus is not None:

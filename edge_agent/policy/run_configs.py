@@ -42,25 +42,25 @@ def list_demands(rule: api.RunConfigRule) -> Iterator[Demand]:
 
 def find_problem(rule: api.RunConfigRule, stated: Mapping[str, object]) -> str:
     """Return what completes "policy NAME of CLUSTER"; empty if the rule allows these settings."""
-    others = set(stated)
+    unlisted = set(stated)
     for demand in list_demands(rule):
         allows = f"allows only {demand.allowed} for the setting {demand.name}"
         if demand.name not in stated:
             return f"{allows}, and does not rely on the app's default; state it in spec.app.runConfig"
         if not demand.is_met_by(stated[demand.name]):
             return f"{allows}, not {_show(stated[demand.name])}; correct spec.app.runConfig or ask its owner"
-        others.discard(demand.name)
+        unlisted.discard(demand.name)
     if forbidden := sorted(
-        name for name in others if not any(globs.matches(free, name) for free in rule.free)
+        name for name in unlisted if not any(globs.matches(free, name) for free in rule.free)
     ):
         names = sentences.bounded(sentences.listed(forbidden, 5), _MOST_CHARACTERS)
         return f"lets no training set {names}; leave that out of spec.app.runConfig or ask its owner"
     return ""
 
 
-def _equals(wanted: object, value: object) -> bool:
+def _equals(fixed: object, value: object) -> bool:
     """Compare as JSON does: 1 is 1.0, but it is not true."""
-    return value == wanted and isinstance(value, bool) == isinstance(wanted, bool)
+    return value == fixed and isinstance(value, bool) == isinstance(fixed, bool)
 
 
 def _is_within(limit: api.SettingRange, value: object) -> bool:

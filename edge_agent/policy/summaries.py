@@ -16,14 +16,14 @@ from federation.api import policy as api
 from federation.api import release as release_api
 
 
-def of_dataset(
+def describe_rules(
     dataset: str, policies: Sequence[api.EdgePolicy], protection: budget.Protection | None = None
 ) -> tuple[str, ...]:
     """Return one sentence for each published rule that can allow a training on the data set."""
     summaries = sorted(
         {
-            sentences.bounded(_of_rule(rule, protection), cluster.MAXIMUM_RULE_CHARACTERS)
-            for _, rule in _published(dataset, policies)
+            sentences.bounded(_describe_rule(rule, protection), cluster.MAXIMUM_RULE_CHARACTERS)
+            for _, rule in _list_published_rules(dataset, policies)
         }
     )
     if len(summaries) > cluster.MAXIMUM_RULES:
@@ -32,16 +32,18 @@ def of_dataset(
     return tuple(summaries)
 
 
-def requirements(dataset: str, policies: Sequence[api.EdgePolicy]) -> tuple[cluster.Requirements, ...]:
+def list_requirements(dataset: str, policies: Sequence[api.EdgePolicy]) -> tuple[cluster.Requirements, ...]:
     """Return what `hanse apply` can check of the published rules; nothing if they are too many."""
     entries = dict.fromkeys(
-        _requirements(rule, is_detailed=policy.spec.publish is api.Publication.REQUIREMENTS)
-        for policy, rule in _published(dataset, policies)
+        _read_requirements(rule, is_detailed=policy.spec.publish is api.Publication.REQUIREMENTS)
+        for policy, rule in _list_published_rules(dataset, policies)
     )
     return tuple(sorted(entries, key=repr)) if len(entries) <= cluster.MAXIMUM_RULES else ()
 
 
-def _published(dataset: str, policies: Sequence[api.EdgePolicy]) -> list[tuple[api.EdgePolicy, rules.Rule]]:
+def _list_published_rules(
+    dataset: str, policies: Sequence[api.EdgePolicy]
+) -> list[tuple[api.EdgePolicy, rules.Rule]]:
     if any(_denies_all(rule, dataset) for policy in policies for rule in rules.read(policy)):
         return []
     return [
@@ -53,7 +55,7 @@ def _published(dataset: str, policies: Sequence[api.EdgePolicy]) -> list[tuple[a
     ]
 
 
-def _requirements(rule: rules.Rule, *, is_detailed: bool) -> cluster.Requirements:
+def _read_requirements(rule: rules.Rule, *, is_detailed: bool) -> cluster.Requirements:
     """Without details, it has only what follows from the rule's sentence."""
 
     def shown(patterns: tuple[str, ...] | None) -> tuple[str, ...] | None:
@@ -73,7 +75,7 @@ def _requirements(rule: rules.Rule, *, is_detailed: bool) -> cluster.Requirement
     )
 
 
-def of_release(release: release_api.Release | None) -> str:
+def describe_release(release: release_api.Release | None) -> str:
     """Return what completes "a training may send"."""
     if release is None:
         return "anything"
@@ -88,8 +90,8 @@ def of_release(release: release_api.Release | None) -> str:
     return f"{arrays}; {metrics}; up to {release_words.bytes_per_round(release):,} bytes a round"
 
 
-def of_privacy(protection: budget.Protection, epsilon: str | None, *, has_trainer: bool) -> str:
-    """Like `of_release`, for a private data set. epsilon: of one training; None for the whole budget."""
+def describe_privacy(protection: budget.Protection, epsilon: str | None, *, has_trainer: bool) -> str:
+    """Describe what leaves a private data set. epsilon: of one training; None for the whole budget."""
     privacy = protection.privacy
     sums = "noisy sums of a reviewed trainer" if has_trainer else f"noisy averages of {privacy.parts} parts"
     turns = 1 if has_trainer else len(protection.turns)
@@ -99,7 +101,7 @@ def of_privacy(protection: budget.Protection, epsilon: str | None, *, has_traine
     )
 
 
-def _of_rule(rule: rules.Rule, protection: budget.Protection | None) -> str:
+def _describe_rule(rule: rules.Rule, protection: budget.Protection | None) -> str:
     conditions = {
         "a listed creator": rule.creators is not None,
         "a listed purpose": rule.purposes is not None,
@@ -119,9 +121,9 @@ def _of_rule(rule: rules.Rule, protection: budget.Protection | None) -> str:
     if needs := [need for need, is_needed in conditions.items() if is_needed]:
         subject += f" with {' and '.join(needs)}"
     epsilon = rule.release.epsilon if rule.release else None
-    leaves = of_release(rule.release)
+    leaves = describe_release(rule.release)
     if protection is not None:
-        leaves = of_privacy(protection, epsilon, has_trainer=rule.trusts_trainer)
+        leaves = describe_privacy(protection, epsilon, has_trainer=rule.trusts_trainer)
     elif rule.trusts_trainer:
         leaves = "nothing, because the rule is for private data sets"
     parts = [f"{subject} may send {leaves}"]

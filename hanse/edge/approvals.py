@@ -74,7 +74,7 @@ class Review:
 
     def parts(self) -> list[tuple[behaviour.Part, str]]:
         """Return what an approval would cover."""
-        return [] if self.request is None else behaviour.shown(self.request.terms)
+        return [] if self.request is None else behaviour.list_shown_parts(self.request.terms)
 
     def changed_terms(self) -> dict[str, tuple[Any, Any]]:
         """Return the approved and the asked value of each term that has changed, by its name in JSON."""

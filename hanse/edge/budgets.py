@@ -17,7 +17,9 @@ def budget_of(resource: Mapping[str, Any]) -> dict[str, Any]:
         "delta": privacy["delta"],
         "spentEpsilon": status.get("spentEpsilon"),
         "leftEpsilon": status.get("leftEpsilon"),
-        "meaning": accountant.meaning(accountant.cost_of(float(privacy["epsilon"]), float(privacy["delta"]))),
+        "meaning": accountant.explain_cost(
+            accountant.compute_cost(float(privacy["epsilon"]), float(privacy["delta"]))
+        ),
         "message": status.get("message", "") if status else "the edge agent has not reported its budget yet",
     }
 

@@ -65,7 +65,7 @@ def _available(edge: _Edge, name: str, protection: budget.Protection | None) -> 
     )
     if status is None or status.privacy is None:
         return protection.limit - protection.spent_before
-    return accountant.cost_of(float(status.privacy.left_epsilon), protection.delta)
+    return accountant.compute_cost(float(status.privacy.left_epsilon), protection.delta)
 
 
 def _trial(session: Session, place: Path, settings: Sequence[str], signature_paths: Sequence[Path]) -> _Trial:
@@ -187,7 +187,7 @@ def _document(
         document |= {"reason": decided.reason, "message": decided.message}
     if not isinstance(eventual, decision.Allowed):
         return document
-    leaves = reviews.what_leaves(eventual, states_rounds=request.rounds > 0)
+    leaves = reviews.describe_replies(eventual, states_rounds=request.rounds > 0)
     release = eventual.owners_release
     return document | {
         "policy": eventual.policy,
@@ -238,7 +238,7 @@ def run(
         raise Refused(f"a rule depends on the hub's name ({pattern}); give that name with --hub")
     datasets = [resource.spec for resource in edge.resources if isinstance(resource, EdgeDataset)]
     dataset = next((spec for spec in datasets if spec.name == assignment.dataset), None)
-    request = decision.request_of(
+    request = decision.read_request(
         assignment,
         hub=hub or "the hub",
         cluster=edge.cluster,
@@ -257,7 +257,7 @@ def run(
         session.note("the files have no EdgeDataset; add it with another --policy, or give --examples")
     eventual = decided
     if isinstance(decided, decision.Waiting):
-        eventual = decision.after_waiting(request, policies, now)
+        eventual = decision.decide_after_waiting(request, policies, now)
     if isinstance(eventual, decision.Allowed) and dataset is not None:
         protection = private_data.read_protection(dataset)
         eventual = private_data.restrict(

@@ -46,7 +46,7 @@ def plan(machine: machines.Machine, *, purge: bool) -> Plan:
             paths.routes,
         ),
         *(paths.clients, paths.bundles, paths.data, paths.logs, at.reviews, at.packages, at.building),
-        routes.state_of(paths.gate_state),  # models and replies
+        routes.locate_state(paths.gate_state),  # models and replies
     ]
     owned = [at.resources, at.decisions]
 

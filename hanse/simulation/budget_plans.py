@@ -35,5 +35,7 @@ def try_epsilons(
     with scratch.directory("app") as copy, app_environments.prepared(session, federation, copy) as plan:
         metrics = private.rehearse(plan, private.Rehearsal(request=request, epsilons=epsilons, runs=runs))
     for entry in metrics["epsilons"]:
-        entry["bestGuess"] = accountant.best_guess(accountant.cost_of(entry["epsilon"], max(deltas)))
+        entry["bestGuess"] = accountant.compute_best_guess(
+            accountant.compute_cost(entry["epsilon"], max(deltas))
+        )
     return metrics

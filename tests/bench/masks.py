@@ -41,8 +41,8 @@ def measure(count: int, request: reading.Request) -> tuple[float, float, float]:
         gate.reveal(unmasking.request(gate.index, arrivals, signatures, offered))
     steps_seconds = (time.process_time() - began) / count
     accepted = gates[0].accept(view, bytes(32))
-    masked = updates.masked(
-        drafts.plain(request, request.unchanged),
+    masked = updates.mask_draft(
+        drafts.draft_reply(request, request.unchanged),
         request.unchanged,
         None,
         grid=accepted.grid,
@@ -51,14 +51,18 @@ def measure(count: int, request: reading.Request) -> tuple[float, float, float]:
         signature=receipts[0],
         on_complete=lambda digest: None,
     )
-    return steps_seconds, seconds_to_read(masked), seconds_to_read(drafts.plain(request, request.unchanged))
+    return (
+        steps_seconds,
+        seconds_to_read(masked),
+        seconds_to_read(drafts.draft_reply(request, request.unchanged)),
+    )
 
 
 def main() -> None:
     model = ArrayRecord([np.random.default_rng(1).standard_normal(VALUES, np.float32)])
     sent = flower_messages.content_to_wire(RecordDict({"arrays": model}))
     sent.header.message_type = "train"
-    request = reading.request_of(sent, members.UNLIMITED, examples=100, is_last_round=False)
+    request = reading.read_request(sent, members.UNLIMITED, examples=100, is_last_round=False)
     for count in (3, 4, 13, 40):
         steps, masked, plain = np.median([measure(count, request) for _ in range(3)], 0)
         sys.stdout.write(

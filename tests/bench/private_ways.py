@@ -51,7 +51,9 @@ def accuracy(
 ) -> float:
     """parts: of each edge. distance: the sum of the learning rates of all rounds."""
     rng, weights = np.random.default_rng(seed), np.zeros((65, 10))
-    cost = accountant.cost_of(epsilon, 1e-5) * (1 - budget.METRICS_SHARE) / rounds if epsilon else math.inf
+    cost = (
+        accountant.compute_cost(epsilon, 1e-5) * (1 - budget.METRICS_SHARE) / rounds if epsilon else math.inf
+    )
     edges = [
         (rows, rng.integers(count, size=len(rows)) if count else np.arange(len(rows)), count or len(rows))
         for rows, count in zip(np.split(np.arange(len(_data()[0])), len(parts)), parts, strict=True)

@@ -120,13 +120,13 @@ class FilteredEdge:
     def __init__(self, path: pathlib.Path, stack: contextlib.AsyncExitStack) -> None:
         self.path, self._stack = path, stack
         self.state = path / "state"
-        self.spool = routes.state_of(self.state, NAME) / "spool"
+        self.spool = routes.locate_state(self.state, NAME) / "spool"
         self.hub = Peer(pb.AggregatorFrame, frames.client_frames)
         self.client = Peer(pb.ClientFrame, frames.aggregator_frames)
         self.hub_calls: asyncio.Queue[sessions.ClientCall] = asyncio.Queue()
 
     async def listen(self) -> None:
-        holder = passes.Pass(NAME, 0, passes.purpose_of("rows", ""))
+        holder = passes.Pass(NAME, 0, passes.compute_purpose("rows", ""))
         for listener, caller in (("hub", "certificate"), (f"routes/{routes.SERVER}", "pass")):
             authority = passes.Authority(self.path / f"{caller}-authority")
             directory.write(self.path / listener, authority.issue_for_gate())
@@ -162,7 +162,7 @@ class FilteredEdge:
         """Give the route another data set, and the client a pass for it."""
         published = routes.RouteDirectory(self.path / "routes")
         published.publish(published.read()[NAME].model_copy(update={"dataset": dataset}))
-        holder = passes.Pass(NAME, 0, passes.purpose_of(dataset, ""))
+        holder = passes.Pass(NAME, 0, passes.compute_purpose(dataset, ""))
         directory.write(self.path / "pass", passes.Authority(self.path / "pass-authority").issue(holder))
 
     async def start(self) -> tuple[pb.ClientHello, pb.ClientWelcome]:

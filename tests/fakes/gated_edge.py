@@ -40,7 +40,7 @@ class GatedEdge:
         self.authority = passes.Authority(federation.directory / "authority")
         directory.write(self.routes.path / routes.SERVER, self.authority.issue_for_gate())
         self.pass_ = credentials.CredentialDirectory(federation.directory / "pass")
-        client = passes.Pass("client-a", 0, passes.purpose_of("heart", "sha256:ab"))
+        client = passes.Pass("client-a", 0, passes.compute_purpose("heart", "sha256:ab"))
         directory.write(self.pass_.path, self.authority.issue(client))
         self.route = routes.Route(
             name="client-a",

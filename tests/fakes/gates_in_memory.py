@@ -181,7 +181,7 @@ class Edge:
         way_out = egress.Egress("north", self.route, egress.Counts(self.state), hold_file, now)
         audit = writer.AuditLog(self.state, "north")
         outlet = sessions.Outlet("north", self.route, self, way_out, audit, hold_file, self.state, now)
-        handler, (at_gate, at_trainer) = app.handler_of(outlet), _call()
+        handler, (at_gate, at_trainer) = app.create_handler(outlet), _call()
         async with asyncio.TaskGroup() as running:
             running.create_task(handler.run())
             running.create_task(handler.serve(sessions.ClientCall(at_gate, 0)))

@@ -71,7 +71,7 @@ async def test_from_joining_to_a_running_client_and_back(edge: RunningAgent) -> 
         check_files(config)
         published = routes.RouteDirectory(edge.paths.routes)
         route = published.read()[workload.name]
-        purpose = passes.purpose_of(route.dataset, route.app_digest)
+        purpose = passes.compute_purpose(route.dataset, route.app_digest)
         assert passes.read(workload.files["tls.crt"]) == passes.Pass(route.name, 0, purpose)
         chain = trust.CredentialDirectory(route.credential_directory).read().chain_pem
         assert certificates.summarise(chain).identity == identities.ClientIdentity(

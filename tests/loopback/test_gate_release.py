@@ -292,7 +292,7 @@ async def test_a_quick_reply_waits_for_the_time_grid(tmp_path: pathlib.Path) -> 
 async def test_a_silent_app_counts_as_failed(tmp_path: pathlib.Path, is_given_up: bool) -> None:
     async with running(tmp_path, reply_deadline_seconds=3600 if is_given_up else 1) as edge:
         if is_given_up:
-            routes.failure_mark(edge.state, filtered_edge.NAME).touch()
+            routes.locate_failure_mark(edge.state, filtered_edge.NAME).touch()
         await edge.hub.send(message("m1", MODEL))
         assert (await edge.hub.receive()).header.error.reason.endswith(drafts.WITHHELD)
 
@@ -488,7 +488,7 @@ async def test_a_training_that_is_created_again_continues_the_count_of_its_appro
 
         async def create_again(uid: str, approval: str) -> None:
             await edge.stop()
-            shutil.rmtree(routes.state_of(edge.state, filtered_edge.NAME))  # as the agent does
+            shutil.rmtree(routes.locate_state(edge.state, filtered_edge.NAME))  # as the agent does
             approved = 2 if limit == "approved_replies" else None
             changes = {"uid": uid, "approval": approval * 64, "approved_replies": approved}
             published.publish(published.read()[filtered_edge.NAME].model_copy(update=changes))

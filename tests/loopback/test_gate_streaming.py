@@ -188,7 +188,7 @@ def test_a_pass_opens_only_its_own_route(edge: GatedEdge, fault: str) -> None:
         file = edge.routes.path / edge.route.name / "route.json"
         file.write_text(file.read_text().replace("{", '{"new_limit": 1,', 1))
     elif fault == "copy":
-        copy = passes.Pass(edge.route.name, 1, passes.purpose_of("heart", "sha256:ab"))
+        copy = passes.Pass(edge.route.name, 1, passes.compute_purpose("heart", "sha256:ab"))
         directory.write(edge.pass_.path, edge.authority.issue(copy))
     elif fault == "other authority":
         own = edge.pass_.read()

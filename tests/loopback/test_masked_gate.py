@@ -113,7 +113,7 @@ async def test_a_restarted_gate_does_not_use_its_masks_again(edge: fakes.Filtere
 
 async def test_a_gate_with_damaged_state_is_no_member(edge: fakes.FilteredEdge) -> None:
     invitation, _ = await invited(edge)
-    (routes.state_of(edge.state, fakes.NAME) / "masks.json").write_text("{")
+    (routes.locate_state(edge.state, fakes.NAME) / "masks.json").write_text("{")
     assert "has lost its state" in (await step(edge, 3, invitation)).error.reason
 
 

@@ -67,7 +67,7 @@ def test_the_model_has_the_charged_noise_despite_a_crash(tmp_path: Path, has_cop
     ] * 3
     assert budgets[0]["division"] == f"the trainer gets {PERSONS} persons"
     weights = safetensors.load_file(run.report["model"]["path"])["weights"]
-    of_one_sum = 2 * 0.1 * math.sqrt(ROUNDS / (0.9 * accountant.cost_of(EPSILON, 1e-5)))
+    of_one_sum = 2 * 0.1 * math.sqrt(ROUNDS / (0.9 * accountant.compute_cost(EPSILON, 1e-5)))
     variance = 2 / PERSONS**2 + 1 / 2**2 if has_copies else 1 / PERSONS**2
     deviation = of_one_sum * math.sqrt(ROUNDS * variance) / 3
     assert np.std(weights[1:]) == pytest.approx(deviation, rel=0.03)

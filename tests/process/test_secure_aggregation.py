@@ -257,6 +257,6 @@ def test_shares_of_noise_suffice_after_a_drop_out_and_need_known_members(
     kill_at(run, tmp_path / "1-View", "edge-4.gate", "edge-4")
     assert run.wait() == 0, run.diagnostics()
     sensitivity = 2 * 0.1 / 2
-    sigma = sensitivity / (accountant.cost_of(1, 1e-5) * (1 - budget.METRICS_SHARE)) ** 0.5
+    sigma = sensitivity / (accountant.compute_cost(1, 1e-5) * (1 - budget.METRICS_SHARE)) ** 0.5
     total = 3 * load_file(run.report["model"]["path"])["weights"]
     assert total.std() == pytest.approx(sigma if are_known else sigma * 3**0.5, rel=0.04)

@@ -51,7 +51,7 @@ class Admission:
             return decided
         title = f"data set {request.dataset} of {request.cluster}"
         name = workloads.name_of(assignment.uid, assignment.name)
-        pin = pinning.read(routes.state_of(self._state_directory, name))
+        pin = pinning.read(routes.locate_state(self._state_directory, name))
         if protection is not None and decided.trusts_trainer:
             protection = protection.model_copy(update={"trainer_persons": request.declared_examples or 1})
         if pin is not None and pin.settings != pinning.settings_of(protection):
@@ -84,8 +84,8 @@ class Admission:
         except budget_file.BudgetLost as error:
             spent, left, message = self._witnessed_for(protection), 0.0, str(error)
         return dataset_privacy.PrivacyStatus(
-            spent_epsilon=accountant.spent_text(spent, protection.delta),
-            left_epsilon=accountant.left_text(left, protection.delta),
+            spent_epsilon=accountant.format_spent(spent, protection.delta),
+            left_epsilon=accountant.format_remaining(left, protection.delta),
             message=message,
         )
 
@@ -94,12 +94,14 @@ class Admission:
         marks, reserved = ledger.related(protection.marks), 0.0
         for key in keys:
             claim = self._admitted.get(key) or ledger.account(key)
-            if budget.overlap(claim.marks, marks):
+            if budget.have_overlap(claim.marks, marks):
                 reserved += max(0.0, claim.allowance - ledger.account(key).spent)
         return reserved
 
     def _witnessed_for(self, protection: budget.Protection) -> float:
-        costs = (cost for mark, cost in self._witnessed.items() if budget.overlap([mark], protection.marks))
+        costs = (
+            cost for mark, cost in self._witnessed.items() if budget.have_overlap([mark], protection.marks)
+        )
         return max(costs, default=0.0)
 
     def _ledger(self, protection: budget.Protection) -> budget.Ledger:
@@ -110,11 +112,13 @@ class Admission:
         spent, witnessed = ledger.spent(protection), self._witnessed_for(protection)
         if spent < witnessed - budget.TOLERANCE:
             missing = witnessed - spent + protection.spent_before
-            raise budget_file.lost(f'at least "{accountant.spent_text(missing, protection.delta)}"')
+            raise budget_file.describe_loss(
+                f'at least "{accountant.format_spent(missing, protection.delta)}"'
+            )
         if spent > protection.spent_before:  # until then the owner can correct a slip in spentBefore
             self._witnessed.update(dict.fromkeys(protection.marks, max(spent, witnessed)))
         return ledger
 
 
 def _key(assignment: assignments.Assignment) -> str:
-    return budget.account_key(assignment.uid, assignment.dataset)
+    return budget.make_account_key(assignment.uid, assignment.dataset)

@@ -115,7 +115,7 @@ class Supervisor:
         if offer.protection is None:
             await self._backend.runtime.start(client)
             return
-        directory = routes.state_of(self._backend.gate.state_directory, client.name)
+        directory = routes.locate_state(self._backend.gate.state_directory, client.name)
         group = self._groups[client.name] = _Group(client, assignment, offer, offer.protection, directory)
         self._spawn(self._supervise(group))
 

@@ -35,7 +35,7 @@ class ClientSide:
         self._failure_mark = failure_mark
         self._inbox = inbox.Inbox(spool.directory / f"copy-{copy}.partial", self._keep, holds=False)
         self._outbox = outbox.Outbox(receiver_holds=True)
-        self._queue = self._new_queue()
+        self._queue = self._create_queue()
         self._wake, self._drained, self._changed = asyncio.Event(), asyncio.Event(), asyncio.Event()
         self._asked: dict[str, codec.OutgoingMessage] = {}
         self._unanswered: set[str] = set()
@@ -46,7 +46,7 @@ class ClientSide:
         """The message whose reply is arriving; None while chunks are skipped."""
         self._is_ending = False
 
-    def _new_queue(self) -> outbox.FrameQueue[pb.AggregatorFrame]:
+    def _create_queue(self) -> outbox.FrameQueue[pb.AggregatorFrame]:
         return outbox.FrameQueue(self._outbox, lambda begin: pb.AggregatorFrame(begin=begin))
 
     async def ask(self, entry: spools.Entry, message: codec.OutgoingMessage) -> pathlib.Path:
@@ -113,8 +113,10 @@ class ClientSide:
         if isinstance(version, denials.Denial):
             raise denials.Denied(version)
         self._cannot_load, self._arriving, self._is_ending = False, None, False
-        self._queue = self._new_queue()
-        welcome = pb.ClientWelcome(protocol=version, receiving=await waiting.in_thread(self._inbox.link_up))
+        self._queue = self._create_queue()
+        welcome = pb.ClientWelcome(
+            protocol=version, receiving=await waiting.run_in_thread(self._inbox.link_up)
+        )
         await call.write(frames.serialise(pb.AggregatorFrame(welcome=welcome)))
         self._outbox.link_up(first.hello.receiving, first.hello.held)
         self._changed.set()  # a restarted client needs its message again
@@ -170,7 +172,7 @@ class ClientSide:
         if self._arriving is None:
             return
         try:
-            if (transfer_id := await waiting.in_thread(self._inbox.take, frame)) is not None:
+            if (transfer_id := await waiting.run_in_thread(self._inbox.take, frame)) is not None:
                 self._confirm(transfer_id)
         # Another attempt would not help. The codec's texts can quote the app's names.
         except codec.TooLarge:

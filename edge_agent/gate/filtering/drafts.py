@@ -33,7 +33,7 @@ class Draft:
     contents: Sequence[Iterable[codec.Buffer]] = ()
 
 
-def reply_header(message: pb.MessageHeader) -> pb.MessageHeader:
+def make_reply_header(message: pb.MessageHeader) -> pb.MessageHeader:
     """Return the header of the reply to a message, with neither content nor error."""
     return pb.MessageHeader(
         message_id=outbox.reply_id(message.message_id),
@@ -48,54 +48,58 @@ def reply_header(message: pb.MessageHeader) -> pb.MessageHeader:
     )
 
 
-def stopped(message: pb.MessageHeader, error: Exception) -> Draft:
+def draft_error(message: pb.MessageHeader, error: Exception) -> Draft:
     """Return the error reply that leaves in place of a stopped one."""
     cause = str(error) if isinstance(error, replies.Refused) else WITHHELD
-    header = reply_header(message)
+    header = make_reply_header(message)
     reason = f"the gate stopped the reply: {cause}"
     header.error.CopyFrom(pb.MessageError(code=api.STOPPED_CODE, reason=reason, has_reason=True))
     return Draft(header)
 
 
-def plain(request: reading.Request, reply: replies.Reply) -> Draft:
+def draft_reply(request: reading.Request, reply: replies.Reply) -> Draft:
     """Return the reply as Flower's strategies expect it. Arrays that may not leave have the hub's values."""
     message = request.message
-    header = reply_header(message.header)
+    header = make_reply_header(message.header)
     header.has_content = True
     header.filters.extend(reply.passed)
-    method = reading.older_method(message.header)
+    method = reading.read_legacy_method(message.header)
     released = {(array.record, array.name): array for array in reply.arrays}
     contents: list[Iterable[codec.Buffer]] = []
-    for record in message.header.records if reading.trains(message.header) else ():
+    for record in message.header.records if reading.is_training(message.header) else ():
         if not record.HasField("arrays"):
             continue
         name = "fitres.parameters" if record.name == "fitins.parameters" else record.name
         header.records.add(name=name, arrays=record.arrays)
         for entry in record.arrays.entries:
             array = released.get((record.name, entry.name))
-            contents.append(chunks_of(message.arrays[entry.digest]) if array is None else _serialised(array))
+            contents.append(read_chunks(message.arrays[entry.digest]) if array is None else _serialise(array))
     metrics = request.released(reply.metrics)
     is_private = "privacy" in reply.passed
-    header.notices.extend(notices.of_form(request, metrics, is_private=is_private))
+    header.notices.extend(notices.check_form(request, metrics, is_private=is_private))
     if is_private:
-        header.notices.extend(notices.of_privacy(reply.arrays))
+        header.notices.extend(notices.check_private_update(reply.arrays))
     # A notice about values that masks hide would tell the hub something about this one edge.
     if request.masked_round is None and not {"masks", "privacy"} & set(reply.passed):
-        header.notices.extend(notices.of_values(request.release, reply.arrays, _changes))
+        header.notices.extend(notices.check_values(request.release, reply.arrays, _read_changes))
     if method is None:
-        values = _values({**metrics, api.EXAMPLES_METRIC: request.examples})
+        values = _to_values({**metrics, api.EXAMPLES_METRIC: request.examples})
         header.records.add(name=request.release.metric_record, metrics=values)
         return Draft(header, contents)
     if method == "evaluate":
-        header.records.add(name="evaluateres.loss", metrics=_values({"loss": metrics.pop("loss", math.nan)}))
-    header.records.add(name=f"{method}res.num_examples", metrics=_values({"num_examples": request.examples}))
-    header.records.add(name=f"{method}res.metrics", config=_values(metrics))
-    status = header.records.add(name=f"{method}res.status", config=_values({"code": 0}))
+        header.records.add(
+            name="evaluateres.loss", metrics=_to_values({"loss": metrics.pop("loss", math.nan)})
+        )
+    header.records.add(
+        name=f"{method}res.num_examples", metrics=_to_values({"num_examples": request.examples})
+    )
+    header.records.add(name=f"{method}res.metrics", config=_to_values(metrics))
+    status = header.records.add(name=f"{method}res.status", config=_to_values({"code": 0}))
     status.config.entries.add(name="message", value=pb.Value(text="Success"))
     return Draft(header, contents)
 
 
-def content_bytes(reply: codec.OutgoingMessage, release: api.Release) -> int:
+def count_content_bytes(reply: codec.OutgoingMessage, release: api.Release) -> int:
     """Return the bytes of a reply's values that come from the app. The rest is overhead, such as names."""
     arrays = (
         entry.length_bytes - reading.open_array(reply, entry)[0].start
@@ -110,7 +114,7 @@ def content_bytes(reply: codec.OutgoingMessage, release: api.Release) -> int:
     return sum(arrays) + 8 * sum(entry.value.HasField("real") for entry in entries)
 
 
-def _values(numbers: Mapping[str, float]) -> pb.Values:
+def _to_values(numbers: Mapping[str, float]) -> pb.Values:
     values = pb.Values()
     for name, number in numbers.items():
         value = pb.Value(integer=number) if isinstance(number, int) else pb.Value(real=number)
@@ -118,31 +122,31 @@ def _values(numbers: Mapping[str, float]) -> pb.Values:
     return values
 
 
-def chunks_of(source: codec.Buffer | codec.ByteSource) -> Iterator[codec.Buffer]:
+def read_chunks(source: codec.Buffer | codec.ByteSource) -> Iterator[codec.Buffer]:
     for position in range(0, len(source), limits.CHUNK_BYTES):
         yield codec.slice_of(source, position, min(limits.CHUNK_BYTES, len(source) - position))
 
 
-def npy_header(dtype: np.dtype[Any], shape: tuple[int, ...]) -> bytes:
+def make_npy_header(dtype: np.dtype[Any], shape: tuple[int, ...]) -> bytes:
     """Return the bytes that numpy writes before the values of an array in C order."""
     file = io.BytesIO()
     np.lib.format.write_array_header_1_0(file, {"descr": dtype.str, "fortran_order": False, "shape": shape})
     return file.getvalue()
 
 
-def _serialised(array: replies.Array) -> Iterator[bytes]:
-    yield npy_header(array.dtype, array.shape)
-    yield from (block.tobytes() for block in _typed_blocks(array))
+def _serialise(array: replies.Array) -> Iterator[bytes]:
+    yield make_npy_header(array.dtype, array.shape)
+    yield from (block.tobytes() for block in _convert_blocks(array))
 
 
-def _changes(array: replies.Array) -> Iterator[replies.Block]:
-    for span, block in zip(array.spans(), _typed_blocks(array), strict=True):
+def _read_changes(array: replies.Array) -> Iterator[replies.Block]:
+    for span, block in zip(array.spans(), _convert_blocks(array), strict=True):
         yield block.astype(np.float64) - array.sent(*span)
 
 
-def _typed_blocks(array: replies.Array) -> Iterator[npt.NDArray[Any]]:
+def _convert_blocks(array: replies.Array) -> Iterator[npt.NDArray[Any]]:
     """Yield an array in the hub's type. Values beyond the type's range become its nearest."""
-    lowest, highest = _range(array.dtype)
+    lowest, highest = _find_range(array.dtype)
     for span in array.spans():
         block = array.values(*span)
         if not np.isfinite(block).all():
@@ -155,7 +159,7 @@ def _typed_blocks(array: replies.Array) -> Iterator[npt.NDArray[Any]]:
         yield np.clip(block, lowest, highest).astype(array.dtype)
 
 
-def _range(dtype: np.dtype[Any]) -> tuple[float, float]:
+def _find_range(dtype: np.dtype[Any]) -> tuple[float, float]:
     if dtype.kind == "b":
         return 0.0, 1.0
     if dtype.kind == "f":

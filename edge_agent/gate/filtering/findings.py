@@ -109,7 +109,7 @@ WITHDRAWN = Findings(
 )
 
 
-def of_error(error: Exception) -> Findings:
+def examine_error(error: Exception) -> Findings:
     """The text of any other exception than `Stopped` could quote the app's reply, so it is left out."""
     if isinstance(error, replies.Stopped):
         return Findings(cause=error.cause, sentence=str(error))
@@ -117,7 +117,7 @@ def of_error(error: Exception) -> Findings:
     return Findings(cause=replies.Cause.GATE_FAILED, sentence=f"the gate failed: {detail}")
 
 
-def of_reply(
+def examine_reply(
     header: pb.MessageHeader, taken: replies.Reply, filtered: replies.Reply, examples: int | None
 ) -> Findings:
     """Compare an app's reply with what leaves of it.
@@ -128,18 +128,18 @@ def of_reply(
     examples: the declared count; None for a copy, which has only a part of them.
     """
     pairs = list(zip(taken.arrays, filtered.arrays, strict=True))
-    counters = [pair[0].name for pair in pairs if pair[0].is_counter and _changed_percent([pair])]
+    counters = [pair[0].name for pair in pairs if pair[0].is_counter and _measure_change([pair])]
     return Findings(
-        dropped=_dropped(header, filtered),
-        changed_percent=_changed_percent(pair for pair in pairs if not pair[0].is_counter),
+        dropped=_count_dropped(header, filtered),
+        changed_percent=_measure_change(pair for pair in pairs if not pair[0].is_counter),
         clipped_counters=sentences.listed(counters, 2),
         examples_replaced=examples is not None and taken.claimed_examples not in (None, examples),
     )
 
 
-def of_record_names(request: reading.Request, header: pb.MessageHeader) -> Findings:
+def examine_record_names(request: reading.Request, header: pb.MessageHeader) -> Findings:
     """A ServerApp that looks for the app's own name of a record fails. header: of the app's reply."""
-    if reading.older_method(request.message.header):
+    if reading.read_legacy_method(request.message.header):
         return Findings()
     names = {record.name for record in header.records}
     others = sorted({array.record for array in request.unchanged.arrays} - names)
@@ -149,7 +149,7 @@ def of_record_names(request: reading.Request, header: pb.MessageHeader) -> Findi
     return Findings(renamed_to=sentences.listed(others, 2))
 
 
-def _dropped(header: pb.MessageHeader, filtered: replies.Reply) -> dict[str, int]:
+def _count_dropped(header: pb.MessageHeader, filtered: replies.Reply) -> dict[str, int]:
     # Each name leaves once, however often the app repeats it.
     arrays = collections.Counter(array.name for array in filtered.arrays)
     arrays.update(array.name for array in filtered.own_arrays)
@@ -175,7 +175,7 @@ def _dropped(header: pb.MessageHeader, filtered: replies.Reply) -> dict[str, int
     return dict(dropped)
 
 
-def _changed_percent(pairs: Iterable[tuple[replies.Array, replies.Array]]) -> int:
+def _measure_change(pairs: Iterable[tuple[replies.Array, replies.Array]]) -> int:
     """Return by how much the filters have changed an update.
 
     pairs: arrays before and after the filters.

@@ -73,7 +73,7 @@ class HubSide:
         while True:
             try:
                 async with self._aggregator.session() as call:
-                    await self._exchange(call)
+                    await self._exchange_frames(call)
             except _LINK_ERRORS as error:
                 detail = error.details() if isinstance(error, grpc.aio.AioRpcError) else str(error)
                 _log.warning("link lost", name=self._spool.directory.parent.name, detail=detail)
@@ -81,11 +81,11 @@ class HubSide:
             await asyncio.sleep(backoff.seconds(self._failures, FIRST_RETRY_SECONDS, LONGEST_RETRY_SECONDS))
             self._failures += 1
 
-    async def _exchange(self, call: grpc.aio.StreamStreamCall) -> None:
+    async def _exchange_frames(self, call: grpc.aio.StreamStreamCall) -> None:
         hello = pb.ClientHello(
             protocol=pb.ProtocolRange(oldest=protocol.OLDEST, newest=protocol.NEWEST),
             held=list(self._inbox.held),
-            receiving=await waiting.in_thread(self._inbox.link_up),
+            receiving=await waiting.run_in_thread(self._inbox.link_up),
             warm=True,
             reports_positions=True,
             can_pace=True,
@@ -111,7 +111,7 @@ class HubSide:
                     continue
                 match frame.WhichOneof("body"):
                     case "welcome":
-                        await self._welcomed(frame.welcome)
+                        await self._accept_welcome(frame.welcome)
                     case "begin":
                         await self._receive(frame.begin)
                     case "arrived":
@@ -126,7 +126,7 @@ class HubSide:
                         self._on_goodbye(frame.goodbye)
                         return
 
-    async def _welcomed(self, welcome: pb.ClientWelcome) -> None:
+    async def _accept_welcome(self, welcome: pb.ClientWelcome) -> None:
         self._reports_positions = welcome.wants_positions
         unconfirmed = self._outbox.waiting
         pace = pacing.agreed(welcome, self._greeted_at, time.monotonic)
@@ -139,7 +139,7 @@ class HubSide:
     async def _receive(self, frame: pb.TransferBegin | frames.Chunk) -> None:
         if not self._takes_messages:
             return
-        if (transfer_id := await waiting.in_thread(self._inbox.take, frame)) is not None:
+        if (transfer_id := await waiting.run_in_thread(self._inbox.take, frame)) is not None:
             self._failures = 0
             self._queue.send(pb.ClientFrame(received=pb.TransferReceived(transfer_id=transfer_id)))
             self._wake.set()
@@ -147,9 +147,9 @@ class HubSide:
         elif not isinstance(frame, frames.Chunk):
             self._arriving_id = frame.transfer_id
         else:
-            self._downloads(frame)
+            self._note_download(frame)
 
-    def _downloads(self, chunk: frames.Chunk) -> None:
+    def _note_download(self, chunk: frames.Chunk) -> None:
         """More chunks of this message will follow."""
         if self._outbox.downloads():
             self._wake.set()

@@ -38,14 +38,14 @@ class Inbox:
         """
         self._path, self._keep, self._holds = path, keep, holds
         self.held: Mapping[bytes, codec.Buffer | codec.ByteSource] = {}
-        self._incoming = self._new_incoming()
+        self._incoming = self._create_incoming()
 
-    def _new_incoming(self) -> transfers.Incoming:
+    def _create_incoming(self) -> transfers.Incoming:
         return transfers.Incoming(LIMITS, lambda digest: digest in self.held, remembered=64)
 
     def reset(self) -> None:
         """Discard the current transfer. The peer sends all unconfirmed messages again."""
-        self._incoming = self._new_incoming()
+        self._incoming = self._create_incoming()
         self._path.unlink(missing_ok=True)
 
     def link_up(self) -> pb.TransferPosition | None:
@@ -78,7 +78,7 @@ class Inbox:
         Raises: codec.WireError, OSError; the transfer is then discarded.
         """
         try:
-            return self._chunk(frame) if isinstance(frame, frames.Chunk) else self._begin(frame)
+            return self._receive_chunk(frame) if isinstance(frame, frames.Chunk) else self._begin(frame)
         except BaseException:
             self.reset()
             raise
@@ -93,7 +93,7 @@ class Inbox:
             raise OSError(errno.ENOSPC, f"no room for a message of {frame.total_bytes} bytes")
         return None
 
-    def _chunk(self, frame: frames.Chunk) -> str | None:
+    def _receive_chunk(self, frame: frames.Chunk) -> str | None:
         events = self._incoming.chunk(frame)
         header = next((event.header for event in events if isinstance(event, codec.MessageReceived)), None)
         if header is not None or self._incoming.arrived_bytes:  # otherwise it is a repeated transfer
@@ -116,7 +116,7 @@ class Inbox:
                     raise codec.HeaderInvalid(f"array {entry.name!r} has two lengths")
                 else:
                     offsets[digest] = file.tell()
-                    file.writelines(drafts.chunks_of(self.held[digest]))
+                    file.writelines(drafts.read_chunks(self.held[digest]))
             message_files.write_index(file, header, offsets)
         durable.sync(self._path)
         if self._holds and entries:

@@ -23,7 +23,7 @@ Changes = Callable[[replies.Array], Iterable[replies.Block]]
 """Yields the blocks of an array's change, exactly as the hub will compute them from the reply."""
 
 
-def of_form(
+def check_form(
     request: reading.Request, metrics: Mapping[str, float], *, is_private: bool
 ) -> Iterator[api.Notice]:
     """Yield the notices about what a reply lacks. metrics: those that leave."""
@@ -32,7 +32,7 @@ def of_form(
         if not request.metric_names:
             yield api.Notice.METRICS_LIMITED
         return
-    if reading.trains(header) and len(request.unchanged.arrays) < len(list(codec.entries_of(header))):
+    if reading.is_training(header) and len(request.unchanged.arrays) < len(list(codec.entries_of(header))):
         yield api.Notice.ARRAYS_WITHHELD
     if request.masked_round is not None and (release.integer_norm or release.round_to or release.filters):
         yield api.Notice.FILTERED_UNDER_MASKS
@@ -49,11 +49,11 @@ def of_form(
         yield api.Notice.METRICS_WITHHELD
     elif not request.metric_names:
         yield api.Notice.METRICS_POSTPONED if request.states_rounds else api.Notice.METRICS_NEED_ROUNDS
-    elif not reading.trains(header):  # many apps measure nothing while they train
+    elif not reading.is_training(header):  # many apps measure nothing while they train
         yield api.Notice.METRICS_UNLISTED
 
 
-def of_privacy(arrays: Sequence[replies.Array]) -> Iterator[api.Notice]:
+def check_private_update(arrays: Sequence[replies.Array]) -> Iterator[api.Notice]:
     """Yield the notices about a private data set's update. They follow from the hub's message alone."""
     if arrays:
         yield api.Notice.NOISE_ADDED
@@ -61,7 +61,7 @@ def of_privacy(arrays: Sequence[replies.Array]) -> Iterator[api.Notice]:
         yield api.Notice.COUNTERS_UNCHANGED
 
 
-def of_values(
+def check_values(
     release: api.Release, arrays: Sequence[replies.Array], changes: Changes
 ) -> Iterator[api.Notice]:
     """Yield the notices about an update whose values the hub can read. Not for masked or noisy ones."""

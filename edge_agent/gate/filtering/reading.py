@@ -60,11 +60,11 @@ class Request:
         return {name: float(metrics[name]) for name in names if name in metrics}
 
 
-def trains(header: pb.MessageHeader) -> bool:
+def is_training(header: pb.MessageHeader) -> bool:
     return header.message_type.partition(".")[0] == "train"
 
 
-def round_of(header: pb.MessageHeader) -> int:
+def read_round(header: pb.MessageHeader) -> int:
     """Return the round that the hub claims for a message; 0 if it names none."""
     for record in header.records:
         for entry in record.config.entries:
@@ -73,13 +73,13 @@ def round_of(header: pb.MessageHeader) -> int:
     return int(header.group_id) if header.group_id.isdecimal() and len(header.group_id) < 10 else 0
 
 
-def older_method(header: pb.MessageHeader) -> str | None:
+def read_legacy_method(header: pb.MessageHeader) -> str | None:
     """Return "fit" or "evaluate" for a message of Flower's older API, whose replies have other records."""
     names = {record.name for record in header.records}
     return next((method for method in _OLDER_METHODS if f"{method}ins.parameters" in names), None)
 
 
-def request_of(
+def read_request(
     message: codec.OutgoingMessage,
     release: api.Release,
     *,
@@ -94,9 +94,9 @@ def request_of(
             "only train, evaluate and query messages are answered, so a strategy cannot ask for its first "
             "model; give it initial_parameters, or set spec.model.from"
         )
-    arrays = tuple(_allowed_arrays(message, release)) if trains(header) else ()
+    arrays = tuple(_select_arrays(message, release)) if is_training(header) else ()
     has_plan = any(record.name == mask_messages.PLAN_RECORD for record in header.records)  # masks check it
-    if trains(header) and release.arrays and not arrays and not has_plan:
+    if is_training(header) and release.arrays and not arrays and not has_plan:
         if not any(codec.entries_of(header)):
             raise replies.Refused(
                 "the train message has no arrays, and under a release a reply has only those of its message; "
@@ -118,7 +118,7 @@ def request_of(
     return Request(message, release, unchanged, release.app_metrics if has_metrics else (), examples)
 
 
-def _allowed_arrays(message: codec.OutgoingMessage, release: api.Release) -> Iterator[replies.Array]:
+def _select_arrays(message: codec.OutgoingMessage, release: api.Release) -> Iterator[replies.Array]:
     for record in message.header.records:
         for entry in record.arrays.entries:
             if len(entry.name) > _MAXIMUM_NAME_CHARACTERS:
@@ -136,7 +136,7 @@ def _allowed_arrays(message: codec.OutgoingMessage, release: api.Release) -> Ite
             yield replies.Array(record.name, entry.name, layout.dtype, layout.shape, read, read)
 
 
-def reply_of(request: Request, message: codec.OutgoingMessage) -> replies.Reply:
+def read_reply(request: Request, message: codec.OutgoingMessage) -> replies.Reply:
     """Return the allowed values of an app's reply. Raises: replies.Stopped."""
     header = message.header
     if header.HasField("error"):
@@ -165,7 +165,7 @@ def reply_of(request: Request, message: codec.OutgoingMessage) -> replies.Reply:
                 replies.Cause.WRONG_SHAPE,
             )
         arrays.append(dataclasses.replace(array, values=read))
-    numbers = _numbers(header, older_method(request.message.header))
+    numbers = _read_metrics(header, read_legacy_method(request.message.header))
     metrics = request.released(numbers)
     reply = replies.Reply(
         tuple(arrays),
@@ -203,8 +203,8 @@ def _with_the_rest(
     return dataclasses.replace(reply, own_arrays=own_arrays, loses_values=has_lists or has_config)
 
 
-def _numbers(header: pb.MessageHeader, method: str | None) -> dict[str, float]:
-    """Return the metrics that are single finite numbers. method: as from `older_method`."""
+def _read_metrics(header: pb.MessageHeader, method: str | None) -> dict[str, float]:
+    """Return the metrics that are single finite numbers. method: as from `read_legacy_method`."""
     numbers = {}
     for record in header.records:
         if record.name == f"{method}res.status" and any(
@@ -239,7 +239,7 @@ def open_array(message: codec.OutgoingMessage, entry: pb.ArrayEntry) -> tuple[np
     def transposed(start: int, stop: int) -> replies.Block:
         if (size := math.prod(layout.shape)) <= _WHOLE_VALUES:
             whole = np.frombuffer(codec.slice_of(source, layout.start, size * width), layout.dtype)
-            return whole[_fortran_places(layout.shape, start, stop)].astype(np.float64)
+            return whole[_map_to_fortran_order(layout.shape, start, stop)].astype(np.float64)
         indices = np.unravel_index(np.arange(start, stop), layout.shape)
         places = np.ravel_multi_index(indices, layout.shape, order="F")
         order = np.argsort(places)
@@ -256,7 +256,7 @@ def open_array(message: codec.OutgoingMessage, entry: pb.ArrayEntry) -> tuple[np
     return layout, transposed if layout.fortran_order and len(layout.shape) > 1 else as_stored
 
 
-def _fortran_places(shape: tuple[int, ...], start: int, stop: int) -> npt.NDArray[np.intp]:
+def _map_to_fortran_order(shape: tuple[int, ...], start: int, stop: int) -> npt.NDArray[np.intp]:
     """Return where Fortran's order has the values from one index of C's order to before another.
 
     Two tables, for the first and the last axes, take the same time for any number of axes.

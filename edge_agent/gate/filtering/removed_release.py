@@ -23,7 +23,7 @@ class RemovedRelease:
 
     def __init__(self, outlet: sessions.Outlet) -> None:
         self._streaming, self._streams = streaming.Streaming(outlet), asyncio.Event()
-        self._earlier_file = routes.last_filtered_file(outlet.state_directory, outlet.route.name)
+        self._earlier_file = routes.locate_last_filtered(outlet.state_directory, outlet.route.name)
         self._filtering: session.Filtering | None = None
         with contextlib.suppress(OSError, pydantic.ValidationError):
             earlier = routes.Route.model_validate_json(self._earlier_file.read_bytes())
@@ -40,7 +40,7 @@ class RemovedRelease:
         if self._filtering is not None:
             await self._filtering.finish()
             self._filtering = None
-        await waiting.in_thread(self._earlier_file.unlink, missing_ok=True)
+        await waiting.run_in_thread(self._earlier_file.unlink, missing_ok=True)
         self._streams.set()
 
     async def serve(self, client: sessions.ClientCall) -> None:

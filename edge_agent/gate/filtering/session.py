@@ -89,7 +89,7 @@ class Filtering:
         self._terms = hashlib.sha256(terms.encode()).hexdigest()
         self._spool = spools.Spool(outlet.directory / "spool")
         self._is_open, self._has_client = asyncio.Event(), asyncio.Event()
-        mark = routes.failure_mark(outlet.state_directory, self._route.name)
+        mark = routes.locate_failure_mark(outlet.state_directory, self._route.name)
         self._copies = [
             client_side.ClientSide(copy, self._spool, mark, self._has_client.set) for copy in range(copies)
         ]
@@ -115,10 +115,10 @@ class Filtering:
     async def run(self) -> None:
         source = f"{self._route.dataset} {self._route.app_digest} {len(self._copies)}"
         try:
-            await waiting.in_thread(self._spool.open, source)
-            route_file = routes.last_filtered_file(self._outlet.state_directory, self._route.name)
+            await waiting.run_in_thread(self._spool.open, source)
+            route_file = routes.locate_last_filtered(self._outlet.state_directory, self._route.name)
             route_text = self._route.model_dump_json(by_alias=True, exclude_none=True)
-            await waiting.in_thread(durable.replace, route_file, route_text.encode(), 0o600)
+            await waiting.run_in_thread(durable.replace, route_file, route_text.encode(), 0o600)
             self._is_open.set()
             async with self._tasks:
                 await self._take_new_messages()
@@ -138,7 +138,7 @@ class Filtering:
                 await asyncio.sleep(POLL_SECONDS)
 
         await tasks.together(self.run(), until_settled())
-        await waiting.in_thread(self._spool.end)
+        await waiting.run_in_thread(self._spool.end)
 
     async def serve(self, client: sessions.ClientCall) -> None:
         if client.copy >= len(self._copies):
@@ -153,7 +153,7 @@ class Filtering:
             settled = tasks.together(self._has_client.wait(), self._copies[0].until_given_up())
             await tasks.at_most(self._release.reply_deadline_seconds, settled)
             await waiting.until_tick(began_at, self._release.reply_interval_seconds)
-            await waiting.in_thread(self._spool.begin)
+            await waiting.run_in_thread(self._spool.begin)
 
     def _end_clients(self, goodbye: pb.Goodbye) -> None:
         for copy in () if self._is_private else self._copies:
@@ -180,7 +180,7 @@ class Filtering:
                     self._audit_unsent(entry, entry.findings.merged(findings.WITHDRAWN))
                 self._spool.close(message_id)
 
-        await waiting.in_thread(close)
+        await waiting.run_in_thread(close)
         self._answering.pop(message_id, None)
         self._withdrawn_in_turn.discard(message_id)
 
@@ -188,7 +188,7 @@ class Filtering:
         header = message_files.read(self._spool.message_path(entry)).header
         self._outlet.audit.append(
             dataclasses.replace(
-                self._event_about(header, events.Kind.STOPPED),
+                self._make_event(header, events.Kind.STOPPED),
                 reason=for_audit.reason,
                 message=for_audit.message,
                 details={"message_id": outbox.reply_id(entry.message_id), **for_audit.details},
@@ -205,7 +205,7 @@ class Filtering:
         for message_id, entry in self._spool.entries.items():
             if message_id not in self._answering and message_id in self._spool.entries:
                 began_at = asyncio.get_running_loop().time()
-                message = await waiting.in_thread(self._take, entry)
+                message = await waiting.run_in_thread(self._take, entry)
                 answering = self._answer(self._spool.entries[message_id], message, began_at)
                 self._answering[message_id] = self._tasks.create_task(answering)
 
@@ -240,8 +240,8 @@ class Filtering:
             if entry.message_id in self._withdrawn_in_turn:
                 return await self._remove(entry.message_id)
             self._withdraw(entry.message_id)
-            await waiting.in_thread(self._spool.tidy, entry)
-            reply = await waiting.in_thread(message_files.read, self._spool.reply_path(entry))
+            await waiting.run_in_thread(self._spool.tidy, entry)
+            reply = await waiting.run_in_thread(message_files.read, self._spool.reply_path(entry))
             if not entry.is_cleared:
                 await self._clear(entry, message, reply, began_at)
             self._hub.send(reply)
@@ -277,17 +277,21 @@ class Filtering:
             return reply
 
         try:
-            request = await waiting.in_thread(lambda: self._steps.prepare(self._request(entry, message)))
+            request = await waiting.run_in_thread(
+                lambda: self._steps.prepare(self._read_request(entry, message))
+            )
             reply = await self._steps.combine(request, ask)
-            await waiting.in_thread(lambda: self._store(entry, self._steps.encode(request, reply), of_copies))
+            await waiting.run_in_thread(
+                lambda: self._store(entry, self._steps.encode(request, reply), of_copies)
+            )
         except Exception as error:
-            await waiting.in_thread(self._store_stopped, entry, message, error, of_copies)
+            await waiting.run_in_thread(self._store_stopped, entry, message, error, of_copies)
 
     @functools.cached_property
     def _filters(self) -> Sequence[chain.Link]:
         return self._steps.filters(self._release)
 
-    def _request(self, entry: spools.Entry, message: codec.OutgoingMessage) -> reading.Request:
+    def _read_request(self, entry: spools.Entry, message: codec.OutgoingMessage) -> reading.Request:
         """Return what the reply to a message may contain, if the release allows a further one.
 
         Raises: replies.Refused.
@@ -314,7 +318,7 @@ class Filtering:
                 replies.Cause.TOO_FEW_EXAMPLES,
             )
         names = tuple(dict.fromkeys(link.name for link in self._filters))
-        request = reading.request_of(
+        request = reading.read_request(
             message, release, examples=examples, is_last_round=entry.is_last_round, filter_names=names
         )
         integers = self._spool.remember_integers(request.unchanged.arrays)
@@ -328,13 +332,13 @@ class Filtering:
         try:
             async with asyncio.timeout_at(deadline):
                 path = await self._copies[copy].ask(entry, request.message)
-            return await waiting.in_thread(self._filtered, request, path)
+            return await waiting.run_in_thread(self._filter_reply, request, path)
         except TimeoutError:
             text = f"no reply within release.replyDeadlineSeconds ({self._release.reply_deadline_seconds})"
             stop = replies.Stopped(text, replies.Cause.DEADLINE_EXCEEDED)
         except Exception as error:  # no reply of one copy may stop the others
             stop = error
-        of_copy = findings.of_error(stop).model_copy(update={"stopped_copies": int(self._is_private)})
+        of_copy = findings.examine_error(stop).model_copy(update={"stopped_copies": int(self._is_private)})
         is_from_filter = of_copy.cause == replies.Cause.FILTER_STOPPED
         _log.warning(
             "reply of the app stopped",
@@ -345,15 +349,15 @@ class Filtering:
         )
         return None, of_copy
 
-    def _filtered(
+    def _filter_reply(
         self, request: reading.Request, path: pathlib.Path
     ) -> tuple[replies.Reply, findings.Findings]:
         message = message_files.read(path)
-        taken = reading.reply_of(request, message)
+        taken = reading.read_reply(request, message)
         filtered = chain.apply(self._filters, taken)
         examples = None if self._is_private else request.examples
-        of_values = findings.of_reply(message.header, taken, filtered, examples)
-        return filtered, of_values.merged(findings.of_record_names(request, message.header))
+        of_values = findings.examine_reply(message.header, taken, filtered, examples)
+        return filtered, of_values.merged(findings.examine_record_names(request, message.header))
 
     def _store(self, entry: spools.Entry, draft: drafts.Draft, for_audit: findings.Findings) -> None:
         path = self._spool.reply_path(entry)
@@ -377,10 +381,10 @@ class Filtering:
         _log.warning(
             "error sent to the hub", name=self._route.name, message_id=entry.message_id, detail=detail
         )
-        of_gate = findings.of_error(error)
+        of_gate = findings.examine_error(error)
         # The app's failure is the cause of the gate's. On a private data set, any number of copies may fail.
         for_audit = of_gate.merged(of_copies) if self._is_private else of_copies.merged(of_gate)
-        self._store(entry, drafts.stopped(message.header, error), for_audit)
+        self._store(entry, drafts.draft_error(message.header, error), for_audit)
 
     # -- step 4 ----------------------------------------------------------------------------------------------
 
@@ -391,8 +395,8 @@ class Filtering:
         reply: codec.OutgoingMessage,
         began_at: float,
     ) -> None:
-        event = await waiting.in_thread(
-            self._event, message, reply, self._spool.entries.get(entry.message_id, entry).findings
+        event = await waiting.run_in_thread(
+            self._make_reply_event, message, reply, self._spool.entries.get(entry.message_id, entry).findings
         )
 
         def audit(*, is_cleared: bool) -> None:
@@ -403,7 +407,7 @@ class Filtering:
                 self._spool.mark(entry.message_id, is_audited=True, is_cleared=is_cleared)
 
         if event.kind is events.Kind.STOPPED:
-            await waiting.in_thread(audit, is_cleared=False)
+            await waiting.run_in_thread(audit, is_cleared=False)
         if entry.count:
             await waiting.until_tick(began_at, self._release.reply_interval_seconds)
 
@@ -414,10 +418,10 @@ class Filtering:
             self._outlet.audit.append(stop_event)
 
         await self._outlet.egress.spend(reply.total_bytes(), audit_hold)
-        await waiting.in_thread(audit, is_cleared=True)
+        await waiting.run_in_thread(audit, is_cleared=True)
         self._outlet.holds.clear(_NO_DISK.reason)
 
-    def _event(
+    def _make_reply_event(
         self, message: codec.OutgoingMessage, reply: codec.OutgoingMessage, for_audit: findings.Findings
     ) -> events.Event:
         digest = hashlib.sha256()
@@ -425,7 +429,7 @@ class Filtering:
             digest.update(chunk)
         is_stopped = reply.header.HasField("error")
         return dataclasses.replace(
-            self._event_about(message.header, events.Kind.STOPPED if is_stopped else events.Kind.SENT),
+            self._make_event(message.header, events.Kind.STOPPED if is_stopped else events.Kind.SENT),
             size_bytes=reply.total_bytes(),
             sha256=digest.hexdigest(),
             examples=None if is_stopped else self._route.examples,
@@ -433,10 +437,12 @@ class Filtering:
             reason=for_audit.reason,
             message=for_audit.message or reply.header.error.reason,
             details={"message_id": reply.header.message_id, **for_audit.details}
-            | ({} if is_stopped else {"content_bytes": str(drafts.content_bytes(reply, self._release))}),
+            | (
+                {} if is_stopped else {"content_bytes": str(drafts.count_content_bytes(reply, self._release))}
+            ),
         )
 
-    def _event_about(self, message: pb.MessageHeader, kind: events.Kind) -> events.Event:
+    def _make_event(self, message: pb.MessageHeader, kind: events.Kind) -> events.Event:
         route = self._route
         return events.Event(
             kind,
@@ -444,6 +450,6 @@ class Filtering:
             dataset=route.dataset,
             app_digest=route.app_digest,
             rule=route.rule,
-            round=reading.round_of(message) or None,
+            round=reading.read_round(message) or None,
             message_type=message.message_type,
         )

@@ -164,8 +164,8 @@ class Spool:
             entry = self.entries[header.message_id]
             if entry.count:
                 return
-            kind, kinds = "train" if reading.trains(header) else "other", self._tally.last_round_kinds
-            is_last_round = 0 < rounds <= reading.round_of(header) and kind not in kinds
+            kind, kinds = "train" if reading.is_training(header) else "other", self._tally.last_round_kinds
+            is_last_round = 0 < rounds <= reading.read_round(header) and kind not in kinds
             count = self._tally.app_messages + 1
             counts = {
                 "count": count,

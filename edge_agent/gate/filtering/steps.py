@@ -19,7 +19,7 @@ was stopped or took longer than the release allows. It may be cancelled.
 """
 
 
-async def only_copy(request: reading.Request, ask: Ask) -> replies.Reply:
+async def ask_only_copy(request: reading.Request, ask: Ask) -> replies.Reply:
     reply = await ask(0)
     if reply is None:
         raise replies.Stopped("no reply passed the filters")
@@ -47,8 +47,8 @@ class Steps:
     answer: Callable[[codec.OutgoingMessage], drafts.Draft | None] = lambda message: None
     filters: Callable[[release.Release], Sequence[chain.Link]] = chain.load
     prepare: Callable[[reading.Request], reading.Request] = lambda request: request
-    combine: Callable[[reading.Request, Ask], Awaitable[replies.Reply]] = only_copy
-    encode: Callable[[reading.Request, replies.Reply], drafts.Draft] = drafts.plain
+    combine: Callable[[reading.Request, Ask], Awaitable[replies.Reply]] = ask_only_copy
+    encode: Callable[[reading.Request, replies.Reply], drafts.Draft] = drafts.draft_reply
     needed_noise: Callable[[], mask_messages.Noise | None] = lambda: None
     greet: Callable[[pb.ClientHello], None] = lambda hello: None
     waits_for_client: bool = True

@@ -11,7 +11,7 @@ _Parameters = ParamSpec("_Parameters")
 _Result = TypeVar("_Result")
 
 
-async def in_thread(
+async def run_in_thread(
     work: Callable[_Parameters, _Result], *args: _Parameters.args, **kwargs: _Parameters.kwargs
 ) -> _Result:
     """Like `asyncio.to_thread`, but a cancelled caller waits for the work: its successor uses the files."""
@@ -24,7 +24,7 @@ async def in_thread(
                 await asyncio.wait({running})
 
 
-def next_tick(began_at: float, now: float, interval_seconds: float) -> float:
+def find_next_tick(began_at: float, now: float, interval_seconds: float) -> float:
     """Return the first moment after `now` that is whole intervals after `began_at`; `now` without a grid."""
     if not interval_seconds:
         return now
@@ -32,6 +32,6 @@ def next_tick(began_at: float, now: float, interval_seconds: float) -> float:
 
 
 async def until_tick(began_at: float, interval_seconds: float) -> None:
-    """Wait for `next_tick` on the event loop's clock."""
+    """Wait for `find_next_tick` on the event loop's clock."""
     now = asyncio.get_running_loop().time()
-    await asyncio.sleep(next_tick(began_at, now, interval_seconds) - now)
+    await asyncio.sleep(find_next_tick(began_at, now, interval_seconds) - now)

@@ -36,7 +36,7 @@ def load(release: api.Release) -> tuple[Link, ...]:
     if release.minimum_examples:
         minimum = {"minimum": str(release.minimum_examples)}
         links.append(Link("minimumExamples", standard.minimum_examples, minimum))
-    links += [Link(custom.name, _installed(custom.name), custom.settings) for custom in release.filters]
+    links += [Link(custom.name, _load_installed(custom.name), custom.settings) for custom in release.filters]
     if release.clip_norm:
         links.append(Link("clipNorm", standard.clip, {"norm": release.clip_norm}))
     if release.integer_norm:
@@ -47,7 +47,7 @@ def load(release: api.Release) -> tuple[Link, ...]:
     return (*links, Link("metrics", standard.round_metrics, {"decimals": str(release.metric_decimals)}))
 
 
-def _installed(name: str) -> replies.Filter:
+def _load_installed(name: str) -> replies.Filter:
     try:
         (entry_point,) = importlib.metadata.entry_points(group=ENTRY_POINT_GROUP, name=name)
         function: replies.Filter = entry_point.load()
@@ -69,7 +69,7 @@ def apply(links: Sequence[Link], reply: replies.Reply) -> replies.Reply:
         with np.errstate(all="ignore"):
             for link in links:
                 place = f"filter {link.name}"
-                reply = _values_only(reply, link.function(reply, link.settings))
+                reply = _take_values(reply, link.function(reply, link.settings))
             place = "the filtered reply"
             _check_values(reply)
     except replies.Stopped as error:
@@ -81,7 +81,7 @@ def apply(links: Sequence[Link], reply: replies.Reply) -> replies.Reply:
     return reply
 
 
-def _values_only(before: replies.Reply, after: replies.Reply) -> replies.Reply:
+def _take_values(before: replies.Reply, after: replies.Reply) -> replies.Reply:
     """Take a filter's values, and nothing else that it has changed or added."""
     if [(array.name, array.shape) for array in before.arrays] != [
         (array.name, array.shape) for array in after.arrays

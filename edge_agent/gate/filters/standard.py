@@ -22,15 +22,15 @@ def minimum_examples(reply: replies.Reply, settings: Mapping[str, str]) -> repli
 
 def clip(reply: replies.Reply, settings: Mapping[str, str]) -> replies.Reply:
     """Limit the change of the arrays of floats."""
-    return _clipped(reply, float(settings["norm"]), lambda array: not array.is_counter)
+    return _clip(reply, float(settings["norm"]), lambda array: not array.is_counter)
 
 
 def clip_integers(reply: replies.Reply, settings: Mapping[str, str]) -> replies.Reply:
     """Integers have their own norm, because a counter of batches would use up that of the weights."""
-    return _clipped(reply, float(settings["norm"]), lambda array: array.is_counter)
+    return _clip(reply, float(settings["norm"]), lambda array: array.is_counter)
 
 
-def _clipped(reply: replies.Reply, limit: float, where: Callable[[replies.Array], bool]) -> replies.Reply:
+def _clip(reply: replies.Reply, limit: float, where: Callable[[replies.Array], bool]) -> replies.Reply:
     norm = replies.Reply(tuple(filter(where, reply.arrays))).norm()
     if not math.isfinite(norm):
         raise replies.Stopped("the change of the arrays has no finite norm", replies.Cause.NOT_FINITE)

@@ -31,9 +31,9 @@ class Masking:
     def __init__(self, route: routes.Route, state_directory: pathlib.Path, inner: steps.Steps) -> None:
         assert route.masks is not None
         self._route, self._demands, self._state_directory = route, route.masks, state_directory
-        self._path = routes.state_of(state_directory, route.name) / "masks.json"
+        self._path = routes.locate_state(state_directory, route.name) / "masks.json"
         self._lock = threading.Lock()
-        self._ability = _ability_of(route)
+        self._ability = _describe_ability(route)
         self._needed_noise = inner.needed_noise
         self.steps = dataclasses.replace(
             inner,
@@ -43,7 +43,7 @@ class Masking:
         )
 
     @contextlib.contextmanager
-    def _member(self, error: type[replies.Stopped] = replies.Refused) -> Iterator[member.Member]:
+    def _open_member(self, error: type[replies.Stopped] = replies.Refused) -> Iterator[member.Member]:
         """Yield the gate's side of the protocol. What it remembers is on the disk when the block ends.
 
         error: Stopped once the app has run, because its speed can influence a refusal.
@@ -82,7 +82,7 @@ class Masking:
         if message.message_type != messages.MESSAGE_TYPE:
             return None
         answer: messages.Message
-        with self._member() as gate:
+        with self._open_member() as gate:
             match step := messages.parse(messages.Step, messages.text_in(message)).root:
                 case messages.Introduce():
                     answer = gate.introduce()
@@ -93,7 +93,7 @@ class Masking:
                     answer = gate.confirm(step)
                 case messages.Unmask():
                     answer = gate.reveal(step)
-        header = drafts.reply_header(message)
+        header = drafts.make_reply_header(message)
         messages.attach(header, answer)
         if isinstance(answer, messages.Identity):
             header.records[-1].config.entries.add(name=messages.ABILITY_FIELD).value.integer = self._ability
@@ -103,12 +103,12 @@ class Masking:
         """Check the round of a message whose reply is masked, and give the app the message without it."""
         request = dataclasses.replace(request, has_all_metrics=self._demands.has_all_metrics)
         header = request.message.header
-        if not reading.trains(header) and messages.text_in(header, messages.PLAN_RECORD) is None:
+        if not reading.is_training(header) and messages.text_in(header, messages.PLAN_RECORD) is None:
             return request
         if (view := messages.text_in(header)) is None:
             raise replies.Refused("the hub asked for an update without masks; upgrade the aggregator's image")
-        with self._member() as gate:
-            request = self._planned(request, messages.plan_in(header))
+        with self._open_member() as gate:
+            request = self._add_plan(request, messages.plan_in(header))
             accepted = gate.accept(messages.parse(messages.View, view), messages.question_of(header))
         shared, needed = accepted.shared_noise(gate.index), self._needed_noise()
         if shared is not None and (needed is None or needed.step != shared.offered.step):
@@ -125,7 +125,7 @@ class Masking:
             shared_noise=shared,
         )
 
-    def _planned(self, request: reading.Request, plan: messages.Plan | None) -> reading.Request:
+    def _add_plan(self, request: reading.Request, plan: messages.Plan | None) -> reading.Request:
         """Return the request with the hub's plan, if the owner's rule allows that. Raises: Refused."""
         header = request.message.header
         if plan is not None and plan.needed_ability > self._ability:
@@ -134,7 +134,7 @@ class Masking:
             unchanged = dataclasses.replace(request.unchanged, arrays=())
             return dataclasses.replace(request, unchanged=unchanged, masked_plan=plan)
         kinds = {array.dtype.kind for array in request.unchanged.arrays}
-        if not kinds or "b" in kinds or reading.older_method(header):
+        if not kinds or "b" in kinds or reading.read_legacy_method(header):
             raise messages.StepRefused(
                 "masks need arrays of floats or integers, sent with Flower's Message API"
             )
@@ -149,20 +149,20 @@ class Masking:
             raise replies.Refused(_NOT_SUMMABLE)
         if reply.arrays or reply.own_arrays:
             reply = dataclasses.replace(reply, passed=(*reply.passed, "masks"))
-        plain = drafts.plain(request, reply)
+        plain = drafts.draft_reply(request, reply)
         if reply.loses_values:
             plain.header.notices.append(release.Notice.VALUES_DROPPED)
         if accepted is None:
-            assert not reading.trains(request.message.header)
+            assert not reading.is_training(request.message.header)
             return plain
 
         def use_masks(update_digest: bytes) -> None:
             # With the id, a second message fails whatever its update is.
-            with self._member(replies.Stopped) as gate:
+            with self._open_member(replies.Stopped) as gate:
                 gate.use_masks(accepted, update_digest + request.message.header.message_id.encode())
 
-        with self._member(replies.Stopped) as gate:
-            return updates.masked(
+        with self._open_member(replies.Stopped) as gate:
+            return updates.mask_draft(
                 plain,
                 reply,
                 plan,
@@ -174,7 +174,7 @@ class Masking:
             )
 
 
-def _ability_of(route: routes.Route) -> messages.Ability:
+def _describe_ability(route: routes.Route) -> messages.Ability:
     """A `release` names the hub's arrays only. A private data set averages its copies, so it has no sums."""
     if route.privacy is not None:
         return messages.Ability.AVERAGES

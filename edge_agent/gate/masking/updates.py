@@ -30,7 +30,7 @@ class _Steps:
     own_type: messages.OwnType | None = None
 
 
-def masked(
+def mask_draft(
     plain: drafts.Draft,
     reply: replies.Reply,
     plan: messages.Plan | None,
@@ -49,7 +49,7 @@ def masked(
     header, has_only_own_arrays = plain.header, plan is not None and plan.has_only_own_arrays
     for record in [record for record in header.records if record.HasField("arrays") and has_only_own_arrays]:
         header.records.remove(record)
-    names = [key for key, _ in _entries(header)]
+    names = [key for key, _ in _list_entries(header)]
     counts = collections.Counter(names)
     unmasked = dict(zip(names, plain.contents[: len(names)], strict=True))
     steps = {}
@@ -57,21 +57,23 @@ def masked(
         # A record that the reply has renamed would otherwise leave unmasked.
         if counts[array.record, array.name] != 1:
             raise messages.StepRefused("the reply has other arrays than the message")
-        steps[array.record, array.name] = _of_sent(
+        steps[array.record, array.name] = _quantise_sent(
             array, unmasked[array.record, array.name], plan, grid, weight
         )
     positions = tuple(position for position, key in enumerate(names) if key in steps)
     model_records = {array.record for array in reply.arrays}
     _add_entries(header, reply.own_arrays)
     for own in reply.own_arrays:
-        steps[own.record, own.name] = _of_own(own, grid, weight if own.record in model_records else None)
+        steps[own.record, own.name] = _quantise_own(
+            own, grid, weight if own.record in model_records else None
+        )
 
-    hasher, order = digests.start(), [key for key, _ in _entries(header) if key in steps]
+    hasher, order = digests.start(), [key for key, _ in _list_entries(header) if key in steps]
 
     def content(key: tuple[str, str]) -> Iterator[codec.Buffer]:
         array = steps[key]
         masker = ring.Masker(masks, *key, array.shape, array.scale)
-        yield drafts.npy_header(array.scale.dtype, array.shape)
+        yield drafts.make_npy_header(array.scale.dtype, array.shape)
         for block in array.blocks:
             masked_bytes = masker.apply(block).view(np.uint8).data
             hasher.update(masked_bytes)
@@ -80,7 +82,7 @@ def masked(
             on_complete(hasher.digest())
 
     contents: list[Content] = []
-    for key, entry in _entries(header):
+    for key, entry in _list_entries(header):
         if key in steps:
             entry.dtype, entry.shape[:] = steps[key].scale.dtype.name, steps[key].shape
         contents.append(content(key) if key in steps else unmasked[key])
@@ -92,13 +94,13 @@ def masked(
     return drafts.Draft(header, contents)
 
 
-def _entries(header: pb.MessageHeader) -> list[tuple[tuple[str, str], pb.ArrayEntry]]:
+def _list_entries(header: pb.MessageHeader) -> list[tuple[tuple[str, str], pb.ArrayEntry]]:
     return [
         ((record.name, entry.name), entry) for record in header.records for entry in record.arrays.entries
     ]
 
 
-def _of_sent(
+def _quantise_sent(
     array: replies.Array, content: Content, plan: messages.Plan | None, grid: ring.Grid, weight: int
 ) -> _Steps:
     """Return an array that the hub has sent as integers on the grid.
@@ -138,7 +140,7 @@ def _add_entries(header: pb.MessageHeader, own_arrays: Sequence[replies.OwnArray
         )
     records, used_names = (
         {record.name: record for record in header.records},
-        {key for key, _ in _entries(header)},
+        {key for key, _ in _list_entries(header)},
     )
     for own in own_arrays:
         is_reserved = own.record == messages.RECORD or (
@@ -157,7 +159,7 @@ def _add_entries(header: pb.MessageHeader, own_arrays: Sequence[replies.OwnArray
         records[own.record].arrays.entries.add(name=own.name, serialization=npy.SERIALIZATION)
 
 
-def _of_own(own: replies.OwnArray, grid: ring.Grid, weight: int | None) -> _Steps:
+def _quantise_own(own: replies.OwnArray, grid: ring.Grid, weight: int | None) -> _Steps:
     """Return an array of the app's own as integers on the grid.
 
     weight: None for an array that is summed. Raises: replies.Refused.

@@ -17,7 +17,7 @@ class BudgetLost(Exception):
     """Nobody knows what was spent, so nothing may leave. The text is a sentence with the next step."""
 
 
-def lost(epsilon: str = "the epsilon that was spent") -> BudgetLost:
+def describe_loss(epsilon: str = "the epsilon that was spent") -> BudgetLost:
     return BudgetLost(
         "the gate's budget file is lost or lacks earlier charges; the edge's owner restores it, or sets "
         f"spec.privacy.spentBefore of the data set to {epsilon}"
@@ -39,7 +39,7 @@ class BudgetFile:
                 content = self.path.read_bytes()
             except FileNotFoundError:
                 if has_existed and protection.privacy.spent_before is None:
-                    raise lost() from None
+                    raise describe_loss() from None
                 return budget.Ledger(accounts={})
             if self._parsed is None or self._parsed[0] != content:
                 self._parsed = content, budget.Ledger.model_validate_json(content)

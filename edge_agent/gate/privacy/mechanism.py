@@ -24,12 +24,12 @@ from federation.api import dataset_privacy
 SENSITIVITY = 2 * grid.STEPS
 
 
-def sigma_of(cost: float) -> float:
+def compute_sigma(cost: float) -> float:
     """Return the standard deviation of the noise, in steps of the grid."""
     return SENSITIVITY / math.sqrt(cost)
 
 
-def noisy_sum(total: grid.Integers, sigma: float, secret: bytes, message_digest: bytes) -> grid.Integers:
+def add_noise(total: grid.Integers, sigma: float, secret: bytes, message_digest: bytes) -> grid.Integers:
     """Add noise. Equal noise on two sums would reveal their difference, so all arguments are in its seed."""
     seed = secret
     for ingredient in (message_digest, sigma.hex().encode(), total.astype("<i8").tobytes()):
@@ -68,7 +68,7 @@ class Changes:
 
     def reply(self, noisy: grid.Integers, divisor: int) -> replies.Reply:
         ends = np.cumsum([array.size for array in self.unchanged.arrays])
-        changed = functools.partial(_changed, step_of(self.clip_norm, divisor))
+        changed = functools.partial(_apply_steps, compute_step(self.clip_norm, divisor))
         steps = np.split(np.where(self._may_change(by_message=self.shares_noise), noisy, 0), ends[:-1])
         return dataclasses.replace(self.unchanged, arrays=tuple(map(changed, self.unchanged.arrays, steps)))
 
@@ -80,12 +80,12 @@ class Changes:
         )
 
 
-def step_of(clip_norm: float, divisor: int) -> float:
+def compute_step(clip_norm: float, divisor: int) -> float:
     """Return the change of the average for one step of the sum."""
     return clip_norm / grid.STEPS / divisor
 
 
-def _changed(step: float, array: replies.Array, noisy: grid.Integers) -> replies.Array:
+def _apply_steps(step: float, array: replies.Array, noisy: grid.Integers) -> replies.Array:
     changed = array.with_change(lambda start, stop: noisy[start:stop].astype(np.float64) * step)
     return dataclasses.replace(changed, noisy_steps=noisy)
 
@@ -108,7 +108,7 @@ class Metrics:
 
     def contribution(self, reply: replies.Reply) -> grid.Integers:
         positions = [
-            np.interp(reply.metrics.get(metric.name, math.nan), _bounds(metric), (-1, 1))
+            np.interp(reply.metrics.get(metric.name, math.nan), _read_bounds(metric), (-1, 1))
             for metric in self.ranges
         ]
         return grid.clipped(np.nan_to_num(np.array(positions)), math.sqrt(self.size))
@@ -116,13 +116,13 @@ class Metrics:
     def reply(self, noisy: grid.Integers, divisor: int) -> replies.Reply:
         positions = noisy * (math.sqrt(self.size) / self.reach / grid.STEPS / divisor)
         metrics = {
-            metric.name: float(np.interp(position, (-1, 1), _bounds(metric)))
+            metric.name: float(np.interp(position, (-1, 1), _read_bounds(metric)))
             for metric, position in zip(self.ranges, positions, strict=True)
         }
         return dataclasses.replace(self.unchanged, metrics=metrics)
 
 
-def _bounds(metric: dataset_privacy.PrivateMetric) -> tuple[float, float]:
+def _read_bounds(metric: dataset_privacy.PrivateMetric) -> tuple[float, float]:
     return float(metric.minimum), float(metric.maximum)
 
 

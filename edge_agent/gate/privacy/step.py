@@ -43,10 +43,10 @@ class PrivacyStep:
 
     def __init__(self, route: routes.Route, terms: budget.Terms, state_directory: pathlib.Path) -> None:
         self._route, self._terms = route, terms
-        self._directory = routes.state_of(state_directory, route.name)
+        self._directory = routes.locate_state(state_directory, route.name)
         self._sums = self._directory / "sums"
         self._budgets = budget_file.BudgetFile(state_directory)
-        self._key = budget.account_key(route.uid, route.dataset)
+        self._key = budget.make_account_key(route.uid, route.dataset)
         self._secret = secrets.token_bytes(32)
         """Never stored: a restarted gate sends the stored sums."""
         self._spent = 0.0
@@ -61,10 +61,10 @@ class PrivacyStep:
 
         Raises: replies.Refused, OSError. Neither depends on the data.
         """
-        question = self._question(request)
+        question = self._make_question(request)
         reply = request.unchanged
         if question.size:
-            reply = question.reply(await self._noisy_sum(request, question, ask), self._terms.divisor)
+            reply = question.reply(await self._compute_noisy_sum(request, question, ask), self._terms.divisor)
         if request.release.round_to:
             reply = standard.round_changes(reply, {"step": request.release.round_to})
         reply = standard.round_metrics(reply, {"decimals": str(request.release.metric_decimals)})
@@ -78,18 +78,18 @@ class PrivacyStep:
         if masks is None or masks.known_keys is None or rule is None or rule.round_to:
             return None
         try:
-            cost = self._cost(self._budgets.read(self._terms), "arrays", rule)
+            cost = self._compute_cost(self._budgets.read(self._terms), "arrays", rule)
         except budget_file.BudgetLost as error:
             raise replies.Refused(str(error)) from error
-        step = mechanism.step_of(self._terms.clip_norm, self._terms.divisor)
+        step = mechanism.compute_step(self._terms.clip_norm, self._terms.divisor)
         # `combine` refuses a spent budget, unless the message is the one that has spent it.
-        return mask_messages.Noise(step=step, sigma=mechanism.sigma_of(cost) if cost > 0 else 1.0)
+        return mask_messages.Noise(step=step, sigma=mechanism.compute_sigma(cost) if cost > 0 else 1.0)
 
-    def _question(self, request: reading.Request) -> mechanism.Question:
+    def _make_question(self, request: reading.Request) -> mechanism.Question:
         header, has_trainer = request.message.header, self._terms.has_trainer
         if has_trainer:
             trainer.check(request)
-        if reading.trains(header):
+        if reading.is_training(header):
             changes_type = trainer.Changes if has_trainer else mechanism.Changes
             changes = changes_type(
                 request.unchanged, self._terms.clip_norm, shares_noise=request.shared_noise is not None
@@ -104,27 +104,27 @@ class PrivacyStep:
         ranges = [metric for metric in self._terms.privacy.metrics if metric.name in request.metric_names]
         return (trainer.Metrics if has_trainer else mechanism.Metrics)(request.unchanged, ranges)
 
-    async def _noisy_sum(
+    async def _compute_noisy_sum(
         self, request: reading.Request, question: mechanism.Question, ask: steps.Ask
     ) -> grid.Integers:
-        digest = self._digest(request)
-        cost = await waiting.in_thread(self._charge, question.kind, digest, request.release)
-        if (stored := await waiting.in_thread(self._stored, digest)) is not None:
+        digest = self._compute_digest(request)
+        cost = await waiting.run_in_thread(self._charge, question.kind, digest, request.release)
+        if (stored := await waiting.run_in_thread(self._read_stored_sum, digest)) is not None:
             return stored
-        sigma = mechanism.sigma_of(cost) * question.reach
+        sigma = mechanism.compute_sigma(cost) * question.reach
         if request.shared_noise is not None:
             sigma = request.shared_noise.own_sigma(sigma)
         schedule = turns.Turns(self._terms, self._directory)
         total = await schedule.total(question, ask)
         try:
-            noisy = await waiting.in_thread(self._store, digest, total, sigma)
+            noisy = await waiting.run_in_thread(self._store, digest, total, sigma)
         except Exception:
             await schedule.until_reply_time()
             raise
         await schedule.until_reply_time()
         return noisy
 
-    def _digest(self, request: reading.Request) -> str:
+    def _compute_digest(self, request: reading.Request) -> str:
         """Return what names a message together with the meaning of its sum."""
         header = request.message.header
         identity = (
@@ -138,7 +138,7 @@ class PrivacyStep:
         )
         return hashlib.sha256(repr(identity).encode()).hexdigest()[:32]
 
-    def _stored(self, digest: str) -> grid.Integers | None:
+    def _read_stored_sum(self, digest: str) -> grid.Integers | None:
         """Return the sum of a charged message; None if it has none yet."""
         try:
             content = (self._sums / digest).read_bytes()
@@ -148,9 +148,9 @@ class PrivacyStep:
 
     def _store(self, digest: str, total: grid.Integers, sigma: float) -> grid.Integers:
         """Add noise and store the sum. A charge pays for one sum, so an earlier one is returned instead."""
-        noisy = mechanism.noisy_sum(total, sigma, self._secret, digest.encode())
+        noisy = mechanism.add_noise(total, sigma, self._secret, digest.encode())
         with self._budgets.locked():
-            if (stored := self._stored(digest)) is not None:
+            if (stored := self._read_stored_sum(digest)) is not None:
                 return stored
             self._write_sum(digest, noisy.astype("<i8").tobytes())
         return noisy
@@ -160,20 +160,20 @@ class PrivacyStep:
         with durable.replacing(self._sums / digest, synced=True) as partial:
             partial.write_bytes(content)
 
-    def _ledger(self) -> budget.Ledger:
+    def _read_ledger(self) -> budget.Ledger:
         try:
             ledger = self._budgets.read(self._terms)
             spent = ledger.spent(self._terms)
             if spent < self._spent - budget.TOLERANCE:
-                raise budget_file.lost()
+                raise budget_file.describe_loss()
         except budget_file.BudgetLost as error:
             raise replies.Refused(str(error)) from error
         self._spent = spent
         return ledger
 
-    def _cost(self, ledger: budget.Ledger, kind: budget.Kind, rule: release.Release) -> float:
+    def _compute_cost(self, ledger: budget.Ledger, kind: budget.Kind, rule: release.Release) -> float:
         is_once = kind == "metrics" and rule.metrics is not release.MetricRounds.EACH_ROUND
-        allowance = self._terms.allowance * share_of(kind, rule)
+        allowance = self._terms.allowance * compute_share(kind, rule)
         return ledger.account(self._key).next_cost(kind, allowance, 1 if is_once else self._route.rounds)
 
     def _check(self, ledger: budget.Ledger, cost: float) -> None:
@@ -185,11 +185,11 @@ class PrivacyStep:
     def _charge(self, kind: budget.Kind, digest: str, rule: release.Release) -> float:
         """Return the cost of a message, and charge it unless that was done before."""
         with self._budgets.locked():
-            ledger = self._ledger()
+            ledger = self._read_ledger()
             before = ledger.account(self._key)
             if digest in before.charges.get(kind, {}):
                 return before.charges[kind][digest]
-            cost = self._cost(ledger, kind, rule)
+            cost = self._compute_cost(ledger, kind, rule)
             self._check(ledger, cost)
             self._write_sum(digest, b"")
             account = budget.Account(
@@ -203,7 +203,7 @@ class PrivacyStep:
         return cost
 
 
-def share_of(kind: budget.Kind, rule: release.Release) -> float:
+def compute_share(kind: budget.Kind, rule: release.Release) -> float:
     """Return the share of a training's allowance for all replies of one kind."""
     metrics_share = budget.METRICS_SHARE if rule.app_metrics else 0.0
     return metrics_share if kind == "metrics" else 1 - metrics_share

@@ -43,7 +43,7 @@ def check(request: reading.Request) -> None:
 @dataclasses.dataclass(frozen=True, slots=True)
 class Changes(mechanism.Changes):
     def contribution(self, reply: replies.Reply) -> grid.Integers:
-        return _exact(reply, np.concatenate([array.values(0, array.size) for array in reply.arrays]))
+        return _read_sums(reply, np.concatenate([array.values(0, array.size) for array in reply.arrays]))
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -55,10 +55,10 @@ class Metrics(mechanism.Metrics):
         return math.sqrt(self.size)
 
     def contribution(self, reply: replies.Reply) -> grid.Integers:
-        return _exact(reply, np.array([reply.metrics.get(metric.name, 0.0) for metric in self.ranges]))
+        return _read_sums(reply, np.array([reply.metrics.get(metric.name, 0.0) for metric in self.ranges]))
 
 
-def _exact(reply: replies.Reply, sums: grid.Reals) -> grid.Integers:
+def _read_sums(reply: replies.Reply, sums: grid.Reals) -> grid.Integers:
     """Return a trainer's sums as integers.
 
     Raises: replies.Stopped for the reply of an ordinary app, which an owner has trusted by mistake.

@@ -53,13 +53,13 @@ class Turns:
         try:
             for turn, copies in enumerate(self._protection.turns):
                 notes.write(self._directory, notes.TURN, turn)
-                await self._turn({copy: asyncio.create_task(add(copy)) for copy in copies})
+                await self._await_turn({copy: asyncio.create_task(add(copy)) for copy in copies})
         finally:
             notes.write(self._directory, notes.TURN, 0)
         notes.write(self._directory, notes.ANSWERED, answered)
         return total
 
-    async def _turn(self, asking: Mapping[int, asyncio.Task[None]]) -> None:
+    async def _await_turn(self, asking: Mapping[int, asyncio.Task[None]]) -> None:
         """Wait for the end of a turn, and cancel its late copies.
 
         Their tasks are not awaited: one may wait for a thread, whose time depends on the copy's reply.

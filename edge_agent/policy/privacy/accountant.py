@@ -20,56 +20,58 @@ _SEARCH_LIMIT = 700.0
 """exp() of a larger epsilon is no float."""
 
 
-def delta_of(cost: float, epsilon: float) -> float:
+def compute_delta(cost: float, epsilon: float) -> float:
     if cost <= 0:
         return 0.0
     mu = math.sqrt(cost)
-    return _normal_below(mu / 2 - epsilon / mu) - math.exp(epsilon) * _normal_below(-mu / 2 - epsilon / mu)
-
-
-@functools.lru_cache(maxsize=1024)
-def epsilon_of(cost: float, delta: float) -> float:
-    """Return the smallest epsilon that messages of this total cost keep."""
-    if delta_of(cost, 0.0) <= delta:
-        return 0.0
-    return _boundary(lambda epsilon: delta_of(cost, epsilon) > delta)[1]
-
-
-@functools.lru_cache(maxsize=1024)
-def cost_of(epsilon: float, delta: float) -> float:
-    """Return the largest total cost that keeps this epsilon."""
-    if epsilon <= 0:
-        return 0.0
-    return _boundary(lambda cost: delta_of(cost, min(epsilon, _SEARCH_LIMIT)) <= delta)[0]
-
-
-def best_guess(cost: float) -> float:
-    """Return how often the best attacker tells two equally likely versions of one person's data apart."""
-    return _normal_below(math.sqrt(cost) / 2)
-
-
-def meaning(cost: float) -> str:
-    return (
-        "an attacker who reads the released values, knows all other data, and must choose between two "
-        f"versions of one person's, is right at most {best_guess(cost):.0%} of the time (a coin: 50%)"
+    return _compute_normal_cdf(mu / 2 - epsilon / mu) - math.exp(epsilon) * _compute_normal_cdf(
+        -mu / 2 - epsilon / mu
     )
 
 
-def spent_text(cost: float, delta: float) -> str:
+@functools.lru_cache(maxsize=1024)
+def compute_epsilon(cost: float, delta: float) -> float:
+    """Return the smallest epsilon that messages of this total cost keep."""
+    if compute_delta(cost, 0.0) <= delta:
+        return 0.0
+    return _bisect(lambda epsilon: compute_delta(cost, epsilon) > delta)[1]
+
+
+@functools.lru_cache(maxsize=1024)
+def compute_cost(epsilon: float, delta: float) -> float:
+    """Return the largest total cost that keeps this epsilon."""
+    if epsilon <= 0:
+        return 0.0
+    return _bisect(lambda cost: compute_delta(cost, min(epsilon, _SEARCH_LIMIT)) <= delta)[0]
+
+
+def compute_best_guess(cost: float) -> float:
+    """Return how often the best attacker tells two equally likely versions of one person's data apart."""
+    return _compute_normal_cdf(math.sqrt(cost) / 2)
+
+
+def explain_cost(cost: float) -> str:
+    return (
+        "an attacker who reads the released values, knows all other data, and must choose between two "
+        f"versions of one person's, is right at most {compute_best_guess(cost):.0%} of the time (a coin: 50%)"
+    )
+
+
+def format_spent(cost: float, delta: float) -> str:
     """Return the epsilon of a cost, rounded up to two decimals."""
-    return f"{math.ceil(epsilon_of(cost, delta) * 100 - 1e-9) / 100:g}"
+    return f"{math.ceil(compute_epsilon(cost, delta) * 100 - 1e-9) / 100:g}"
 
 
-def left_text(cost: float, delta: float) -> str:
+def format_remaining(cost: float, delta: float) -> str:
     """Return the epsilon of a cost, rounded down to two decimals."""
-    return f"{math.floor(epsilon_of(cost, delta) * 100 + 1e-9) / 100:g}"
+    return f"{math.floor(compute_epsilon(cost, delta) * 100 + 1e-9) / 100:g}"
 
 
-def _normal_below(value: float) -> float:
+def _compute_normal_cdf(value: float) -> float:
     return math.erfc(-value / math.sqrt(2)) / 2
 
 
-def _boundary(is_below: Callable[[float], bool]) -> tuple[float, float]:
+def _bisect(is_below: Callable[[float], bool]) -> tuple[float, float]:
     """Return the neighbouring numbers between which `is_below` turns false."""
     low, high = 0.0, _SEARCH_LIMIT
     for _ in range(100):

@@ -59,11 +59,11 @@ class Protection(_Record):
 
     @property
     def limit(self) -> float:
-        return accountant.cost_of(float(self.privacy.epsilon), self.delta)
+        return accountant.compute_cost(float(self.privacy.epsilon), self.delta)
 
     @property
     def spent_before(self) -> float:
-        return accountant.cost_of(float(self.privacy.spent_before or 0), self.delta)
+        return accountant.compute_cost(float(self.privacy.spent_before or 0), self.delta)
 
     @property
     def turns(self) -> list[range]:
@@ -100,7 +100,7 @@ class Account(_Record):
 
 
 class Ledger(_Record):
-    """All accounts of an edge, by `account_key`."""
+    """All accounts of an edge, by `make_account_key`."""
 
     version: Literal[1] = 1
     accounts: dict[str, Account]
@@ -112,7 +112,7 @@ class Ledger(_Record):
         """Return the marks together with all that their data had before."""
         related = set(marks)
         charged_marks = {account.marks for account in self.accounts.values()}
-        while linked := {marks for marks in charged_marks if overlap(marks, related)}:
+        while linked := {marks for marks in charged_marks if have_overlap(marks, related)}:
             charged_marks -= linked
             related.update(*linked)
         return related
@@ -123,10 +123,10 @@ class Ledger(_Record):
         return protection.spent_before + math.fsum(costs)
 
 
-def account_key(training_uid: str, dataset_name: str) -> str:
+def make_account_key(training_uid: str, dataset_name: str) -> str:
     return f"{dataset_name}/{training_uid}"
 
 
-def overlap(marks: Iterable[str], charged_marks: Collection[str]) -> bool:
+def have_overlap(marks: Iterable[str], charged_marks: Collection[str]) -> bool:
     """Whether they have a mark in common, or a directory and one below it."""
     return any(mark.startswith(peer) or peer.startswith(mark) for mark in marks for peer in charged_marks)

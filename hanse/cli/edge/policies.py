@@ -110,7 +110,7 @@ def _lines(document: dict[str, Any]) -> Iterator[str]:
         yield "In short:"
         yield from (f"  {tables.plain(sentence)}" for sentence in document["answer"])
     yield "What it asks for:"
-    for part, value in behaviour.shown(approvals.Terms.model_validate(document["terms"])):
+    for part, value in behaviour.list_shown_parts(approvals.Terms.model_validate(document["terms"])):
         yield f"  {part.label + ':':<12}{hidden_text.visible(value) or f'({part.if_empty})'}"
     if document.get("settings"):
         yield "Who chooses the settings:"

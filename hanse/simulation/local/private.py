@@ -187,11 +187,13 @@ def report(plan: scenario.Scenario, state: Path, logs: Path) -> dict[str, Any]:
                     "division": _division_notes(logs / f"{edge}.log"),
                     "epsilon": protection.privacy.epsilon,
                     "delta": protection.privacy.delta,
-                    "spentEpsilon": accountant.spent_text(costs[-1], protection.delta),
-                    "leftEpsilon": accountant.left_text(protection.limit - costs[-1], protection.delta),
+                    "spentEpsilon": accountant.format_spent(costs[-1], protection.delta),
+                    "leftEpsilon": accountant.format_remaining(
+                        protection.limit - costs[-1], protection.delta
+                    ),
                 }
             )
-    return {"budgets": budgets, "meaning": accountant.meaning(max(costs))} if budgets else {}
+    return {"budgets": budgets, "meaning": accountant.explain_cost(max(costs))} if budgets else {}
 
 
 def _division_notes(log: Path) -> str:

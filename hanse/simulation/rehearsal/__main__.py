@@ -110,11 +110,13 @@ class Federation:
             metric.name for _, data in private.protections(self._plan) for metric in data.privacy.metrics
         }
         sent = messages.to_wire(message)
-        request = reading.request_of(
+        request = reading.read_request(
             sent, release.Release(metric_names=tuple(names)), examples=1, is_last_round=True
         )
         answers = [
-            reading.reply_of(request, messages.to_wire(self._edge(node, None, self._scratch)(sent), "reply"))
+            reading.read_reply(
+                request, messages.to_wire(self._edge(node, None, self._scratch)(sent), "reply")
+            )
             for node in self._nodes
         ]
         self._instances.check()
@@ -171,7 +173,7 @@ class Federation:
             declared_examples=offer.examples,
         )
         policies = [resource for resource in edge.resources if isinstance(resource, policy.EdgePolicy)]
-        decided = decision.after_waiting(request, policies, dt.datetime.now(dt.UTC))
+        decided = decision.decide_after_waiting(request, policies, dt.datetime.now(dt.UTC))
         if not isinstance(decided, decision.Allowed):
             raise SimulationError(decided.message)
         assert offer.protection is not None

@@ -31,7 +31,7 @@ NewWorker = Callable[[Path], worker.Worker]
 def plain(app: worker.Worker) -> Edge:
     def answer(message: codec.OutgoingMessage) -> Message:
         def array_of(entry: pb.ArrayEntry) -> Array:
-            return _array(entry, b"".join(drafts.chunks_of(message.arrays[entry.digest])))
+            return _array(entry, b"".join(drafts.read_chunks(message.arrays[entry.digest])))
 
         return app.answer(messages.to_flower(message.header, array_of)).reply
 
@@ -71,21 +71,21 @@ def private(
     filters = gate.filters(release)
 
     def answer(message: codec.OutgoingMessage) -> Message:
-        is_last_round = reading.round_of(message.header) == route.rounds
+        is_last_round = reading.read_round(message.header) == route.rounds
 
         async def ask(copy: int) -> replies.Reply:
             return chain.apply(
-                filters, reading.reply_of(request, messages.to_wire(copies[copy](message), "reply"))
+                filters, reading.read_reply(request, messages.to_wire(copies[copy](message), "reply"))
             )
 
         try:
-            request = reading.request_of(
+            request = reading.read_request(
                 message, release, examples=offer.examples or 1, is_last_round=is_last_round
             )
-            if shares > 1 and reading.trains(message.header) and (noise := gate.needed_noise()):
+            if shares > 1 and reading.is_training(message.header) and (noise := gate.needed_noise()):
                 shared = rules.SharedNoise(noise, noise.sigma / shares**0.5, b"")
                 request = dataclasses.replace(request, shared_noise=shared, examples=1)
-            draft = drafts.plain(request, asyncio.run(gate.combine(request, ask)))
+            draft = drafts.draft_reply(request, asyncio.run(gate.combine(request, ask)))
         except replies.Refused as error:
             raise SimulationError(f"a gate would refuse this training: {error}") from error
         contents = iter(draft.contents)

@@ -28,7 +28,11 @@ def tolerance(cell: cells.Cell, expectation: flower.Expectation) -> float:
     """Return by how much a value may differ. For values above 1, all but the noise is relative."""
     if Mode.PRIVATE in cell.modes:
         rounds = max(cell.rounds, 1)
-        cost = accountant.cost_of(simulation.EPSILON, simulation.DELTA) * (1 - budget.METRICS_SHARE) / rounds
+        cost = (
+            accountant.compute_cost(simulation.EPSILON, simulation.DELTA)
+            * (1 - budget.METRICS_SHARE)
+            / rounds
+        )
         of_one_reply = 2 * simulation.clip_norm(expectation) / simulation.PARTS / math.sqrt(cost)
         return NOISE_DEVIATIONS * of_one_reply * math.sqrt(rounds)
     if Mode.MASKS in cell.modes:

@@ -64,9 +64,9 @@ def read(parts: list[bytes]) -> bool:
         return False  # no peer could send it
     try:
         message, answer = map(_received, sent, ("message", "answer"))
-        request = reading.request_of(message, release, examples=9, is_last_round=True)
-        reply = chain.apply(chain.load(release), reading.reply_of(request, answer))
-        message_files.write(scratch.directory() / "reply", drafts.plain(request, reply))
+        request = reading.read_request(message, release, examples=9, is_last_round=True)
+        reply = chain.apply(chain.load(release), reading.read_reply(request, answer))
+        message_files.write(scratch.directory() / "reply", drafts.draft_reply(request, reply))
     except (codec.WireError, replies.Stopped):
         return False
     leaving = message_files.read(scratch.directory() / "reply")

@@ -46,7 +46,7 @@ MOMENT_SECONDS = 0.010_007
 """Between two acts of the hub. No multiple meets a tick, where the order of the timers would decide."""
 VALUES = 4000
 """With so many, a measured noise is within 8 % of the true one in all but one of 10^12 cases."""
-STEP = mechanism.step_of(1.0, PERSONS)
+STEP = mechanism.compute_step(1.0, PERSONS)
 
 MODELS = {
     "floats": {"weights": np.zeros(VALUES), "bias": np.zeros(VALUES)},
@@ -61,7 +61,7 @@ ALLOWED = trainers.decided(
     replyTime="Fixed",
     turnSeconds=TURN_SECONDS,
 )
-PROMISED_SIGMA = mechanism.sigma_of(ALLOWED.privacy.allowance / ROUNDS)
+PROMISED_SIGMA = mechanism.compute_sigma(ALLOWED.privacy.allowance / ROUNDS)
 
 
 @dataclasses.dataclass
@@ -301,7 +301,7 @@ class AnyHub(stateful.RuleBasedStateMachine):
 
         async def replace(hub: Hub) -> None:
             for edge in (hub.edges[gate] for gate in gates):
-                (routes.state_of(edge.state, "client-a") / "masks.json").unlink(missing_ok=True)
+                (routes.locate_state(edge.state, "client-a") / "masks.json").unlink(missing_ok=True)
                 await edge.restart()
             await asyncio.sleep(MOMENT_SECONDS)
             await hub.introduce()

@@ -27,9 +27,9 @@ def released(
     path: pathlib.Path, sent: codec.OutgoingMessage, content: RecordDict, **rule: object
 ) -> RecordDict:
     release = Release.model_validate({"arrays": ["*"], **rule})
-    request = reading.request_of(sent, release, examples=9, is_last_round=True)
-    filtered = chain.apply(chain.load(release), reading.reply_of(request, reply("m", content)))
-    message_files.write(path / "reply", drafts.plain(request, filtered))
+    request = reading.read_request(sent, release, examples=9, is_last_round=True)
+    filtered = chain.apply(chain.load(release), reading.read_reply(request, reply("m", content)))
+    message_files.write(path / "reply", drafts.draft_reply(request, filtered))
     return content_of(message_files.read(path / "reply"))
 
 
@@ -142,10 +142,10 @@ def refuses(_reply: replies.Reply, _settings: object) -> replies.Reply:
 )
 def test_a_failing_filter_lets_nothing_pass(broken: replies.Filter) -> None:
     sent = message("m", {"a": [0.0]})
-    request = reading.request_of(sent, Release(arrays=("a",)), examples=9, is_last_round=False)
+    request = reading.read_request(sent, Release(arrays=("a",)), examples=9, is_last_round=False)
     with pytest.raises(replies.Stopped) as stop:
         chain.apply([chain.Link("broken", broken, {})], request.unchanged)
-    assert drafts.stopped(sent.header, stop.value).header.error.reason.endswith(drafts.WITHHELD)
+    assert drafts.draft_error(sent.header, stop.value).header.error.reason.endswith(drafts.WITHHELD)
 
 
 @pytest.mark.parametrize("seed", SEEDS)
@@ -174,7 +174,9 @@ def test_damaged_counts_are_not_reset(tmp_path: pathlib.Path) -> None:
 @pytest.mark.parametrize(("interval", "deadline", "bits"), [(5, 3600, 11), (60, 50, 1), (10, 30, 3)])
 def test_the_stated_bits_cover_all_moments_of_a_reply(interval: int, deadline: int, bits: int) -> None:
     release = Release(reply_interval_seconds=interval, reply_deadline_seconds=deadline)
-    moments = {waiting.next_tick(3.5, 3.5 + quarter / 4, interval) for quarter in range(4 * deadline + 1)}
+    moments = {
+        waiting.find_next_tick(3.5, 3.5 + quarter / 4, interval) for quarter in range(4 * deadline + 1)
+    }
     assert release_words.signal_bits(release) == bits
     assert 2 ** (bits - 1) < 2 * len(moments) <= 2**bits
 

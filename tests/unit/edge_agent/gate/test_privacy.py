@@ -63,7 +63,7 @@ class PrivateEdge:
             message_id, change=0.0, *, kind="train", size=3, is_last_round=True, shared=None, asked=None
         ):
             message = filtered_edge.message(message_id, {"weights": np.zeros(size)}, kind)
-            request = reading.request_of(message, allowed.release, examples=40, is_last_round=is_last_round)
+            request = reading.read_request(message, allowed.release, examples=40, is_last_round=is_last_round)
             request = dataclasses.replace(request, shared_noise=shared)
 
             async def ask(copy):
@@ -94,7 +94,7 @@ def values(reply):
 
 def changes_question(size=1):
     message = filtered_edge.message("m", {"weights": np.zeros(size)})
-    request = reading.request_of(message, Release(arrays=("*",)), examples=1, is_last_round=False)
+    request = reading.read_request(message, Release(arrays=("*",)), examples=1, is_last_round=False)
     return mechanism.Changes(request.unchanged, 0.1)
 
 
@@ -103,8 +103,8 @@ def changes_question(size=1):
     [(1.0, 1e-5, 4.377178), (20 / 36, 1e-9, 4.474694), (500 / 6400, 1e-3, 0.676003)],
 )
 def test_the_accountant_gives_the_epsilons_of_dp_accounting(cost, delta, epsilon):
-    assert accountant.epsilon_of(cost, delta) == pytest.approx(epsilon, abs=1e-6)
-    assert accountant.cost_of(epsilon, delta) == pytest.approx(cost, rel=1e-5)
+    assert accountant.compute_epsilon(cost, delta) == pytest.approx(epsilon, abs=1e-6)
+    assert accountant.compute_cost(epsilon, delta) == pytest.approx(cost, rel=1e-5)
 
 
 @pytest.mark.parametrize(
@@ -112,15 +112,17 @@ def test_the_accountant_gives_the_epsilons_of_dp_accounting(cost, delta, epsilon
 )
 def test_the_manuals_epsilons_against_members_that_know_their_noise(members, informed, epsilon):
     growth = budget.METRICS_SHARE + (1 - budget.METRICS_SHARE) * members / (members - informed)
-    assert round(accountant.epsilon_of(growth * accountant.cost_of(3, DELTA), DELTA), 1) == epsilon
+    assert round(accountant.compute_epsilon(growth * accountant.compute_cost(3, DELTA), DELTA), 1) == epsilon
 
 
 def test_the_manuals_standard_deviations():
-    cost, share = accountant.cost_of(3, DELTA), budget.METRICS_SHARE
+    cost, share = accountant.compute_cost(3, DELTA), budget.METRICS_SHARE
     metrics = mechanism.Metrics(replies.Reply(), protection().privacy.metrics)
-    one_deviation = np.array([round(mechanism.sigma_of(cost * share))])
+    one_deviation = np.array([round(mechanism.compute_sigma(cost * share))])
     assert round(metrics.reply(one_deviation, 30).metrics["accuracy"] - 0.5, 2) == 0.15
-    assert round(mechanism.sigma_of(cost * (1 - share) / 20) * mechanism.step_of(0.1, 30), 3) == 0.044
+    assert (
+        round(mechanism.compute_sigma(cost * (1 - share) / 20) * mechanism.compute_step(0.1, 30), 3) == 0.044
+    )
 
 
 def test_no_change_is_longer_than_the_clipping_norm_after_rounding():
@@ -135,18 +137,18 @@ def test_no_change_is_longer_than_the_clipping_norm_after_rounding():
 
 def test_noise_is_gaussian_and_belongs_to_one_secret_message_and_sum():
     zeros = np.zeros(100_000, np.int64)
-    noise = mechanism.noisy_sum(zeros, 1e5, b"secret", b"m")
+    noise = mechanism.add_noise(zeros, 1e5, b"secret", b"m")
     for deviations in (-3, -1, 0, 2):
         assert np.mean(noise < deviations * 1e5) == pytest.approx(
             statistics.NormalDist().cdf(deviations), abs=0.004
         )
-    assert (mechanism.noisy_sum(zeros, 1e5, b"secret", b"m") == noise).all()
+    assert (mechanism.add_noise(zeros, 1e5, b"secret", b"m") == noise).all()
     for arguments in (
         (zeros + 1, 1e5, b"secret", b"m"),
         (zeros, 2e5, b"secret", b"m"),
         (zeros, 1e5, b"x", b"m"),
     ):
-        assert abs(np.corrcoef(noise, mechanism.noisy_sum(*arguments))[0, 1]) < 0.02
+        assert abs(np.corrcoef(noise, mechanism.add_noise(*arguments))[0, 1]) < 0.02
 
 
 @pytest.mark.promise("No app tells two versions of a person apart better than epsilon allows")
@@ -154,20 +156,20 @@ def test_noise_is_gaussian_and_belongs_to_one_secret_message_and_sum():
 @pytest.mark.parametrize(("noise_factor", "is_broken"), [(1.0, False), (0.8, True)])
 def test_the_best_attack_on_neighbouring_data_sets(kind, noise_factor, is_broken):
     """The person's copy pulls as far as it can, in a direction that shows the person's secret bit."""
-    trials, cost = 5000, accountant.cost_of(3, DELTA)
+    trials, cost = 5000, accountant.compute_cost(3, DELTA)
     question = (
         changes_question()
         if kind == "arrays"
         else mechanism.Metrics(replies.Reply(), protection().privacy.metrics)
     )
-    sigma, right = mechanism.sigma_of(cost) * noise_factor, 0
+    sigma, right = mechanism.compute_sigma(cost) * noise_factor, 0
     for pull in (-1e30, 1e30):
         reply = question.unchanged.with_changes(lambda zeros, pull=pull: zeros + pull)
         total = question.contribution(dataclasses.replace(reply, metrics={"accuracy": pull}))
         right += sum(
-            mechanism.noisy_sum(total, sigma, b"%d" % trial, b"m")[0] * pull > 0 for trial in range(trials)
+            mechanism.add_noise(total, sigma, b"%d" % trial, b"m")[0] * pull > 0 for trial in range(trials)
         )
-    advantage = right / (2 * trials) - accountant.best_guess(cost)
+    advantage = right / (2 * trials) - accountant.compute_best_guess(cost)
     margin = 3 * 0.5 / math.sqrt(2 * trials)
     assert advantage > -margin, "the attack is as strong as any"
     assert (advantage > margin) == is_broken
@@ -177,7 +179,7 @@ async def test_the_noise_that_leaves_is_what_was_charged(edge):
     answer, size = edge.training(release=Release(arrays=("*",), metrics="Never", clip_norm="2")), 100_000
     sent = [values(await answer(message_id, size=size)) for message_id in "ab"]
     observed_cost = sum((2 * 2 / 4 / change.std()) ** 2 for change in sent)
-    assert accountant.epsilon_of(observed_cost, DELTA) == pytest.approx(3, rel=0.02)
+    assert accountant.compute_epsilon(observed_cost, DELTA) == pytest.approx(3, rel=0.02)
     assert edge.spent() == "3"
 
 
@@ -238,13 +240,13 @@ async def test_a_message_is_charged_when_the_copies_are_asked_and_once_despite_a
 )
 def test_a_counter_beside_the_weights_neither_uses_the_norm_nor_gets_noise(counter):
     message = filtered_edge.message("m", {"weights": np.zeros(1), **counter})
-    request = reading.request_of(message, Release(arrays=("*",)), examples=1, is_last_round=False)
+    request = reading.read_request(message, Release(arrays=("*",)), examples=1, is_last_round=False)
     question = mechanism.Changes(request.unchanged, 0.1)
     total = question.contribution(request.unchanged.with_changes(lambda zeros: zeros + 100))
     assert total.tolist() == [grid.STEPS, 0]
     reply = dataclasses.replace(question.reply(total + grid.STEPS, 1), passed=("privacy",))
     assert values(reply) == pytest.approx([0.2, 0])
-    assert {"NoiseAdded", "CountersUnchanged"} <= set(drafts.plain(request, reply).header.notices)
+    assert {"NoiseAdded", "CountersUnchanged"} <= set(drafts.draft_reply(request, reply).header.notices)
 
 
 @pytest.mark.parametrize(
@@ -261,9 +263,9 @@ def test_a_notice_blames_the_release_only_if_it_withholds_the_metrics(
 ):
     applied = edge.decide("a", protection(metrics=metrics), release=release).release
     message = filtered_edge.message("m", {"weights": np.zeros(1)}, "evaluate")
-    request = reading.request_of(message, applied, examples=1, is_last_round=is_last_round)
+    request = reading.read_request(message, applied, examples=1, is_last_round=is_last_round)
     reply = dataclasses.replace(request.unchanged, passed=("privacy",))
-    assert list(drafts.plain(request, reply).header.notices) == [notice]
+    assert list(drafts.draft_reply(request, reply).header.notices) == [notice]
 
 
 @pytest.mark.parametrize("shape", [(3, 1, 4), (2,) * 18, (3, 2000), (1100, 1000)])
@@ -278,7 +280,7 @@ def test_an_array_in_fortran_order_has_the_same_values(shape):
 async def test_a_repeated_message_gets_the_same_reply_for_free_whatever_the_app_says(edge):
     first, spent = values(await edge.training()("m", 1.0)), edge.spent()
     assert (values(await edge.training()("m", -1.0)) == first).all()
-    shutil.rmtree(routes.state_of(edge.state))
+    shutil.rmtree(routes.locate_state(edge.state))
     with pytest.raises(replies.Refused, match="answered before"):
         await edge.training()("m", 1.0)
     assert edge.spent() == spent
@@ -380,7 +382,7 @@ def test_an_epsilon_that_nothing_would_enforce_is_refused(edge):
 
 
 def test_a_training_keeps_its_division_and_its_data_set(edge):
-    directory = routes.state_of(edge.state, workloads.name_of("a", "a"))
+    directory = routes.locate_state(edge.state, workloads.name_of("a", "a"))
     pinning.write(directory, pinning.Pin(settings=pinning.settings_of(protection())))
     assert edge.decide("a", protection(epsilon="5", copiesAtOnce=1)).privacy
     for changed in (None, protection(parts=5), protection(recordKey="id"), protection("other")):

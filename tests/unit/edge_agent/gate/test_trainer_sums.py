@@ -34,10 +34,10 @@ class Gate:
 
     async def answer(self, message, content, shared=None):
         release = self.allowed.release
-        request = reading.request_of(message, release, examples=trainers.PERSONS, is_last_round=True)
+        request = reading.read_request(message, release, examples=trainers.PERSONS, is_last_round=True)
 
         async def ask(copy):
-            taken = reading.reply_of(request, filtered_edge.reply("m", content))
+            taken = reading.read_reply(request, filtered_edge.reply("m", content))
             return chain.apply(self.step.filters(release), taken)
 
         return await self.step.combine(dataclasses.replace(request, shared_noise=shared), ask)
@@ -63,7 +63,7 @@ async def test_the_best_attack_on_neighbouring_data_sets(tmp_path, noise_factor,
     others = [0.3, -2.0, 1e9, math.nan]
     known, down, up = (CLIPPING["total"](clipped, [*others, last], 1)[0] for last in (0.0, -1e30, 1e30))
     is_up, scores = np.arange(trials) % 2 == 0, np.zeros(trials)
-    sigma = mechanism.sigma_of(accountant.cost_of(3, DELTA) / rounds)
+    sigma = mechanism.compute_sigma(accountant.compute_cost(3, DELTA) / rounds)
     too_little = rules.SharedNoise(messages.Noise(step=1, sigma=sigma), sigma * noise_factor, b"")
     for number in range(rounds):
         message = filtered_edge.message(str(number), {"weights": np.zeros(trials, np.float32)})
@@ -71,8 +71,8 @@ async def test_the_best_attack_on_neighbouring_data_sets(tmp_path, noise_factor,
         reply = await gate.answer(message, content, too_little if is_broken else None)
         scores += reply.arrays[0].noisy_steps - known
 
-    assert accountant.epsilon_of(gate.spent, DELTA) == pytest.approx(3)
-    advantage = np.mean((scores > 0) == is_up) - accountant.best_guess(gate.spent)
+    assert accountant.compute_epsilon(gate.spent, DELTA) == pytest.approx(3)
+    advantage = np.mean((scores > 0) == is_up) - accountant.compute_best_guess(gate.spent)
     margin = 5 * 0.5 / math.sqrt(trials)
     assert advantage > -margin, "the attack is as strong as any"
     assert (advantage > margin) == is_broken
@@ -98,7 +98,7 @@ async def test_neither_the_hubs_weights_nor_the_release_touch_the_sum_before_its
     message = filtered_edge.message("m", {"weights": np.full(10_000, weight)})
     reply = await gate.answer(message, trainers.sums({"weights": np.full(10_000, 30 * grid.STEPS)}))
     assert reply.arrays[0].noisy_steps.mean() == pytest.approx(30 * grid.STEPS, rel=1e-3)
-    assert reply.arrays[0].noisy_steps.std() == pytest.approx(mechanism.sigma_of(gate.spent), rel=0.05)
+    assert reply.arrays[0].noisy_steps.std() == pytest.approx(mechanism.compute_sigma(gate.spent), rel=0.05)
 
 
 async def test_the_reply_is_the_model_plus_the_mean_change_of_the_declared_persons(tmp_path):
@@ -124,7 +124,7 @@ async def test_the_reply_is_the_model_plus_the_mean_change_of_the_declared_perso
 async def test_what_is_no_trainers_sum_leaves_as_noise_alone(tmp_path, content):
     gate = Gate(tmp_path)
     reply = await gate.answer(filtered_edge.message("m", {"weights": np.zeros(10_000)}), content)
-    assert abs(reply.arrays[0].noisy_steps.mean()) < 0.06 * mechanism.sigma_of(gate.spent)
+    assert abs(reply.arrays[0].noisy_steps.mean()) < 0.06 * mechanism.compute_sigma(gate.spent)
 
 
 async def test_the_noise_of_metrics_grows_with_their_number(tmp_path):

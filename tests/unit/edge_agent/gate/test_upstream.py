@@ -15,5 +15,5 @@ HUB, CLOSED = "192.0.2.7", ("192.0.2.1:443",)
     ["192.0.2.1", "::ffff:192.0.2.1", *(network.partition("/")[0] for network in cloud_metadata.NETWORKS)],
 )
 def test_one_closed_address_refuses_the_whole_name(ip: str) -> None:
-    assert not upstream.why_closed([HUB], 443, CLOSED)
-    assert "cannot belong to a hub" in upstream.why_closed([HUB, ip], 443, CLOSED)
+    assert not upstream.find_closed_reason([HUB], 443, CLOSED)
+    assert "cannot belong to a hub" in upstream.find_closed_reason([HUB, ip], 443, CLOSED)

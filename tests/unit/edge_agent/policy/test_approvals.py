@@ -99,7 +99,7 @@ def test_the_approval_of_a_training_covers_its_model_and_not_the_reverse() -> No
 def test_a_rejection_holds_against_other_rules_and_only_for_that_version() -> None:
     nightly = {"name": "nightly", "schedule": {"windows": ["Mon 03:00-03:01"]}}
     policies = [make_policy(MANUAL, nightly)]
-    assert reviews.approval_request(ASKED, "cardiology-only", policies, NOW).automatic_rule == "nightly"
+    assert reviews.build_approval_request(ASKED, "cardiology-only", policies, NOW).automatic_rule == "nightly"
     rejected = with_verdict(MANUAL, result="Rejected", reason="It sends rows.", by="grace")
     refused = decision.decide(ASKED, [rejected, make_policy({}, name="lax")], NOW)
     assert refused.message == "the owner of budapest has rejected it: It sends rows."

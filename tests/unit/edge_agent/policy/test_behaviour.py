@@ -30,7 +30,7 @@ TUTORIAL = {
 
 def request_of(assignment: assignments.Assignment, **more: Any) -> decision.Request:
     more = {"declared_examples": 123, "config_maps": {}} | more
-    return decision.request_of(assignment, hub="hub", cluster="north", own_image="client:1", **more)
+    return decision.read_request(assignment, hub="hub", cluster="north", own_image="client:1", **more)
 
 
 def approving(request: decision.Request, *rules: dict[str, Any]) -> Any:
@@ -81,7 +81,7 @@ def test_an_owner_can_approve_one_predictor_and_a_predictor_lifts_no_denial() ->
         {"name": "read", "serve": "Allow"},
     )
     assert ("Predictor", "study.serve:other") in [
-        (p.label, text) for p, text in behaviour.shown(chosen.terms)
+        (p.label, text) for p, text in behaviour.list_shown_parts(chosen.terms)
     ]
     owners = [approving(chosen, rule | {"approval": "Manual"})]
     assert isinstance(decision.decide(chosen, owners, trainers.NOW), decision.Allowed)
@@ -115,7 +115,7 @@ def test_an_approval_bounds_the_replies_by_its_rounds(
 
 def answer(rule: dict[str, Any], request: decision.Request, **known: Any) -> str:
     owners = [trainers.policy_of({"name": "read", "approval": "Manual"} | rule)]
-    return " ".join(reviews.approval_request(request, "read", owners, trainers.NOW, **known).answer)
+    return " ".join(reviews.build_approval_request(request, "read", owners, trainers.NOW, **known).answer)
 
 
 def test_the_answer_compares_what_can_leave_with_the_data_set() -> None:

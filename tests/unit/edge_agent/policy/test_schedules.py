@@ -42,7 +42,7 @@ def test_next_opening_is_the_earliest_of_all_windows() -> None:
     windows = [
         rules.parse(text) for text in ("Mon-Fri 20:00-06:00 Europe/Zurich", "Mon 08:00-09:00 Europe/Zurich")
     ]
-    assert rules.next_opening(windows, zurich("2026-03-07 12:00")) == zurich("2026-03-09 08:00")
+    assert rules.find_next_opening(windows, zurich("2026-03-07 12:00")) == zurich("2026-03-09 08:00")
 
 
 def test_the_clock_set_forward_shortens_the_night() -> None:
@@ -64,7 +64,7 @@ def test_the_clock_set_back_lengthens_the_night() -> None:
 def test_a_window_that_the_clock_skips_opens_a_week_later() -> None:
     """02:30-03:00 does not exist on the day of the change, and is never open then."""
     window = [rules.parse("Sun 02:30-03:00 Europe/Zurich")]
-    assert rules.next_opening(window, zurich("2026-03-28 12:00")) == zurich("2026-04-05 02:30")
+    assert rules.find_next_opening(window, zurich("2026-03-28 12:00")) == zurich("2026-04-05 02:30")
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ windows = st.builds(
 def test_law_it_is_open_at_the_next_opening(texts: list[str], now: dt.datetime) -> None:
     """The next opening lies ahead, a window is open there, and none opens between."""
     parsed = [rules.parse(text) for text in texts]
-    opening = rules.next_opening(parsed, now)
+    opening = rules.find_next_opening(parsed, now)
     assert opening is not None
     assert opening > now
     assert rules.is_open(parsed, opening)

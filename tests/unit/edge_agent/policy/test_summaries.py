@@ -10,7 +10,7 @@ def published(*rules, **spec):
     owners = policy.EdgePolicy.model_validate(
         {"metadata": {"name": "secret"}, "spec": {"rules": named, **spec}}
     )
-    return summaries.of_dataset("heart", [owners])
+    return summaries.describe_rules("heart", [owners])
 
 
 def test_a_summary_has_what_leaves_and_no_names_of_partners():

@@ -65,7 +65,7 @@ def test_copies_do_not_spend_the_budget_while_the_trainers_rule_waits(wait):
 def test_a_trainer_is_refused_where_no_noise_would_be_added():
     allowed = decision.decide(REQUEST, [policy_of(ANY_APP, RULE)], NOW)
     assert "sets privacy.trainer" in private_data.restrict(REQUEST, allowed, None, 0.0).message
-    assert "may send nothing" in summaries.of_dataset("rows", [policy_of(RULE)])[0]
+    assert "may send nothing" in summaries.describe_rules("rows", [policy_of(RULE)])[0]
 
 
 def test_the_filters_of_any_rule_refuse_a_trainer():
@@ -81,12 +81,14 @@ def test_the_hub_cannot_tighten_a_trainers_limits():
 
 def test_the_owner_reads_what_is_trusted_before_an_approval():
     data, owner = protection(), policy_of(RULE | {"approval": "Manual"})
-    asked = reviews.approval_request(REQUEST, "trainer", [owner], NOW, protection=data, available=data.limit)
+    asked = reviews.build_approval_request(
+        REQUEST, "trainer", [owner], NOW, protection=data, available=data.limit
+    )
     text = " ".join(asked.leaves)
     assert "divided by the 40 that the data set declares" in text
     assert "the gate cannot check" in text
     assert "copies" not in text
-    (published,) = summaries.of_dataset("rows", [owner], data)
+    (published,) = summaries.describe_rules("rows", [owner], data)
     assert "noisy sums of a reviewed trainer" in published
     assert DIGEST not in published
     (on_the_page,) = rule_words.of(owner.spec.rules[0]).leaves
@@ -102,6 +104,6 @@ def test_a_training_never_changes_between_trainer_and_copies(tmp_path, first, la
         return admission.Admission(tmp_path, {}).restrict(assignment, REQUEST, allowed, protection(), ())
 
     pin = pinning.Pin(settings=pinning.settings_of(admitted(first).privacy))
-    pinning.write(routes.state_of(tmp_path, workloads.name_of("uid", "study")), pin)
+    pinning.write(routes.locate_state(tmp_path, workloads.name_of("uid", "study")), pin)
     assert isinstance(admitted(first), decision.Allowed)
     assert "start another training" in admitted(later).message

@@ -44,7 +44,9 @@ def policy(rule: dict[str, Any], publish: str) -> api.EdgePolicy:
 
 
 def edge(owned: api.EdgePolicy, processor: str = "x86_64") -> dict[str, Any]:
-    texts = [json.dumps(entry.manifest(defaults=False)) for entry in summaries.requirements("heart", [owned])]
+    texts = [
+        json.dumps(entry.manifest(defaults=False)) for entry in summaries.list_requirements("heart", [owned])
+    ]
     offer = {
         "name": "heart",
         "requirements": offered.requirements(hanse_pb2.OfferedDataset(requirements_json=texts)),

@@ -35,7 +35,7 @@ def combined(kind: str, arrays: dict[str, Any], plan: messages.Plan, app: AppRep
     current = rules.Round(messages.View(offers=offers))
     sent = fakes.message("a-2", arrays, kind)
     messages.attach(sent.header, plan)
-    request = reading.request_of(sent, members.UNLIMITED, examples=1, is_last_round=False)
+    request = reading.read_request(sent, members.UNLIMITED, examples=1, is_last_round=False)
     request = dataclasses.replace(request, has_all_metrics=plan.has_own_arrays)
     if plan.has_only_own_arrays:
         request = dataclasses.replace(request, unchanged=dataclasses.replace(request.unchanged, arrays=()))
@@ -45,9 +45,9 @@ def combined(kind: str, arrays: dict[str, Any], plan: messages.Plan, app: AppRep
             record: ArrayRecord({name: Array(np.asarray(values)) for name, values in named.items()})
             for record, named in app(gate.index).items()
         }
-        reply = reading.reply_of(request, fakes.reply("a-2", RecordDict(records)))
-        draft = masking.masked(
-            drafts.plain(request, reply),
+        reply = reading.read_reply(request, fakes.reply("a-2", RecordDict(records)))
+        draft = masking.mask_draft(
+            drafts.draft_reply(request, reply),
             reply,
             plan,
             grid=current.grid,

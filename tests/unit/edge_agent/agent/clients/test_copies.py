@@ -105,7 +105,7 @@ async def test_copies_take_turns_and_restart_without_an_event(started) -> None:
     runtime.happened.put_nowait(port.Waiting(f"{name}-0", "Unschedulable", "no room"))
     runtime.end(f"{name}-1", 42, "a person's row")
     assert (await runtime.started.get()).name == f"{name}-1"
-    notes.write(routes.state_of(backend.gate.state_directory, name), notes.TURN, 1)
+    notes.write(routes.locate_state(backend.gate.state_directory, name), notes.TURN, 1)
     assert [(await runtime.started.get()).name] == list(runtime.running) == [f"{name}-2"]
     await copies.stop(name, 5)
     assert await anext(events) == port.Exited(name, 0, None)
@@ -114,7 +114,7 @@ async def test_copies_take_turns_and_restart_without_an_event(started) -> None:
 
 async def test_a_copy_that_does_not_end_delays_only_its_own_next_turn(started) -> None:
     copies, backend, name = started
-    runtime, route = backend.runtime, routes.state_of(backend.gate.state_directory, name)
+    runtime, route = backend.runtime, routes.locate_state(backend.gate.state_directory, name)
     await end_division(runtime)
     assert {(await runtime.started.get()).name for _ in range(2)} == {f"{name}-0", f"{name}-1"}
     runtime.stuck[f"{name}-0"] = has_ended = asyncio.Event()

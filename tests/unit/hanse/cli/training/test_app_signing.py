@@ -80,7 +80,7 @@ def decided(*, rules=(RULE,), options="", client_app="", **changes):
         "lab", "study", "uid", 1, spec, read_status({}), snapshot.App(spec.app.digest, client_app)
     )
     keys = {path.name: path.read_text() for path in pathlib.Path().glob("*.pub")}
-    request = decision.request_of(
+    request = decision.read_request(
         assignments.from_wire(assignments.to_wire(desired.assignment_of(planned))),
         hub="hub",
         cluster="zurich",
