@@ -11,9 +11,12 @@ import typer.main
 import yaml
 
 from federation.api import validation
+from federation.apps import bundle
 from hanse.cli import root
+from tests.fakes import terminal
 
 ROOT = Path(__file__).resolve().parents[2]
+EXAMPLE = ROOT / "simulations/hospitals"
 PAGES = [
     page
     for pattern in ("*.md", "docs/**/*.md", "manifests/*.md", "simulations/**/*.md")
@@ -77,6 +80,28 @@ def test_objects_are_applied_in_one_way(page: Path) -> None:
     """An object that was applied by the client and then on the server's side causes a conflict."""
     lines = re.findall(r"^ {4,}(kubectl .*\bapply\b.*)$", page.read_text(encoding="utf-8"), re.MULTILINE)
     assert all("--server-side" in line for line in lines), lines
+
+
+def test_each_digest_in_a_rule_is_the_examples_or_plainly_made_up() -> None:
+    pages = "".join(page.read_text(encoding="utf-8") for page in PAGES)
+    digests = set(re.findall(r"digests: \[\"(sha256:\w{64})", pages))
+    assert digests == {bundle.pack(EXAMPLE / "app").digest, f"sha256:{'0' * 64}"}
+
+
+@pytest.mark.parametrize("name", ["gate.md", "policies.md"])
+def test_the_quoted_output_of_policy_test_is_the_real_one(name: str, tmp_path: Path) -> None:
+    text = (ROOT / "docs/edge" / name).read_text(encoding="utf-8")
+    (tmp_path / "policy.yaml").write_text(re.findall(r"```yaml\n(.*?)```", text, re.DOTALL)[0])
+    command, quoted = re.findall(
+        r"^    hanse (policy test .*?)\n[^`]*(?:`[^`]+`[^`]*)*```\n(.*?)```", text, re.M | re.S
+    )[0]
+    words = command.replace("simulations/hospitals", str(EXAMPLE)).replace(
+        "policy.yaml", str(tmp_path / "policy.yaml")
+    )
+
+    printed = " ".join(terminal.hanse(*words.split()).stdout.split())
+
+    assert [line for line in map(str.strip, quoted.splitlines()) if line != "…" and line not in printed] == []
 
 
 def test_the_value_required_does_not_make_a_field_required() -> None:
