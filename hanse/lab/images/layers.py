@@ -120,7 +120,7 @@ class Builder:
 
         Raises: ImagesMissing.
         """
-        builders = {
+        builders: dict[Layer, Callable[[], BuiltLayer]] = {
             Layer.BASE: self._base,
             Layer.ENVOY: self._envoy,
             Layer.MODELS: self._pretrained,
