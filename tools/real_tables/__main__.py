@@ -60,7 +60,7 @@ def verdicts(template: str, names: list[str]) -> Iterator[tuple[str, commands.Ve
             continue
         verdict = run(judge)
         cause = verdict.withheld or verdict.text * (verdict.word == commands.SENTENCE)
-        may_be_withheld = template != "plan" and verdict.word != commands.AGREES and "persons" in cause
+        may_be_withheld = template != "plan" and verdict.word != commands.AGREES and "person" in cause
         if may_be_withheld and run(functools.partial(judge, has_limits=False)).word == commands.AGREES:
             verdict = commands.Verdict(commands.WITHHELD, cause)
         yield f"{name} ({subject})", verdict
