@@ -45,7 +45,8 @@ def survey(node_config: Mapping[str, object], pattern: str = "") -> Survey:
     """Sort the files that the owner of a data set names in its nodeConfig. Raises: Unreadable."""
     reasons = {file: reason for value in node_config.values() for file, reason in _files_at(Path(str(value)))}
     files = {file for file, reason in reasons.items() if not reason}
-    unused = {file: reason for file, reason in reasons.items() if reason}
+    catalogs = {*map(statistics_files.find_catalog, files)}
+    unused = {file: reason for file, reason in reasons.items() if reason and file not in catalogs}
     if not reasons and any(
         Path(str(value)).is_absolute() and Path(str(value)).is_dir() for value in node_config.values()
     ):

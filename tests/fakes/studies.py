@@ -79,7 +79,11 @@ def _run(tables: dict[str, str], node_config: dict, config: dict) -> dict:
         (table := Path(name).resolve()).mkdir()
         for file, content in (text if isinstance(text, dict) else {"data.csv": text}).items():
             (table / file).write_bytes(
-                content.encode("latin-1" if file.endswith((".sav", ".dta", ".xpt")) else "utf-8")
+                content.encode(
+                    "latin-1"
+                    if file.endswith((".sav", ".dta", ".xpt", ".sas7bdat", ".sas7bcat"))
+                    else "utf-8"
+                )
             )
         context = host.make_context(grid.RUN_ID, node, {"data": str(table), **node_config}, run_config)
         nodes[node] = edges.plain(worker.Worker(recorded, context))

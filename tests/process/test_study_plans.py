@@ -9,6 +9,7 @@ import json
 import re
 import shlex
 import subprocess
+import zipfile
 from pathlib import Path
 
 import numpy as np
@@ -299,6 +300,39 @@ def test_files_of_statistics_programs_give_the_result_of_csv(study, tmp_path: Pa
         assert list(rows_of(result["coefficients.csv"])) == list(rows_of(plain["coefficients.csv"]))
         assert numbers(result, 0) == pytest.approx(numbers(plain, 0))
         assert "leaves out 1 file that Hanse cannot read" in warnings_of(result)
+
+
+def test_a_sas_table_gets_the_labels_of_its_catalog(study) -> None:
+    """ReadStat has written both files: 60 made-up rows, whose `arm` is 1 or 2 and has the format ARM."""
+    with zipfile.ZipFile(Path(__file__).with_name("sas_files.zip")) as archive:
+        files = {name: archive.read(name).decode("latin-1") for name in archive.namelist()}
+    result = study({"bern": files, "sion": files}, formula="days ~ arm", family="gaussian")
+    assert list(rows_of(result["effects.csv"]))[1:] == ["arm: Drug", "arm: placebo"]
+    assert not warnings_of(result)
+
+
+def test_a_level_among_numbers_is_not_called_a_gap(study) -> None:
+    sites = changed(x=lambda t, n: np.array(["1", "2", "3", "unstaged"])[n // 6 % 4], id=lambda t, n: n)
+    result = study(sites, formula="days ~ C(x)", family="gaussian")
+    assert "x: unstaged" in rows_of(result["effects.csv"])
+    assert not warnings_of(result)
+    described = study(sites, formula="days ~ age", family="gaussian", **{"table-one": "x"})
+    assert "They count as gaps" in warnings_of(described)
+    assert rows_of(described["table-1.csv"])["x: other"] == ["90"]
+
+
+def test_the_manuscript_follows_strobe(study) -> None:
+    sites = changed(
+        x=lambda t, n: np.where(n % 10 == 0, "", 2 + n % 7),
+        age=lambda t, n: np.where(n < 30, "", t["age"]),
+    )
+    result = study(sites, formula="Surv(days, died) ~ x + age", family="cox", group="arm", person="id")
+    for text in ("Values were missing in x (36), age (30).", "log-rank test", "Proportional hazards"):
+        assert text in result["method.txt"]
+    assert re.fullmatch(r"\d\.\d{3} \(\d\.\d{3}\)", rows_of(result["table-1.csv"])["x: mean (SD)"][0])
+    titles = ["Who is included", "Table 1", "Hazard ratios", "Do the sites agree?", "Method"]
+    assert [line for line in result["study.docx"].splitlines() if line in titles] == titles
+    assert json.loads(result["data-use.json"])["exhibits"][0]["title"] == "Hazard ratios"
 
 
 def test_codes_keep_their_digits(study) -> None:

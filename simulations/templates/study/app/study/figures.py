@@ -33,7 +33,7 @@ def style() -> Iterator[None]:
 def render(figure: Figure, form: str) -> bytes:
     """form: svg or png."""
     figure.savefig(
-        content := io.BytesIO(), format=form, dpi=150, metadata={"Date": None} if form == "svg" else {}
+        content := io.BytesIO(), format=form, dpi=300, metadata={"Date": None} if form == "svg" else {}
     )
     return content.getvalue()
 

@@ -13,7 +13,7 @@ from federation.tables import usage
 from . import figures
 
 FILE = "study.docx"
-_MAXIMUM_ROWS = 200
+_MAXIMUM_ROWS, _MAXIMUM_COLUMNS = 200, 7
 
 
 class Manuscript:
@@ -38,10 +38,17 @@ class Manuscript:
     def add_table(self, file: str, title: str, lines: Iterable[Sequence[str]], note: str) -> None:
         usage.write_table(file, rows := list(lines))
         self._begin(file, title, note)
-        table = self._document.add_table(0, len(rows[0]), "Light List")
-        for row in rows[: _MAXIMUM_ROWS + 1]:
+        shown = rows[: _MAXIMUM_ROWS + 1]
+        if len(rows[0]) > max(len(rows), _MAXIMUM_COLUMNS):  # such as one column for each site
+            shown = list(zip(*rows, strict=True))
+        table = self._document.add_table(0, len(shown[0]), "Light Shading")
+        widths = [max(map(len, column)) + 4 for column in zip(*shown, strict=True)]
+        for column, width in zip(table.columns, widths, strict=True):
+            column.width = shared.Inches(figures.WIDTH * width / sum(widths))
+        for row in shown:
             for cell, text in zip(table.add_row().cells, row, strict=True):
                 cell.paragraphs[0].add_run(_clean(text)).font.size = shared.Pt(8.5)
+                cell.paragraphs[0].paragraph_format.keep_with_next = True  # a table stays on one page
         self._add_note(note + f" {file} has further rows." * (len(rows) > _MAXIMUM_ROWS + 1))
 
     def add_figure(self, file: str, title: str, figure: Figure, note: str = "") -> None:

@@ -12,6 +12,8 @@ from federation.tables.disclosure import outputs
 
 from .findings import KINDS, Findings
 
+CARRIED = "Where a criterion excludes too few persons at a site, they count in the next step."
+
 
 def summarize(findings: Findings) -> str:
     own, sites, empty_count = findings.models[0], findings.sites, findings.kinds["is-empty"]
@@ -37,14 +39,9 @@ def summarize(findings: Findings) -> str:
 def list_flow(findings: Findings) -> list[tuple[str, int, int]]:
     """Return each step with the rows before it and those that it removes. Small counts join the next."""
     plan, (before, *removed) = findings.plan, findings.kinds["flow"].tolist()
-    gaps = [
-        findings.to_title(factor)
-        for factor, count in zip(plan.main.factors, findings.kinds["gaps"], strict=True)
-        if count
-    ]
     reasons = [
         *(f"do not meet {criterion.label}" for criterion in plan.criteria),
-        f"have a gap in {sentences.listed(gaps, 5) or 'the model'}",
+        f"have a gap in {sentences.listed([*_list_gaps(findings)], 5) or 'the model'}",
     ]
     steps, waiting, count = [], list[str](), 0
     for reason, own in zip(reasons, removed, strict=True):
@@ -53,6 +50,11 @@ def list_flow(findings: Findings) -> list[tuple[str, int, int]]:
             steps.append((", or ".join(waiting), before, count))
             waiting, before, count = [], before - count, 0
     return steps
+
+
+def _list_gaps(findings: Findings) -> dict[str, int]:
+    pairs = zip(findings.plan.main.factors, findings.kinds["gaps"].tolist(), strict=True)
+    return {findings.to_title(factor): count for factor, count in pairs if count}
 
 
 def describe(findings: Findings) -> str:
@@ -68,6 +70,11 @@ def describe(findings: Findings) -> str:
         for reason, _, count in steps
         if count or plan.criteria
     ]
+    if findings.kinds["has-carried"]:  # the gaps of each variable would show these few
+        parts.append(CARRIED)
+    elif len(gaps := _list_gaps(findings)) > 1:
+        counts = [f"{name} ({'few' if outputs.is_small(count) else count})" for name, count in gaps.items()]
+        parts.append(f"Values were missing in {', '.join(counts)}.")
     parts.append("No value was imputed. Table 1 and all models use the remaining rows.")
     for own in findings.models[1:]:
         subset = f", in the rows with {own.model.subset.label}" if own.model.subset else ""
@@ -83,6 +90,10 @@ def describe(findings: Findings) -> str:
     parts += [
         "In a Cox model each site has its own baseline hazard, and ties are treated by Efron's method."
     ] * ("cox" in families)
+    parts += [
+        "Survival was estimated by Kaplan-Meier on a grid of times. Proportional hazards were checked by a "
+        "score test." + " The log-rank test is stratified by site." * (len(findings.groups) > 1)
+    ] * bool(plan.main.time)
     if config["person"] or config["robust"]:
         clusters = f", with the rows of each {config['person']} of a site as a cluster" * bool(
             config["person"]
@@ -98,7 +109,7 @@ def describe(findings: Findings) -> str:
     )
     parts += [
         "The sites' own estimates were pooled by inverse variances, with fixed and with random effects "
-        "(REML)."
+        "(REML). I² and Cochran's Q describe their heterogeneity."
     ] * (len(findings.own_estimates) > 1)
     parts.append(
         f"The software was Hanse {VERSION} with Python {platform.python_version()}, NumPy {np.__version__}, "

@@ -1,11 +1,21 @@
 """Writes numbers as a paper prints them."""
 
+import math
+
 
 def format_number(value: float, digits: int = 4) -> str:
     is_whole = not digits or 10 ** (digits - 1) <= abs(value) < 1e9
     text = f"{value:,.0f}" if is_whole else f"{value:#.{digits}g}"
     # A spreadsheet would take "-" for a formula.
     return text.replace("-", "\N{MINUS SIGN}", text.startswith("-"))
+
+
+def format_with_spread(mean: float, spread: float) -> str:
+    """Return both with the same decimals: four digits of the larger one, and at least two of the spread."""
+    largest = max(abs(mean), spread) or 1
+    smallest = spread if spread > largest / 1e6 else largest
+    decimals = max(3 - math.floor(math.log10(largest)), 1 - math.floor(math.log10(smallest)), 0)
+    return f"{mean:,.{decimals}f} ({spread:,.{decimals}f})".replace("-", "\N{MINUS SIGN}")
 
 
 def format_with_interval(value: float, low: float, high: float) -> tuple[str, str]:

@@ -19,8 +19,8 @@ def write(findings: Findings, warnings: list[str]) -> None:
     for text in (summary, *(f"Warning: {warning}" for warning in warnings)):
         paper.add_paragraph(text)
     with figures.style():
-        _add_effects(paper, findings)
         _add_patients(paper, findings, warnings)
+        _add_effects(paper, findings)
         if estimated and plan.main.time:
             usage.write_table("survival.csv", estimated.to_rows())
             picture = figures.draw_survival(estimated, findings.to_title(plan.main.time))
@@ -38,6 +38,8 @@ def write(findings: Findings, warnings: list[str]) -> None:
         _add_sites(paper, findings)
     paper.add_text("method.txt", "Method", method.describe(findings))
     paper.save()
+    # The document has the order of STROBE, and the report begins with the answer.
+    exhibits = sorted(paper.exhibits, key=lambda own: own["file"] not in ("effects.csv", "forest.svg"))
     shown = [
         (own.label, own.values, own.p)
         for own in effects.list_effects(findings, main)
@@ -51,7 +53,7 @@ def write(findings: Findings, warnings: list[str]) -> None:
     ]
     notes += [f"The report has {len(shown) - _SHOWN_EFFECTS} more."] * (len(shown) > _SHOWN_EFFECTS)
     texts = {"task": task, "summary": summary, "notes": notes, "warnings": warnings}
-    usage.write({**texts, "columns": [{"names": plan.columns, "used": True}], "exhibits": paper.exhibits})
+    usage.write({**texts, "columns": [{"names": plan.columns, "used": True}], "exhibits": exhibits})
 
 
 def _add_effects(paper: Manuscript, findings: Findings) -> None:
@@ -102,9 +104,7 @@ def _add_patients(paper: Manuscript, findings: Findings, warnings: list[str]) ->
     usage.write_table("flow.csv", [["rows that", "before", "excluded"], *steps])
     boxes = [(f"{before:,} rows", f"{count:,} {reason}") for reason, before, count in steps]
     note = "A row with a gap in a criterion does not meet it."
-    note += " Where a criterion excludes too few persons at a site, they count in the next step." * bool(
-        findings.kinds["has-carried"]
-    )
+    note += f" {method.CARRIED}" * bool(findings.kinds["has-carried"])
     paper.add_figure(
         "flow.svg",
         "Who is included",

@@ -66,6 +66,7 @@ def main(grid: Grid, context: Context) -> None:
 def _compare_sites(sites: Sites, plan: plans.Plan, warnings: list[str]) -> list[str]:
     """Return the sites that have sent no summary. Raises: NoResult if the units differ."""
     answers = sites.ask_each("query")
+    with_levels = {plan.group, *(factor.column for factor in plan.factors if factor.is_category)}
     for name in plan.columns:
         parts = {
             site: summaries.COLUMN_JSON.validate_json(own[name])
@@ -74,7 +75,10 @@ def _compare_sites(sites: Sites, plan: plans.Plan, warnings: list[str]) -> list[
         }
         if problem := disagreements.about_units(parts):
             raise NoResult(f"{name} {problem}")
-        warnings += disagreements.about_numbers(name, parts) + disagreements.about_categories(name, parts)
+        warnings += disagreements.about_categories(name, parts)
+        if name in with_levels:  # among the levels, a word is no gap, and a code has no scale
+            parts = {site: summaries.ColumnSummary(gap_code=own.gap_code) for site, own in parts.items()}
+        warnings += disagreements.about_numbers(name, parts)
     return sorted({*sites.names} - {*answers})
 
 

@@ -10,7 +10,7 @@ from federation.tables.disclosure import outputs
 
 from .descriptions import BINS, Variable
 from .findings import Findings
-from .numerals import format_number
+from .numerals import format_number, format_with_spread
 
 HIDDEN = "hidden"
 _FURTHER_CELLS = ("other", "gaps", "withheld")
@@ -107,7 +107,7 @@ def _format_numbers(variable: Variable, hidden_sizes: Flags) -> list[list[str]]:
                 format_number(own, 0 if variable.is_whole and not own % 1 else 3)
                 for own in _find_quartiles(variable, counts, moments)[0]
             )
-            cells = [f"{format_number(mean)} ({format_number(variance**0.5)})", f"{median} ({low} to {high})"]
+            cells = [format_with_spread(mean, variance**0.5), f"{median} ({low} to {high})"]
         printed.append(
             [*cells, *(HIDDEN if hidden_sizes[place] else f"{count:,}" for count in counts[BINS:])]
         )
