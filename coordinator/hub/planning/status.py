@@ -92,7 +92,7 @@ def render(snap: snapshot.Snapshot, plan: desired.Plan) -> Status:
         original_uid=before.original_uid,
         run=before.run,
     )
-    return status.model_copy(update={"summary": _summary(status, plan, training.spec)})
+    return status.model_copy(update={"summary": _summary(status, plan, snap)})
 
 
 def _still_ended(training: snapshot.Training) -> Status:
@@ -164,12 +164,18 @@ def _round(snap: snapshot.Snapshot) -> training_api.RoundStatus | None:
     )
 
 
-def _summary(
-    status: Status, plan: desired.Plan, spec: training_api.FederatedTrainingSpec
-) -> training_api.TrainingSummary:
-    """Return the values of the print columns. Clusters `2/3` means that one is missing, selected or not."""
+def _summary(status: Status, plan: desired.Plan, snap: snapshot.Snapshot) -> training_api.TrainingSummary:
+    """Return the values of the print columns. Clusters `2/3` means that one is missing, selected or not.
+
+    A cluster without the data set is not missing, unless it has taken part.
+    """
+    spec = snap.training.spec
+    unconcerned = {cluster.name for cluster in snap.clusters if spec.dataset not in cluster.offered}
+    unconcerned -= {entry.name for entry in status.clusters if entry.round or entry.last_update_at}
     selected = [
-        membership for membership in plan.members if membership.reason != selection.Reason.NOT_SELECTED
+        membership
+        for membership in plan.members
+        if membership.reason != selection.Reason.NOT_SELECTED and membership.cluster not in unconcerned
     ]
     completed = {entry.name for entry in status.clusters if entry.state == State.COMPLETED}
     taking_part = [

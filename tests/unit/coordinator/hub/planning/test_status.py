@@ -123,6 +123,14 @@ def test_the_column_clusters_shows_what_is_missing() -> None:
         assert rendered["summary"]["clusters"] == "1/2"
 
 
+@pytest.mark.parametrize("name", ["geneva", "zurich"])
+def test_a_cluster_without_the_data_set_counts_only_if_it_has_taken_part(name: str) -> None:
+    others = [cluster for cluster in RUNNING.clusters if cluster.name != name]
+    snap = dataclasses.replace(RUNNING, clusters=(*others, scene.cluster(name, offered={})))
+    snap = dataclasses.replace(snap, training=scene.training(minimum=1))
+    assert scene.rendered(snap)["summary"]["clusters"] == "2/2"
+
+
 def test_what_an_app_did_otherwise_stays_to_be_read() -> None:
     """A condition contains the first call that differed after a restart. It stays when the aggregator no
     longer reports it.
