@@ -89,6 +89,7 @@ nav:
       - reference/details/flower-scripts.md
       - reference/details/gate.md
       - reference/details/gitops.md
+      - reference/details/handouts.md
       - reference/details/installation.md
       - reference/details/joining.md
       - reference/details/machines.md

@@ -20,6 +20,9 @@ COMMANDS = {
         "simulation.new:new", "Create a small Flower app with its training and three edges, ready to run."
     ),
     "simulate": Entry("simulation.simulate:simulate", "Run a whole federation on this machine."),
+    "handout": Entry(
+        "simulation.handout:handout", "Write the files for the owners of real edges, and the hub's training."
+    ),
     "serve": Entry(
         "model.serve:serve",
         "Answer requests with a trained model, until Ctrl-C. A page has a form to try it.",

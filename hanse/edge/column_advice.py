@@ -35,14 +35,20 @@ class Advice:
     proposal: str = ""
 
 
-def examine(directory: Path, node_config: Mapping[str, object], declared: dataset.Columns | None) -> Advice:
+def examine(
+    directory: Path,
+    node_config: Mapping[str, object],
+    declared: dataset.Columns | None,
+    *,
+    is_own_list: bool = True,
+) -> Advice:
     """Return advice about the columns that the owner has not decided on; none if there is no table."""
     declared = declared or dataset.Columns()
     limits = Limits.parse({owner_settings.COLUMNS: json.dumps(declared.manifest())})
     sample = _read_sample(directory, node_config)
     if not sample:
         return Advice()
-    named = {limits.person, *limits.denied, *(limits.allowed or ())} - {""}
+    named = {limits.person, *limits.denied, *(limits.allowed or ())} - {"", "site"}  # a study adds that one
     warnings = [
         f"spec.columns names {name}, and no table has that column" for name in sorted(named - sample.keys())
     ]
@@ -52,9 +58,9 @@ def examine(directory: Path, node_config: Mapping[str, object], declared: datase
         warnings.append(
             f"the column {person} seems to say who a person is, and spec.columns.person does not name it"
         )
-    undecided = [
-        name for name in sample if name != person and limits.permits(name) and not limits.vouches_for(name)
-    ]
+    permitted = [name for name in sample if name != person and limits.permits(name)]
+    # An allowed column is decided, unless another person has written the list.
+    undecided = [name for name in permitted if not (is_own_list and limits.vouches_for(name))]
     kinds = {
         name: kind for name in undecided if (kind := _judge(name, sample[name], sample.get(person), limits))
     }

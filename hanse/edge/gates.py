@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import datetime as dt
+import time
 from pathlib import Path
 
 from federation.attestation import coco, snp
@@ -12,6 +14,7 @@ from hanse.session.errors import Refused
 from hanse.session.session import Session
 
 MAXIMUM_FILES = 100
+_KEY_SECONDS = 30
 
 _REPORTS, _CERTIFICATES = (".bin", ".json"), (".der", ".pem", ".crt")
 
@@ -52,6 +55,15 @@ def key(session: Session, namespace: str) -> str:
     if not (fingerprint := machine.situation().gate_key):
         raise Refused(f"the agent has not made the key yet; {machine.how_to_start}")
     return fingerprint
+
+
+def wait_for_key(session: Session, namespace: str) -> str:
+    """Return the key after a first policy; empty if the agent has not published it in time."""
+    for _ in range(_KEY_SECONDS):
+        with contextlib.suppress(Refused):
+            return key(session, namespace)
+        time.sleep(1)
+    return ""
 
 
 async def _published_key(session: Session, namespace: str) -> str:

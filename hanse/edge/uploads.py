@@ -71,6 +71,10 @@ async def upload(
     return Upload(sent, sum(files[path].stat().st_size for path in sent), len(files) - len(sent))
 
 
+def measure_bytes(source: pathlib.Path) -> int:
+    return sum(file.stat().st_size for _, file in _files(source))
+
+
 def _files(source: pathlib.Path) -> Iterator[tuple[str, pathlib.Path]]:
     """Yield each file with its path below `source`. Raises: OSError."""
     if not source.is_dir():

@@ -23,7 +23,7 @@ spec:
   name: samples
   volume:
     hostPath:
-      path: data  # beside this file; a cluster needs an absolute path on its node
+      path: data  # beside this file; `hanse handout` writes the files for real edges
   nodeConfig:
     data: $(MOUNT_PATH)
   declare:

@@ -70,7 +70,7 @@ spec:
   name: samples
   volume:
     hostPath:
-      path: data  # beside this file; a cluster needs an absolute path on its node
+      path: data  # beside this file; `hanse handout` writes the files for real edges
   nodeConfig:  # the ClientApp's context.node_config
     data: $(MOUNT_PATH)
     partition-id: {number}
@@ -298,12 +298,11 @@ def _make_study(
     training = _TRAINING.format(
         name=name, run_config=question.run_config(partition.person if partition else "")
     )
-    rule = study_template.RULE.replace("EDGES", str(len(rows)))
+    training += question.state_purpose()
     sites = {
         edge: _EDGE.format(
             number=number, edges=len(rows), further=study_template.NODE_CONFIG.format(rows=count)
         )
-        + rule
         for number, (edge, count) in enumerate(rows.items())
     }
     # A study that starts without a site would answer another question.

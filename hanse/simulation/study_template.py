@@ -7,26 +7,18 @@ import difflib
 import json
 from collections.abc import Sequence
 
-from federation.api import sentences
+from federation.api import sentences, training
 from federation.apps.errors import NoResult
 from federation.tables import formulas, plans, settings
 from hanse.session.errors import Refused
 
 FAMILIES = formulas.FAMILIES
-_METRICS = "[hanse.rows, hanse.gaps, hanse.refused, hanse.withheld]"
-RELEASE = f'{{arrays: ["*"], metrics: EachRound, metricNames: {_METRICS}}}'
-"""It lets the sums leave, and neither a site's summary nor its own estimates."""
 
 NODE_CONFIG = """\
     minimum-persons: 5  # no text or sum of fewer persons leaves; the hub cannot change this
     persons-per-term: 3  # and a model with more terms than that allows
   declare:
     examples: {rows}  # about the number of rows; the hub reads it
-"""
-RULE = f"""\
-      # With these lines, the hub reads only sums over all sites. Masks need spec.privacy in training.yaml.
-      # release: {RELEASE}
-      # privacy: {{secureAggregation: {{knownMembers: EDGES}}}}
 """
 
 _RUN_CONFIG = """
@@ -78,6 +70,16 @@ class Question:
             hint = f"did you mean {nearest[0]}?" if nearest else f"it has {sentences.listed(header, 30)}"
             raise Refused(f"the table has no column {name}; {hint}")
         return dataclasses.replace(self, family=plan.main.family)
+
+    def state_purpose(self) -> str:
+        """Return the line below spec."""
+        outcome, _, terms = (side.strip() for side in self.formula.partition("~"))
+        purpose = f"A study of how {outcome} is associated with {terms}"[
+            : training.MAXIMUM_PURPOSE_CHARACTERS
+        ]
+        return (
+            f"  purpose: {json.dumps(purpose, ensure_ascii=False)}  # the owners read this; use your words\n"
+        )
 
     def run_config(self, person: str) -> str:
         """Return the lines below spec.app.runConfig."""

@@ -128,6 +128,16 @@ def test_a_token_is_made_listed_and_revoked(cluster: Terminal, hub: str) -> None
     )  # fmt: skip
 
 
+def test_one_command_invites_several_clusters(cluster: Terminal, hub: str) -> None:
+    clusters = ("--cluster", "bern", "--cluster", "chur", "--cluster", "bern")
+    created = cluster.hanse("token", "create", *clusters, "--hub", "a:1", "-n", "hub", "-o", "json")
+    invitations = [json.loads(line) for line in created.stdout.splitlines()]
+    for invitation in invitations:
+        cluster.hanse("token", "revoke", invitation["id"], "-n", "hub")
+    assert [invitation["cluster"] for invitation in invitations] == ["bern", "chur"]
+    assert invitations[0]["token"] != invitations[1]["token"]
+
+
 def test_a_token_says_where_the_hub_is(cluster: Terminal, hub: str) -> None:
     """Without --hub the door's Service is asked; where it does not say, the command asks for it."""
     silent = cluster.hanse("token", "create", "-n", "hub")
@@ -209,7 +219,7 @@ def test_clusters_are_listed_approved_and_expelled(cluster: Terminal) -> None:
         table = tables.of_rows([memberships.row(item, NOW) for item in items], hidden=["LABELS"])
         assert table.splitlines()[-1].startswith("zurich     Pending    Left ")
         assert cluster.hanse("clusters", "list").stdout.startswith("NAME       ACCEPTED   CONNECTED")
-        assert cluster.hanse("clusters", "approve", "zurich").exit_code == 0
+        assert cluster.hanse("clusters", "approve", "budapest", "zurich").stdout.count("accepted") == 2
         expelled = cluster.hanse("clusters", "expel", "budapest", "-o", "json")
         assert json.loads(expelled.stdout) == {"name": "budapest", "acceptance": "Expelled"}
         document = json.loads(cluster.hanse("clusters", "list", "-o", "json").stdout)

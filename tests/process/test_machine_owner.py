@@ -13,11 +13,12 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+import yaml
 from safetensors.numpy import load_file
 
 from federation.api import reasons
 from federation.audit import events
-from hanse.edge import access, machine_access, machines
+from hanse.edge import access, machine_access, machines, proposals
 from hanse.session.session import Session
 from hanse.ui import owner_views
 from tests.process import federations
@@ -196,3 +197,28 @@ def test_a_corrected_directory_replaces_the_client_in_the_same_round(place: Path
         (state / "go").touch()
         site.until(lambda: hub.status().get("phase") == "Completed")
         assert np.all(load_file(hub.model())["bias"] == 1 + 2 + 3)
+
+
+def test_an_owner_takes_the_file_of_a_handout_and_the_other_owners_keys(place: Path, data: Path) -> None:
+    masks = {"secureAggregation": {"knownMembers": 3}}
+    rule = {"name": "trial", "datasets": ["trial"], "approval": "Manual", "privacy": masks}
+    proposed = {"nodeConfig": {"data": "$(MOUNT_PATH)"}, "columns": {"allow": ["age", "sex"]}}
+    documents = proposals.Proposal("trial", proposed, rule).to_manifests()
+    (place / "edge-1.yaml").write_text(yaml.safe_dump_all(documents))
+    with sites.federation(place, sites.write_training(place / "scenario")) as (hub, site):
+        site.join(hub.invitation())
+
+        offered = site.document(
+            "datasets", "offer", "trial", data, "--from", place / "edge-1.yaml", "--examples", 90
+        )
+        site.hanse("gate", "trust", f"bern=sha256:{'a' * 64}")
+        assert "knows bern, chur" in site.hanse("gate", "trust", f"chur=sha256:{'b' * 64}")
+
+        assert offered["gateKey"] == site.hanse("gate", "key").strip()
+        assert offered["warnings"] == ["spec.columns names sex, and no table has that column"]
+        dataset, policy = (item["spec"] for item in yaml.safe_load_all(Path(offered["file"]).read_text()))
+        assert (dataset["volume"], dataset["declare"]) == (
+            {"hostPath": {"path": str(data)}},
+            {"examples": 90},
+        )
+        assert policy["rules"] == [rule]

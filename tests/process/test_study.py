@@ -13,7 +13,7 @@ import numpy as np
 import pytest
 
 import hanse
-from tests.fakes import studies
+from tests.fakes import handouts, studies
 
 pytestmark = [pytest.mark.conformance, pytest.mark.process]
 
@@ -388,16 +388,15 @@ def trial(tmp_path: Path) -> Path:
     return hanse.new(tmp_path / "trial", partition=tmp_path / "t.csv", **options)
 
 
-@pytest.mark.promise("A study gives the same table with masks and the release that its template prints")
+@pytest.mark.promise("A study gives the same table with the masks and the release of its handout")
 def test_masks_a_release_and_a_restart_change_no_estimate(study, trial: Path, tmp_path: Path) -> None:
-    for site in trial.glob("edges/*/site.yaml"):
-        text = re.sub("# (release|privacy):", r"\1:", site.read_text())
-        site.write_text(text.replace("release: {", "release: {replyIntervalSeconds: 0, "))
-    masks = "spec.privacy.secureAggregation=Required"
+    for words in (("simulate", "trial", "--pool"), ("handout", "trial", "--masks")):
+        ended = command(tmp_path, *words)
+        assert ended.returncode == 0, ended.stdout + ended.stderr
+    handout = handouts.accept(trial)
+    assert "purpose: A study of how died is associated with age" in (handout / "training.yaml").read_text()
 
-    ended = command(
-        tmp_path, "simulate", "trial", "--pool", "--keep", "run", "--set", masks, "--drill", "aggregator@4"
-    )
+    ended = command(tmp_path, "simulate", str(handout), "--pool", "--keep", "run", "--drill", "aggregator@4")
 
     assert ended.returncode == 0, ended.stdout + ended.stderr
     plain = study(changed(), formula="died ~ age + arm + income", family="binomial")

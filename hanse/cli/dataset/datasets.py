@@ -50,5 +50,5 @@ def _row(name: str, clusters: Sequence[dict[str, Any]]) -> tables.Row:
 app.command("find", connects=True)(dataset_finder.find)
 app.command("compare", connects=True)(dataset_comparison.compare)
 app.command("budget", connects=True)(budgets.budget)
-app.command("offer")(machine_offers.offer)
+app.command("offer", connects=True)(machine_offers.offer)
 app.command("upload", connects=True)(uploads.upload)

@@ -1,4 +1,4 @@
-"""`hanse datasets offer`: offers a directory of a machine that has joined."""
+"""`hanse datasets offer`: offers a directory on a machine, or with a project's file on any edge."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ from typing import Annotated
 
 import typer
 
-from federation.api import yaml_text
+from federation.api import dataset, meta, yaml_text
 from hanse.cli.common import options, output
 from hanse.display import tables
+from hanse.edge import column_advice, edge_manifests, gates, machines, proposals
 from hanse.session.errors import Refused
 
 
@@ -19,6 +20,9 @@ def offer(
     directory: Annotated[
         Path, typer.Argument(metavar="DIRECTORY", help="Clients can read all that is in it.")
     ],
+    proposal_file: Annotated[
+        Path | None, typer.Option("--from", metavar="FILE", help="Your file of `hanse handout`.")
+    ] = None,
     settings: Annotated[
         list[str] | None,
         typer.Option(
@@ -45,12 +49,14 @@ def offer(
         list[str] | None,
         typer.Option(metavar="COLUMN", help="Let no template use this column; can be repeated."),
     ] = None,
+    namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Offer a directory of this machine as a data set. Each training on it waits for `hanse approve`.
+    """Offer a directory as a data set. Each training on it waits for `hanse approve`.
 
-    It writes an EdgeDataset and an EdgePolicy into one file, which you can edit or remove. The hub learns the
-    name, and nothing of the files. It warns of columns that look personal. It needs `hanse join --machine`.
+    On a machine, it writes an EdgeDataset and an EdgePolicy into one file, which you can edit or remove. On a
+    cluster, it needs --from: it copies the files into the new claim NAME-data, and applies both objects. The
+    hub learns the name, and nothing of the files. The command warns of columns that look personal.
 
     Example: `hanse datasets offer heart-disease /srv/heart --examples 123`
     """
@@ -62,21 +68,48 @@ def offer(
             raise Refused(f"--node-config {key[:80]!r}: want KEY=VALUE")
         node_config[key] = yaml_text.value(value)
     columns = {key: value for key, value in {"person": person, "allow": allow, "deny": deny}.items() if value}
-    offered = offering.offer(
-        options.session(), name, directory, node_config=node_config, examples=examples, columns=columns
+    session, directory = options.session(), directory.resolve()
+    machine = machines.find(session)
+    if machine is None and proposal_file is None:
+        raise Refused(
+            "this machine is no edge; run `hanse join --machine` first. On a cluster, declare an "
+            "EdgeDataset, or add --from FILE"
+        )
+    if not meta.is_dns_label(name):
+        raise Refused(f"{name[:80]!r} is no name of a data set; want 1 to 63 of a-z, 0-9 and -")
+    if not directory.is_dir():
+        problem = "is a file; put it into a directory of its own" if directory.exists() else "does not exist"
+        raise Refused(f"{directory} {problem}")
+    if proposal_file is None:
+        proposal = offering.propose(name, directory, node_config)
+    elif examples:
+        proposal = proposals.read(proposal_file, name)
+    else:
+        raise Refused("--from needs --examples N, about the number of your rows; it is your edge's weight")
+    declared = {} if examples is None else {"examples": examples}
+    proposal = proposal.extend(nodeConfig=node_config, declare=declared, columns=columns)
+    node_config, columns = (proposal.data.get(key, {}) for key in ("nodeConfig", "columns"))
+    document: dict[str, object] = {"dataset": name, "nodeConfig": node_config}
+    if machine is None:
+        session.run(proposals.offer_on_cluster, namespace, proposal, directory)
+        place, document["claim"] = f"its files are in claim {proposal.claim}", proposal.claim
+    else:
+        file = offering.offer(session, machine, proposal, directory)
+        place, document["file"] = f"its manifests are in {file}", str(file)
+    advice = column_advice.examine(
+        directory, node_config, dataset.Columns.model_validate(columns), is_own_list=bool(allow)
     )
-    warnings, proposal = offered.advice.warnings, offered.advice.proposal
     lines = [
-        f"{offered.directory} is offered as {name}; its manifests are in {offered.file}",
-        *(f"an app finds node_config[{key!r}] = {value!r}" for key, value in offered.node_config.items()),
-        *(f"warning: {warning}" for warning in warnings),
-        *[f"if that is right, write below `spec:` of the EdgeDataset:  columns: {proposal}"] * bool(proposal),
-        "each training waits for you; `hanse approve` lists them",
+        f"{directory} is offered as {name}; {place}",
+        *(f"an app finds node_config[{key!r}] = {value!r}" for key, value in node_config.items()),
+        *[f"templates may use only {', '.join(columns.get('allow', ()))}"] * ("allow" in columns),
+        *(f"warning: {warning}" for warning in advice.warnings),
     ]
-    document: dict[str, object] = {
-        "dataset": name,
-        "file": str(offered.file),
-        "nodeConfig": dict(offered.node_config),
-    }
-    document |= {"warnings": list(warnings), "proposedColumns": json.loads(proposal or "null")}
+    if advice.proposal:
+        lines.append(f"if that is right, write below `spec:` of the EdgeDataset:  columns: {advice.proposal}")
+    if proposal.demands_masks:
+        document["gateKey"] = key = gates.wait_for_key(session, namespace)
+        lines.append(f"send the other owners your gate's key: {key or '`hanse gate key` prints it'}")
+    lines.append("each training waits for you; `hanse approve` lists them")
+    document |= {"warnings": list(advice.warnings), "proposedColumns": json.loads(advice.proposal or "null")}
     output.result(form, "\n".join(map(tables.plain, lines)), document)

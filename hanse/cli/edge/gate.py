@@ -9,7 +9,7 @@ import typer
 
 from hanse.cli.common import groups, options, output
 from hanse.display import tables
-from hanse.edge import edge_manifests, gate_keys, gates
+from hanse.edge import edge_manifests, gate_keys, gates, known_keys
 
 app = groups.group("gate", "Your edge's gate, through which all replies leave.", "hanse gate key")
 
@@ -21,14 +21,31 @@ def key(
     """Print the fingerprint of your gate's key, for secure aggregation and attestation.
 
     Run it with the edge's kubeconfig or on its machine. Give the line to the other owners, but not through
-    the hub or its operator. They add it to their ConfigMap hanse-known-members. The key lasts as long as the
-    gate's volume, or until `hanse gate replace-keys`.
+    the hub or its operator. They store it with `hanse gate trust`. The key lasts as long as the gate's
+    volume, or until `hanse gate replace-keys`.
 
     Example: `hanse gate key`
     """
     session = options.session()
     fingerprint = gates.key(session, namespace)
     output.result(form, fingerprint, {"gateKey": fingerprint})
+
+
+@app.command("trust", connects=True)
+def trust(
+    entries: Annotated[list[str], typer.Argument(metavar="NAME=KEY...", help="An edge and its gate's key.")],
+    namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """Store the keys of other owners' gates, among which masks hide your updates.
+
+    Take each key from its owner, and not from the hub or its operator. The keys are in the ConfigMap
+    hanse-known-members, and count for all your rules.
+
+    Example: `hanse gate trust budapest=sha256:… cleveland=sha256:…`
+    """
+    keys = known_keys.add(options.session(), namespace, entries)
+    output.result(form, f"your gate knows {', '.join(sorted(keys))}", {"knownMembers": keys})
 
 
 @app.command("replace-keys", connects=True)

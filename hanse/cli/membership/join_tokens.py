@@ -24,14 +24,15 @@ app = groups.group(
 
 @app.command("create", connects=True)
 def create(
-    cluster: Annotated[
-        str,
+    clusters: Annotated[
+        list[str] | None,
         typer.Option(
             "--cluster",
             metavar="NAME",
-            help="The only cluster name for which the token is valid (default: any).",
+            help="The only cluster name for which the token is valid (default: any). Repeat it for several "
+            "tokens; -o json then prints a line for each.",
         ),
-    ] = "",
+    ] = None,
     expires: Annotated[
         str, typer.Option(metavar="SPAN", help="How long the token is valid, such as 30m, 24h, 7d.")
     ] = "24h",
@@ -63,16 +64,18 @@ def create(
         lifetime = durations.parse(expires)
     except ValueError as error:
         raise Refused(f"--expires {error}") from error
-    invitation = session.run(
-        invitations.create, namespace, cluster=cluster, lifetime=lifetime, approves=approve, hub=hub
-    )
-    if machine:
-        invitation = invitation.for_machine()
-    if form.is_document:
-        output.show(form, invitation.document())
-        return
-    typer.echo(explanation(invitation.record, expires, for_machine=machine), err=True)
-    typer.echo(invitation.command)
+    names = list(dict.fromkeys(clusters or [""]))
+    for cluster in names:
+        invitation = session.run(
+            invitations.create, namespace, cluster=cluster, lifetime=lifetime, approves=approve, hub=hub
+        )
+        if machine:
+            invitation = invitation.for_machine()
+        if form.is_document:
+            (output.entry if len(names) > 1 else output.show)(form, invitation.document())
+        else:
+            typer.echo(explanation(invitation.record, expires, for_machine=machine), err=True)
+            typer.echo(invitation.command)
 
 
 @app.command("list", connects=True)

@@ -14,9 +14,7 @@ from hanse.display import tables
 from hanse.hub import clusters
 from hanse.session.session import Session
 
-Name = Annotated[
-    str, typer.Argument(metavar="NAME", help="The cluster's name, as `hanse clusters list` shows it.")
-]
+Names = Annotated[list[str], typer.Argument(metavar="NAME...", help="Clusters of `hanse clusters list`.")]
 
 app = groups.group(
     "clusters", "List, approve and expel the clusters of the federation.", "hanse clusters approve zurich"
@@ -43,32 +41,35 @@ def show(form: output.Form = output.Output.TEXT) -> None:
 
 
 @app.command("approve", connects=True)
-def approve(name: Name, form: output.Form = output.Output.TEXT) -> None:
-    """Allow a cluster to take part in trainings.
+def approve(names: Names, form: output.Form = output.Output.TEXT) -> None:
+    """Allow clusters to take part in trainings.
 
-    Example: `hanse clusters approve zurich`
+    Example: `hanse clusters approve zurich cleveland`
     """
     session = options.session()
     effect = "is accepted and takes part in trainings from now on"
-    _set_acceptance(session, name, api_cluster.Acceptance.ACCEPTED, effect, form)
+    _set_acceptance(session, names, api_cluster.Acceptance.ACCEPTED, effect, form)
 
 
 @app.command("expel", connects=True)
-def expel(name: Name, form: output.Form = output.Output.TEXT) -> None:
+def expel(names: Names, form: output.Form = output.Output.TEXT) -> None:
     """Revoke a cluster's certificate and close its connections at once.
 
     Example: `hanse clusters expel zurich`
     """
     session = options.session()
     effect = "is expelled: its certificate is revoked and its connections are closed"
-    _set_acceptance(session, name, api_cluster.Acceptance.EXPELLED, effect, form)
+    _set_acceptance(session, names, api_cluster.Acceptance.EXPELLED, effect, form)
 
 
 def _set_acceptance(
-    session: Session, name: str, acceptance: api_cluster.Acceptance, effect: str, form: output.Output
+    session: Session, names: list[str], acceptance: api_cluster.Acceptance, effect: str, form: output.Output
 ) -> None:
-    session.run(clusters.set_acceptance, name, acceptance)
-    output.result(form, f"{name} {effect}", {"name": name, "acceptance": str(acceptance)})
+    for name in dict.fromkeys(names):
+        session.run(clusters.set_acceptance, name, acceptance)
+        if form is output.Output.YAML and len(names) > 1:
+            typer.echo("---")
+        output.result(form, f"{name} {effect}", {"name": name, "acceptance": str(acceptance)})
 
 
 def row(cluster: client.Object, now: datetime) -> tables.Row:

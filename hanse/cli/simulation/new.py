@@ -190,7 +190,7 @@ def new(
             run,
             f"next      it predicts {partition.label!r} by {partition.task}; {settings}"
             if partition.task
-            else f"next      an owner can let only the sums leave, with release: {study_template.RELEASE}"
+            else f"next      `hanse handout {directory}` then writes what the owners of real edges need"
             if template
             else 'next      the ClientApp finds its part in the directory context.node_config["data"]',
         ]

@@ -41,7 +41,10 @@ def federated(
     kubectl: Path,
     reused_lab: str = "",
     pack: Callable[[Sequence[images.Built]], Path] = images.together,
+    *,
+    joins: bool = True,
 ) -> Iterator[Clusters]:
+    """Yield a lab with a hub. joins: False leaves the edges without Hanse."""
     name = reused_lab or f"{purpose}-{cluster.CHECKOUT}"
     lab = choose.lab(name)
     plan = port.Plan(name, edges, cluster.MINOR)
@@ -56,7 +59,7 @@ def federated(
             lab.up(plan, cluster.print_step)
             archive = pack(building.result())
         lab.load([archive], plan.clusters)
-        asyncio.run(_federate(lab_federation, edges))
+        asyncio.run(_federate(lab_federation, edges) if joins else lab_federation.install_hub())
         yield Clusters(lab, kubectl, edges, lab_federation.hub_address)
     finally:
         if not reused_lab:

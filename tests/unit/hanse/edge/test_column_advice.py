@@ -43,3 +43,10 @@ def test_a_misspelt_column_is_named(tmp_path: Path) -> None:
 def test_other_files_get_no_advice(tmp_path: Path) -> None:
     (tmp_path / "scan.png").write_bytes(b"\x89PNG")
     assert column_advice.examine(tmp_path, DATA, None) == column_advice.Advice()
+
+
+def test_a_list_that_another_person_has_written_ends_no_warning(tmp_path: Path) -> None:
+    listed = dataset.Columns(person="patient_id", allow=("crp", "last name", "site"))
+    assert not column_advice.examine(write_visits(tmp_path), DATA, listed).warnings
+    (warning,) = column_advice.examine(tmp_path, DATA, listed, is_own_list=False).warnings
+    assert warning.endswith("which look personal: last name (a name)")

@@ -1,0 +1,46 @@
+"""`hanse handout`: writes what the owners of real edges need for a simulated project."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from hanse.cli.common import options, output
+from hanse.session import suggestions
+from hanse.simulation import handouts
+
+
+def handout(
+    project: Annotated[Path, typer.Argument(metavar="DIR", help="A project that you have simulated.")],
+    clusters: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="[CLUSTER]...", help="The real edges (default: those of the simulation)."),
+    ] = None,
+    masks: Annotated[bool, typer.Option("--masks", help="Let the hub read only the edges' sums.")] = False,
+    purpose: Annotated[str, typer.Option(help="What the training is for (default: its spec.purpose).")] = "",
+    run: Annotated[Path | None, typer.Option(help="The simulation's results (default: the last).")] = None,
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """Write the files for the owners of real edges, and the hub's training.
+
+    An owner's file has the steps, the data set with the columns that the project uses, and a rule. The rule
+    waits for an approval, and lets little more leave than the simulation has sent. The file fits a cluster
+    and a machine.
+
+    Example: `hanse handout trial zurich cleveland budapest --masks`
+    """
+    proposed = handouts.write(
+        options.session(), project, clusters or (), masks=masks, purpose=purpose, run=run
+    )
+    target, invited = project / handouts.DIRECTORY, (f"--cluster {name}" for name in proposed)
+    lines = [
+        f"{target} has the training for the hub, and a file for each of {len(proposed)} owners",
+        f"invite    {suggestions.command('token', 'create', '--approve', *invited)}",
+        "          for an owner without Kubernetes, add --machine",
+        f"send      each owner their invitation, and their file in {target / handouts.OWNERS}",
+        f"start     {suggestions.command('apply', shlex.quote(str(target)))}",
+    ]
+    output.result(form, "\n".join(lines), {"path": str(target), "clusters": list(proposed)})

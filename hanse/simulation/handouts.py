@@ -1,0 +1,187 @@
+"""Turns a simulated project into what real edges need: a file for each owner, and a training for the hub.
+
+The app and its settings are those of a simulation, because the bounds come from that run.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+from safetensors.numpy import load_file
+
+from federation.api import meta, validation, yaml_text
+from federation.apps import bundle, owner_settings
+from federation.tables import plans
+from federation.tables.disclosure.limits import Limits
+from federation.tables.schema import Schema
+from federation.tables.settings import Settings
+from hanse.apps import signature_files
+from hanse.edge import app_reviews, known_templates, proposals
+from hanse.results import earlier_runs, outcomes, records
+from hanse.session.errors import Refused
+from hanse.session.session import Session
+from hanse.simulation import owner_rules
+from hanse.simulation.local import private, scenario
+
+DIRECTORY, OWNERS = "handout", "owners"
+
+_KEPT_FIELDS = ("mountPath", "nodeConfig", "columns", "privacy", "labels")
+_LIMITS = {
+    owner_settings.MINIMUM_PERSONS: Limits.minimum_persons,
+    owner_settings.PERSONS_PER_TERM: Limits.persons_per_term,
+}
+_NOTES = {
+    "study": "under a release, the sites send no own estimates, and the hub cannot compare their units",
+    "sklearn": "under a release, the edges take gradient steps in place of Newton's method; the model is "
+    "then near the simulation's only if the edges are alike",
+    "xgboost": "trees grow, which no release allows; the rule limits the bytes of a day instead",
+}
+_STEPS = """\
+# For the owner of {cluster}: the data set and the rule that the training {training} needs.
+# Read both below, and change what you like. They allow nothing without your approval.
+# On a machine, type sudo before each command. On a cluster, use its kubeconfig.
+#
+# Join with the line that the hub's operator has sent you:
+#     hanse join …
+# Offer the directory with your data. N is about the number of its rows; the hub reads it.
+#     hanse datasets offer {name} DIRECTORY --from {cluster}.yaml --examples N
+{masks}# Review the training when it has started:
+#     hanse approve {training}
+"""
+_STEP_FOR_MASKS = """\
+# That prints your gate's key. Send it to the other owners, but not through the hub. Store theirs:
+#     hanse gate trust {entries}
+"""
+
+
+def write(
+    session: Session, project: Path, clusters: Sequence[str], *, masks: bool, purpose: str, run: Path | None
+) -> dict[str, proposals.Proposal]:
+    """Write the training, its app and the owners' files into DIRECTORY. Return the proposals by cluster.
+
+    clusters: empty for the simulated edges. Raises: Refused, ManifestError, AppError, OSError.
+    """
+    plan, target = scenario.read(project), project / DIRECTORY
+    if plan.app_directory is None or not plan.selected_edges:
+        raise Refused(f"{project} needs an app in a directory, and an edge with the training's data set")
+    clusters = list(dict.fromkeys(clusters)) or [edge.name for edge in plan.selected_edges]
+    if wrong := [name for name in clusters if not meta.is_dns_label(name)]:
+        raise Refused(f"{wrong[0][:80]!r} is no name of a cluster; want 1 to 63 of a-z, 0-9 and -")
+    if target.exists():
+        raise Refused(f"{target} exists already; remove or rename it")
+    run = _find_run(plan, [run] if run else records.readable(session))
+    packed, masks = bundle.pack(plan.app_directory), masks or plan.training.spec.masks_updates
+    app = app_reviews.of_archive(packed.data, packed.digest)
+    template = match.name if app and (match := known_templates.closest(app)) else ""
+    if masks and template == "xgboost":
+        raise Refused("masks cannot add up trees; leave them out, or use the template sklearn or torch")
+
+    # 1. The training. Under a release, the edges do not name their classes and columns.
+    training = _derive_training(plan, len(clusters), masks=masks, purpose=purpose)
+    if template == "images":
+        classes = json.loads(load_file(run / "model.safetensors")["classes"].tobytes())
+        training["spec"]["app"].setdefault("runConfig", {})["classes"] = ",".join(classes)
+    found_columns = run / "files" / private.FOUND_COLUMNS
+    adds_columns = template in ("sklearn", "torch") and found_columns.exists()
+    paths = signature_files.of_app(plan.app_directory)
+    notes = signature_files.attach(training["spec"], [] if adds_columns else paths, packed.digest)
+
+    # 2. The rule and the data sets.
+    columns = _derive_columns(plan, template, [found_columns, plan.app_directory / private.COLUMNS])
+    # With the term `site`, each edge adds a row and a column to a model's matrix.
+    ratio = max(len(clusters) / len(plan.selected_edges), 1) if plans.SITE in columns.get("allow", ()) else 1
+    rule = owner_rules.derive(plan, run, is_study=template == "study", growth=ratio**2)
+    if masks:
+        rule.setdefault("privacy", {})["secureAggregation"] = {"knownMembers": len(clusters)}
+    by_cluster = {name: _propose(plan, clusters, name, rule).extend(columns=columns) for name in clusters}
+    texts = {name: _format_file(plan, clusters, name, proposal) for name, proposal in by_cluster.items()}
+
+    # 3. The files.
+    (target / OWNERS).mkdir(parents=True)
+    (target / "app").mkdir()
+    bundle.unpack(packed.data, target / "app")
+    if adds_columns:
+        (target / "app" / private.COLUMNS).write_bytes(found_columns.read_bytes())
+        notes.append(
+            f"{target / 'app' / private.COLUMNS} has the simulation's classes, categories and scales, which "
+            f"all owners can read{'; sign that app again' * bool(paths)}"
+        )
+    (target / "training.yaml").write_text(yaml_text.dump([training]), "utf-8")
+    for name, text in texts.items():
+        (target / OWNERS / f"{name}.yaml").write_text(text, "utf-8")
+    for note in filter(None, [*notes, _NOTES.get(template)]):
+        session.note(note)
+    return by_cluster
+
+
+def _find_run(plan: scenario.Scenario, runs: Sequence[Path]) -> Path:
+    """Return the last run that has completed with the project's app and settings, or raise Refused."""
+    current = scenario.configuration(plan)
+    for run in reversed(runs):
+        simulated = outcomes.card(run).get("configuration", {})
+        is_same = all(simulated.get(key) == current[key] for key in ("appDigest", "runConfig"))
+        if is_same and earlier_runs.read_json(run / outcomes.REPORT_FILE).get("state") == "Completed":
+            return run
+    raise Refused(
+        "the bounds come from a completed simulation with this app and these settings; run "
+        f"`hanse simulate {plan.directory}` first, or name its results with --run"
+    )
+
+
+def _derive_training(plan: scenario.Scenario, members: int, *, masks: bool, purpose: str) -> dict[str, Any]:
+    """Return the training for the hub. Its data set has its name, so that projects do not share one."""
+    spec = plan.training.spec.manifest(defaults=False) | ({"purpose": purpose} if purpose else {})
+    if "purpose" not in spec:
+        raise Refused("owners decide by a training's purpose; state it with --purpose TEXT")
+    spec["app"]["source"] = {"path": "app"}
+    spec |= {"dataset": plan.training.name, "clusters": {"minimum": members}}
+    if masks:
+        spec.setdefault("privacy", {})["secureAggregation"] = "Required"
+    if plan.data_directory is not None:
+        spec["server"]["data"]["path"] = str(plan.data_directory)
+    metadata = plan.training.metadata.manifest(defaults=False)
+    document = plan.training.manifest() | {"metadata": metadata, "spec": spec}
+    validation.parse(document, "the training for the hub")
+    return document
+
+
+def _derive_columns(plan: scenario.Scenario, template: str, files: Sequence[Path]) -> dict[str, Any]:
+    """Return spec.columns; empty for an app that it does not bind. files: may have a model's columns."""
+    run_config = scenario.configuration(plan)["runConfig"]
+    if template == "study":
+        names = plans.parse(run_config).columns
+    elif template in ("sklearn", "torch", "xgboost") and (file := next(filter(Path.exists, files), None)):
+        schema = Schema.parse(file.read_bytes())
+        names = [schema.label, *schema.inputs]
+    else:
+        return {}
+    person = Settings.of(run_config, {}).person
+    return {"allow": sorted({*names} - {person})} | ({"person": person} if person else {})
+
+
+def _propose(
+    plan: scenario.Scenario, clusters: Sequence[str], cluster: str, rule: dict[str, Any]
+) -> proposals.Proposal:
+    """Return the data set of the simulated edge with that name, or of the first one, with the rule."""
+    edge = next((edge for edge in plan.selected_edges if edge.name == cluster), plan.selected_edges[0])
+    simulated = next(item.spec for item in edge.datasets if item.spec.name == plan.training.spec.dataset)
+    spec = {key: value for key, value in simulated.manifest(defaults=False).items() if key in _KEPT_FIELDS}
+    spec.get("privacy", {}).pop("replyTime", None)  # the time of a reply would show the number of rows
+    place, node_config = clusters.index(cluster), spec.get("nodeConfig", {})
+    places = {"split-seed": place, scenario.PARTITION_ID: place, scenario.NUM_PARTITIONS: len(clusters)}
+    node_config |= {key: value for key, value in places.items() if key in node_config}
+    for key, default in _LIMITS.items():  # a limit that was lowered for a trial is not proposed
+        node_config |= {key: max(node_config[key], default, key=float)} if key in node_config else {}
+    return proposals.Proposal(plan.training.name, spec, rule)
+
+
+def _format_file(
+    plan: scenario.Scenario, clusters: Sequence[str], cluster: str, proposal: proposals.Proposal
+) -> str:
+    entries = " ".join(f"{other}=KEY" for other in clusters if other != cluster)
+    masks = _STEP_FOR_MASKS.format(entries=entries) * proposal.demands_masks
+    steps = _STEPS.format(cluster=cluster, training=plan.title, name=proposal.name, masks=masks)
+    return steps + yaml_text.dump(proposal.to_manifests())

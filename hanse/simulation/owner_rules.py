@@ -1,0 +1,60 @@
+"""Derives the rule that lets a training send what its simulation has sent, and little more."""
+
+from __future__ import annotations
+
+import math
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from federation.api import policy, release
+from federation.models import round_history
+from hanse.results import outcomes
+from hanse.simulation.local import reviewed_apps, scenario
+
+SPARE = 1.5
+"""A study's sums follow from its plan. But real rows can have more levels, and need more steps."""
+_MOST_METRICS, _MOST_ARRAYS = 64, 256
+
+
+def derive(plan: scenario.Scenario, run: Path, *, is_study: bool, growth: float) -> dict[str, Any]:
+    """Return the rule without masks. growth: by this factor a study's sums are larger on the real edges."""
+    name, rounds = plan.training.name, round_history.read((run / round_history.FILE).read_text().splitlines())
+    training = {"namespace": plan.training.metadata.namespace, "name": name}
+    rule = {"name": name, "trainings": [training], "datasets": [name], "approval": "Manual"}
+    phases = [phase for record in rounds for phase in record.phases.values()]
+    replies = [reply for phase in phases for reply in phase.clusters.values()]
+    largest_bytes = max(reply.bytes_received for reply in replies)
+    if plan.training.spec.update_checks.structure == "Any":  # no release allows arrays that grow
+        return rule | {"limits": {"egressBytesPerDay": str(2 * len(phases) * largest_bytes)}}
+    if is_study:
+        bounds = {
+            "arrays": ["*"],
+            "maximumArrayBytes": str(math.ceil(SPARE * growth * largest_bytes)),
+            "maximumReplies": math.ceil(SPARE * len(phases)),
+            "metrics": "EachRound",
+        }
+    else:
+        arrays = outcomes.card(run)["arrays"]
+        sizes = [math.prod(array["shape"]) * np.dtype(array["dtype"]).itemsize for array in arrays.values()]
+        count = max(scenario.configuration(plan)["runConfig"].get("num-server-rounds", 0), len(rounds))
+        bounds = {
+            "arrays": sorted(arrays) if len(arrays) <= _MOST_ARRAYS else ["*"],
+            "maximumArrayBytes": str(sum(sizes)),
+            "maximumReplies": release.REPLIES_PER_ROUND * count + release.SPARE_REPLIES,
+        }
+    metrics = {metric for reply in replies for metric in reply.metrics} - {release.EXAMPLES_METRIC}
+    # Names with a slash, such as the cells of a confusion matrix, are the first to be left out.
+    bounds["metricNames"] = sorted(metrics, key=lambda metric: ("/" in metric, metric))[:_MOST_METRICS]
+    return rule | _find_trainer(plan) | {"release": bounds}
+
+
+def _find_trainer(plan: scenario.Scenario) -> dict[str, Any]:
+    """Return the fields by which the simulated owner trusts a reviewed trainer, if there are any."""
+    for resource in reviewed_apps.filled_in(plan).selected_edges[0].resources:
+        for rule in resource.spec.rules if isinstance(resource, policy.EdgePolicy) else ():
+            if rule.privacy and rule.privacy.trainer:
+                fields = rule.manifest(defaults=False)
+                return {key: fields[key] for key in ("apps", "packages", "privacy") if key in fields}
+    return {}

@@ -1,0 +1,115 @@
+"""`hanse handout` for the templates that predict. `test_study` has that of a study."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+import yaml
+
+import hanse
+from tests.fakes import handouts
+from tests.process import running
+
+pytestmark = pytest.mark.process
+
+WITH_TORCH = [pytest.mark.torch, pytest.mark.full]
+
+
+def type_command(place: Path, *words: object, status: int = 0) -> str:
+    run = running.complete(place, *words, module="hanse.cli.main")
+    assert run.process.returncode == status, run.diagnostics()
+    return (place / "stdout").read_text() + (place / "stderr").read_text()
+
+
+def simulate(place: Path, project: Path, *words: str) -> dict:
+    """Return the model's card, with the directory of the results."""
+    run = running.simulate(place, project, "--pool", *words, module="hanse.cli.main")
+    assert run.process.returncode == 0, run.diagnostics()
+    assert "come back unchanged" not in run.report["message"]
+    results = place / run.report["results"]
+    return json.loads((results / "card.json").read_text()) | {"results": results}
+
+
+@pytest.fixture(scope="module")
+def simulated(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    place = tmp_path_factory.mktemp("handouts")
+    project = hanse.new(place / "wear", template="sklearn")
+    assert "run `hanse simulate" in type_command(place, "handout", project, "--purpose", "Wear", status=2)
+    site = project / "edges/north/site.yaml"
+    site.write_text(site.read_text().replace("    partition-id", "    minimum-persons: 1\n    partition-id"))
+    simulate(place, project)
+    return project
+
+
+@pytest.fixture
+def project(simulated: Path) -> Path:
+    shutil.rmtree(simulated / "handout", ignore_errors=True)
+    return simulated
+
+
+def test_each_owner_gets_the_columns_a_tight_rule_and_four_commands(project: Path) -> None:
+    type_command(project.parent, "handout", project, "a", "b", "c", "d", "--masks", "--purpose", "Wear")
+
+    text = (project / "handout/owners/b.yaml").read_text()
+    data, policy = (document["spec"] for document in yaml.safe_load_all(text))
+    assert data["columns"] == {"allow": ["age", "condition", "load", "temperature"]}
+    assert (data["nodeConfig"]["split-seed"], data["nodeConfig"]["minimum-persons"]) == (1, 5)
+    (rule,) = policy["rules"]
+    assert (rule["approval"], rule["privacy"]) == ("Manual", {"secureAggregation": {"knownMembers": 4}})
+    (model,) = project.parent.glob("hanse-runs/*/model.safetensors")
+    assert int(rule["release"]["maximumArrayBytes"]) < model.stat().st_size
+    assert text.count("#     hanse ") == 4
+    assert "hanse gate trust a=KEY c=KEY d=KEY" in text
+    training = yaml.safe_load((project / "handout/training.yaml").read_text())["spec"]
+    assert (training["purpose"], training["clusters"]) == ("Wear", {"minimum": 4})
+    assert "exists already" in type_command(project.parent, "handout", project, status=2)
+
+
+@pytest.mark.parametrize(
+    ("words", "sentence"),
+    [
+        ((), "state it with --purpose"),
+        (("../a", "--purpose", "Wear"), "is no name of a cluster"),
+        (("a", "b", "--masks", "--purpose", "Wear"), "minimum"),
+    ],
+)
+def test_a_faulty_request_writes_nothing(project: Path, words: tuple[str, ...], sentence: str) -> None:
+    assert sentence in type_command(project.parent, "handout", project, *words, status=2)
+    assert not (project / "handout").exists()
+
+
+def test_other_settings_need_another_simulation(project: Path, tmp_path: Path) -> None:
+    training = shutil.copytree(project, tmp_path / "wear") / "training.yaml"
+    training.write_text(training.read_text().replace('ignore: ""', "ignore: age"))
+    refusal = type_command(project.parent, "handout", training.parent, "--purpose", "Wear", status=2)
+    assert "with this app and these settings" in refusal
+
+
+@pytest.mark.promise("Each template trains under the rules of its handout")
+@pytest.mark.parametrize(
+    ("options", "words"),
+    [
+        pytest.param({"template": "sklearn"}, ["--masks"], id="sklearn", marks=pytest.mark.slow),
+        pytest.param({}, [], id="example", marks=pytest.mark.full),
+        pytest.param({"template": "xgboost"}, [], id="xgboost", marks=WITH_TORCH),
+        pytest.param({"template": "torch"}, ["--masks"], id="torch", marks=WITH_TORCH),
+        pytest.param({"template": "torch", "private": True}, [], id="private", marks=WITH_TORCH),
+        pytest.param({"template": "images"}, [], id="images", marks=[*WITH_TORCH, pytest.mark.timeout(900)]),
+    ],
+)
+def test_a_template_trains_under_its_handout(tmp_path: Path, options: dict, words: list[str]) -> None:
+    project = hanse.new(tmp_path / "wear", **options)
+    if options.get("template") == "images":
+        type_command(tmp_path, "app", "lock", project / "app")
+    first = simulate(tmp_path, project, "--keep", "first")
+
+    type_command(tmp_path, "handout", project, "--purpose", "Wear", "--run", first["results"], *words)
+
+    second = simulate(tmp_path, handouts.accept(project))
+    assert second["arrays"].keys() == first["arrays"].keys()
+    before, after = (card["metrics"][-1]["values"] for card in (first, second))
+    name = "accuracy" if options else "error"
+    assert after[name] == pytest.approx(before[name], abs=0.15)
