@@ -609,7 +609,7 @@ class Agent:
 
 def _as_given(offer: offers.Offer, allowed: decision.Allowed) -> offers.Offer:
     demands_masks = bool(allowed.masks and allowed.masks.known_members)
-    return offers.under(offer, allowed.privacy, demands_masks=demands_masks)
+    return offers.adapt_to_training(offer, allowed.privacy, demands_masks=demands_masks)
 
 
 def _unavailable_service(error: Exception) -> tuple[reasons.ClusterReason, str]:

@@ -197,7 +197,7 @@ class KubernetesBackend(backends.Backend):
         if allowed.queue is not None and not await runtime_jobs.has_kueue(self._api, name):
             allowed = dataclasses.replace(allowed, queue=None)  # copies then need no reservation
         workload = workloads.pod(hub, assignment, allowed, offer, prepared, self._settings)
-        workload = setups.annotate(workload, setups.of(assignment, allowed))
+        workload = setups.annotate(workload, setups.describe_client(assignment, allowed))
         return environment_mounts.with_environment(workload, key) if key else workload
 
     async def _on_reserved_nodes(self, client: port.Workload) -> port.Workload:

@@ -282,7 +282,9 @@ class _Entry:
         """Whether the owner now gives a client something else than the last one got."""
         if not isinstance(self.decision, policy.Allowed):
             return False
-        return bool(setups.changed_parts(self.history.setup, setups.of(self.in_force, self.decision)))
+        return bool(
+            setups.changed_parts(self.history.setup, setups.describe_client(self.in_force, self.decision))
+        )
 
     @property
     def prepared(self) -> bool:
@@ -558,7 +560,7 @@ class Table:
         phase = _Phase.STARTING if entry.assignment.packages is None else _Phase.FETCHING_PACKAGES
         self._move(entry, Trigger.ADDRESSED, _Running(entry.assignment, allowed, now, phase))
         entry.history.runs_copies = allowed.privacy is not None
-        entry.history.setup = setups.of(entry.assignment, allowed)
+        entry.history.setup = setups.describe_client(entry.assignment, allowed)
         self._instructions.append(facts.StartClient(entry.assignment.uid, entry.assignment, allowed))
         self._report(entry, facts.Reported.PREPARING, "", "the client is being started")
 
@@ -720,7 +722,10 @@ def _outdated(client: _Running, entry: _Entry) -> Trigger | None:
     if isinstance(entry.decision, policy.Allowed):
         if client.started_under is None:
             client.started_under = entry.decision
-            entry.history.setup = {**setups.of(entry.in_force, entry.decision), **entry.history.setup}
+            entry.history.setup = {
+                **setups.describe_client(entry.in_force, entry.decision),
+                **entry.history.setup,
+            }
         if entry.is_reconfigured:
             return Trigger.RECONFIGURED
         if client.phase is _Phase.WAITING_FOR_QUOTA and client.started_under.queue != entry.decision.queue:

@@ -86,7 +86,7 @@ class Counts:
         self._directory = state_directory / "egress"
         self._by_digest: dict[str, DailyCount] = {}
 
-    def of(self, policy: str, rule: str, today: dt.date) -> DailyCount:
+    def open(self, policy: str, rule: str, today: dt.date) -> DailyCount:
         """Return a rule's count of bytes for today. Raises: OSError."""
         digest = hashlib.sha256(f"{policy}/{rule}".encode()).hexdigest()[:32]
         if digest not in self._by_digest:
@@ -120,7 +120,7 @@ class Egress:
     ) -> None:
         self._cluster = cluster
         self._limits = [
-            _Limit(rule, limit_bytes, counts.of(policy, rule, now().date()))
+            _Limit(rule, limit_bytes, counts.open(policy, rule, now().date()))
             for policy, rule, limit_bytes in route.daily_limits
         ]
         self._holds = hold_file

@@ -14,7 +14,7 @@ _NEIGHBOURS = (
 )
 
 
-def of(allowed: decision.Allowed, *, dataset_bytes: int | None, examples: int | None) -> list[str]:
+def summarise(allowed: decision.Allowed, *, dataset_bytes: int | None, examples: int | None) -> list[str]:
     """Return a few plain sentences. dataset_bytes, examples: None if the edge does not know them."""
     if allowed.privacy is not None:
         return _with_noise(allowed, allowed.privacy)
@@ -30,7 +30,8 @@ def of(allowed: decision.Allowed, *, dataset_bytes: int | None, examples: int | 
         most_bytes = release_words.bytes_per_training(release, allowed.approved_replies)
         answer.append(
             "Your gate lets out only the model's numbers and the metrics that your rule names: at most "
-            f"{sentences.size(most_bytes)} in this training{_compared(most_bytes, dataset_bytes, examples)}."
+            f"{sentences.size(most_bytes)} in this "
+            f"training{_compare_with_data(most_bytes, dataset_bytes, examples)}."
         )
     if masks is not None and masks.known_keys is None:
         answer.append("Masks hide your numbers in a sum, but the hub could invent the other edges in it.")
@@ -66,12 +67,12 @@ def _with_noise(allowed: decision.Allowed, terms: budget.Terms) -> list[str]:
     return [*answer, _NEIGHBOURS]
 
 
-def _compared(most_bytes: int, dataset_bytes: int | None, examples: int | None) -> str:
+def _compare_with_data(most_bytes: int, dataset_bytes: int | None, examples: int | None) -> str:
     if dataset_bytes:
-        whole = f"the whole data set ({sentences.size(dataset_bytes)})"
+        dataset_size = f"the whole data set ({sentences.size(dataset_bytes)})"
         if most_bytes >= dataset_bytes:
-            return f". That is room for {whole}"
-        return f". That is {max(most_bytes / dataset_bytes, 0.001):.1%} of {whole}, or less"
+            return f". That is room for {dataset_size}"
+        return f". That is {max(most_bytes / dataset_bytes, 0.001):.1%} of {dataset_size}, or less"
     if examples:
         return (
             f". That is {sentences.size(-(-most_bytes // examples))} for each of your {examples:,} examples"

@@ -390,8 +390,8 @@ def _decide_by_strictest(
 
 def _identify_approval(request: Request, verdict: approvals.Verdict | None) -> str:
     """Return a digest that changes only if the owner approves again. No verdict: a name is approved."""
-    given = request.terms.training if verdict is None else f"{verdict.terms.id} {verdict.at.timestamp()}"
-    return hashlib.sha256(given.encode()).hexdigest()
+    occasion = request.terms.training if verdict is None else f"{verdict.terms.id} {verdict.at.timestamp()}"
+    return hashlib.sha256(occasion.encode()).hexdigest()
 
 
 def _with_masks(request: Request, binding: Sequence[rules.Rule], decided: Decision) -> Decision:
@@ -648,8 +648,8 @@ def _find_package_problem(packages: app_packages.Summary, rule: rules.Rule) -> s
             f"names {'signers' if rule.images is None else 'images'} and no packages, and this app brings "
             "packages or files; ask its owner to add `packages` to the rule"
         )
-    if others := packages.not_among(None if rule.packages is None else rule.packages.names):
-        return f"does not allow the packages {sentences.listed(others, 5)}; ask its owner to list them"
+    if unlisted := packages.not_among(None if rule.packages is None else rule.packages.names):
+        return f"does not allow the packages {sentences.listed(unlisted, 5)}; ask its owner to list them"
     if rule.package_bytes is not None and packages.exceeds(rule.package_bytes):
         return (
             f"allows {sentences.size(rule.package_bytes)} of packages and files, and this app brings "
@@ -805,15 +805,15 @@ def _find_verdicts(
     """Yield the verdicts about this request. The approval of a training also covers the use of its model."""
     if not rule.verdicts:
         return
-    asked = request.terms
+    terms = request.terms
     for verdict in rule.verdicts:
-        if verdict.result is not result or verdict.terms.training != asked.training:
+        if verdict.result is not result or verdict.terms.training != terms.training:
             continue
         is_approval = result is approvals.Result.APPROVED
-        ignored = _NOT_COMPARED.get((verdict.terms.use, asked.use), set()) if is_approval else set()
-        if ignored and asked.use is Use.SERVICE and not asked.image:  # the edge's own brings no other code
+        ignored = _NOT_COMPARED.get((verdict.terms.use, terms.use), set()) if is_approval else set()
+        if ignored and terms.use is Use.SERVICE and not terms.image:  # the edge's own brings no other code
             ignored = ignored | {"image"}
-        if verdict.terms.model_dump(exclude=ignored) == asked.model_dump(exclude=ignored):
+        if verdict.terms.model_dump(exclude=ignored) == terms.model_dump(exclude=ignored):
             yield verdict
 
 

@@ -53,7 +53,7 @@ def build_approval_request(
     if isinstance(eventual, decision.Allowed):
         eventual = private_data.restrict(request, eventual, protection, available)
     if isinstance(eventual, decision.Allowed):
-        answer = answers.of(eventual, dataset_bytes=dataset_bytes, examples=request.declared_examples)
+        answer = answers.summarise(eventual, dataset_bytes=dataset_bytes, examples=request.declared_examples)
         leaves = describe_replies(eventual, states_rounds=request.rounds > 0)
     else:
         answer, leaves = [], [f"Nothing for now, even with an approval: {eventual.message}."]

@@ -133,15 +133,15 @@ def _name_columns(
     layouts: Mapping[Path, table_formats.Layout], bins: Mapping[str, cells.Cells], limits: Limits
 ) -> dict[Path, list[str]]:
     """Return each file's columns, spelled alike. Raises: Unreadable, Withheld."""
-    (first, layout), *others = layouts.items()
+    (first, layout), *later_files = layouts.items()
     if first not in headers.find_confirmed(layouts, limits):
         raise Withheld(f"{layout.title}: {headers.UNCONFIRMED}; {headers.NEXT_STEP}")
     names = {first: comparison.respelled(layout.header, bins)}
-    for path, other in others:
-        names[path] = comparison.respelled(other.header, names[first])
+    for path, later_layout in later_files:
+        names[path] = comparison.respelled(later_layout.header, names[first])
         if set(names[path]) != set(names[first]):
             raise table_formats.Unreadable(
-                f"{other.title} has other columns than the first; name one with --file"
+                f"{later_layout.title} has other columns than the first; name one with --file"
             )
     return names
 

@@ -144,10 +144,10 @@ def _blaming(setting: str) -> Iterator[None]:
 
 
 def _split(entry: str, sign: str, example: str) -> tuple[str, str]:
-    name, _, rest = (part.strip() for part in entry.partition(sign))
-    if not (name and rest) or rest.startswith(sign):
+    name, _, definition = (part.strip() for part in entry.partition(sign))
+    if not (name and definition) or definition.startswith(sign):
         raise ValueError(f"{entry[:80]} is not written as `{example}`")
-    return name.strip("`"), rest
+    return name.strip("`"), definition
 
 
 def _parse_model(entry: str, family: str) -> Model:

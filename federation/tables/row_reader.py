@@ -63,8 +63,8 @@ def numbers(
         yield how.place(line), row
     if not line:
         raise Unreadable(f"{path}: there is a header and no row")
-    others = [name for position, name in enumerate(how.header) if position not in positions]
-    for sentence in [f"columns that are not used: {', '.join(others)}"] * bool(others) + left_out(
+    unread_names = [name for position, name in enumerate(how.header) if position not in positions]
+    for sentence in [f"columns that are not used: {', '.join(unread_names)}"] * bool(unread_names) + left_out(
         how, totals
     ):
         on_left_out(f"{path.name}: {sentence}")

@@ -214,8 +214,10 @@ def _workbook_layout(path: Path, title: str, columns: Sequence[str]) -> Layout:
         raise Unreadable(
             f"{title} has no row with the names of its columns above the data in its largest sheet; add one"
         )
-    others = f"{sheet.other_sheets} other sheet{' is' if sheet.other_sheets == 1 else 's are'} not used"
-    left_out = (f"its largest sheet, {sheet.name}, is read, and {others}",) if sheet.other_sheets else ()
+    other_sheets = f"{sheet.other_sheets} other sheet{' is' if sheet.other_sheets == 1 else 's are'} not used"
+    left_out = (
+        (f"its largest sheet, {sheet.name}, is read, and {other_sheets}",) if sheet.other_sheets else ()
+    )
     # With a semicolon as the separator, the text 1.250 alone does not show its decimal mark.
     start = Layout(title, WORKBOOK, ";", typed=sheet.typed, left_out=left_out)
     return _with_header(start, sample[index][1], sample, index)

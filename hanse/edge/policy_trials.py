@@ -199,7 +199,7 @@ def _document(
         "egressBytesPerDay": eventual.egress_bytes_per_day,
         "attested": eventual.attestation is not None,
         "reviewedTrainer": eventual.trusts_trainer,
-        "answer": answers.of(eventual, dataset_bytes=None, examples=request.declared_examples),
+        "answer": answers.summarise(eventual, dataset_bytes=None, examples=request.declared_examples),
         "leaves": leaves,
     }
 

@@ -155,14 +155,14 @@ def _describe_use(template: str, run_config: Mapping[str, Any], settings: table_
         plan = plans.parse(run_config)
         columns = [name for name in dict.fromkeys([*plan.columns, settings.person]) if name]
         text = f"It reads the columns {_list(columns)}. The outcome is {plan.main.outcome.label}."
-        kept = [name for name in plan.columns if not limits.permits(name) and name != plans.SITE]
+        denied = [name for name in plan.columns if not limits.permits(name) and name != plans.SITE]
     else:
         label = (
             f"the column {settings.label}" if settings.label else "the last column, or one that the hub names"
         )
         text = f"It reads {_list_all_but(limits, settings.ignore)}, and predicts {label}."
-        kept = [settings.label] * bool(settings.label and not limits.permits(settings.label))
-    return text + f" Your data set does not allow {_list(kept)}, so this edge will refuse." * bool(kept)
+        denied = [settings.label] * bool(settings.label and not limits.permits(settings.label))
+    return text + f" Your data set does not allow {_list(denied)}, so this edge will refuse." * bool(denied)
 
 
 def _describe_plan(plan: plans.Plan) -> list[str]:
@@ -204,10 +204,10 @@ def _describe_persons(template: str, settings: table_settings.Settings) -> str:
 
 
 def _list_all_but(limits: Limits, ignored: Iterable[str]) -> str:
-    others = {*ignored, *limits.denied, limits.person} - {""}
+    unread = {*ignored, *limits.denied, limits.person} - {""}
     if limits.allowed is not None:
-        return f"the columns {_list(sorted(limits.allowed - others)) or '(none)'}"
-    return f"all columns except {_list(sorted(others))}" if others else "all columns"
+        return f"the columns {_list(sorted(limits.allowed - unread)) or '(none)'}"
+    return f"all columns except {_list(sorted(unread))}" if unread else "all columns"
 
 
 def _list(names: list[str]) -> str:

@@ -16,7 +16,7 @@ import time
 
 from coordinator.aggregator import hub_messages
 from coordinator.hub.enrollment import edge_clusters
-from coordinator.hub.operator import controller, rests
+from coordinator.hub.operator import controller, debounce
 from coordinator.hub.planning import snapshot
 from coordinator.hub.sessions import links
 from coordinator.hub.storage import app_bundles
@@ -27,7 +27,7 @@ from federation.telemetry import logs
 from tests.bench import parts
 from tests.fakes.runtime import FakeRuntime
 
-SETTLED_SECONDS = 3 * rests.BURST_SECONDS
+SETTLED_SECONDS = 3 * debounce.BURST_SECONDS
 
 
 @dataclasses.dataclass(frozen=True)

@@ -7,7 +7,7 @@ import dataclasses
 from collections.abc import Callable, Mapping, Sequence
 
 from coordinator.aggregator import driver as driver_module
-from coordinator.aggregator.exchange import lines
+from coordinator.aggregator.exchange import bandwidth
 from coordinator.aggregator.rounds import events
 from federation.api import training
 from federation.wire import codec, encoders, frames, outbox, transfers
@@ -43,7 +43,7 @@ class Traffic:
     ) -> None:
         self._node, self._settings, self._driver = node, settings, driver
         self._is_needed, self._show = is_needed, show
-        self._line = lines.Line()
+        self._line = bandwidth.Line()
         self._knows_differences = self._reports_positions = False
         self._timer: asyncio.TimerHandle | None = None
         self._is_shown = False

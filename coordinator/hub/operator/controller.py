@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from coordinator.hub.enrollment import edge_clusters
-from coordinator.hub.operator import cache, completed, rests
+from coordinator.hub.operator import cache, completed, debounce
 from coordinator.hub.planning import desired, prerequisites, runs, snapshot, status, status_events
 from coordinator.hub.sessions import links
 from coordinator.hub.storage import app_bundles, restored_trainings
@@ -245,7 +245,7 @@ class Controller:
     async def _loop(self) -> None:
         loop = asyncio.get_running_loop()
         recheck_at: float | None = None
-        resting = rests.Rests()
+        debouncer = debounce.Debouncer()
         self.notify()
         while True:
             reached = 0.0
@@ -254,7 +254,7 @@ class Controller:
                     None if recheck_at is None else max(recheck_at - self._now(), 0.0)
                 ):
                     await self._dirty.wait()
-                await resting.wait(self._dirty)
+                await debouncer.wait(self._dirty)
             except TimeoutError:
                 reached = recheck_at or 0.0
             self._dirty.clear()
@@ -264,7 +264,7 @@ class Controller:
                 recheck_at = await self.reconcile(reached)
                 took_seconds = loop.time() - began
                 self.reconcile_seconds += took_seconds
-                resting.planned(took_seconds, len(self._clusters))
+                debouncer.planned(took_seconds, len(self._clusters))
 
     async def reconcile(self, reached: float = 0.0) -> float | None:
         """Plan and apply each training that is due. Return when to plan again without a change, or None.

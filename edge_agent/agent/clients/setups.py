@@ -35,7 +35,7 @@ other field counts, also one that is added later.
 """
 
 
-def of(assignment: assignments.Assignment, allowed: decision.Allowed) -> Setup:
+def describe_client(assignment: assignments.Assignment, allowed: decision.Allowed) -> Setup:
     """Return the setup with which a client would start now."""
     wheels = None if assignment.packages is None or allowed.hub_wheels is None else sorted(allowed.hub_wheels)
     limits = workloads.resources(assignment, allowed).limits
@@ -44,13 +44,13 @@ def of(assignment: assignments.Assignment, allowed: decision.Allowed) -> Setup:
 
 def of_offer(offer: offers.Offer) -> Setup:
     """Return the part for the data set. Fields without a value are left out, so a new one changes nothing."""
-    given = {field.name: getattr(offer, field.name) for field in dataclasses.fields(offer)}
+    offer_fields = {field.name: getattr(offer, field.name) for field in dataclasses.fields(offer)}
     if offer.mount is not None:
-        given["node_config"] = offers.node_config(offer, pathlib.Path(offer.mount.path))
+        offer_fields["node_config"] = offers.node_config(offer, pathlib.Path(offer.mount.path))
     unset = offers.Offer(offer.name)
     changed = {
         name: [str(value.path), value.source, value.sub_path] if isinstance(value, port.Mount) else value
-        for name, value in given.items()
+        for name, value in offer_fields.items()
         if name not in _NOT_GIVEN and value != getattr(unset, name)
     }
     return {DATASET: _digest(changed)}
@@ -93,8 +93,8 @@ def annotate(client: port.Workload, setup: Setup) -> port.Workload:
     return dataclasses.replace(client, pod=dataclasses.replace(client.pod, annotations=annotations))
 
 
-def changed_parts(started_with: Setup, wanted: Setup) -> list[str]:
-    return [part for part, digest in wanted.items() if started_with.get(part, digest) != digest]
+def changed_parts(started_with: Setup, current: Setup) -> list[str]:
+    return [part for part, digest in current.items() if started_with.get(part, digest) != digest]
 
 
 def _read_mount(mount: Mapping[str, Any], volume: Mapping[str, Any]) -> port.Mount:

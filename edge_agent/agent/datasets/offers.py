@@ -82,7 +82,7 @@ def declared(spec: api.EdgeDatasetSpec) -> Offer:
     )
 
 
-def under(offer: Offer, terms: budget.Terms | None, *, demands_masks: bool = False) -> Offer:
+def adapt_to_training(offer: Offer, terms: budget.Terms | None, *, demands_masks: bool = False) -> Offer:
     """Return the offer as one training gets it. The node config tells a trainer what the gate expects.
 
     demands_masks: the owner does, among known members. Masks that only the hub asks for prove nothing.

@@ -118,22 +118,22 @@ def examine_error(error: Exception) -> Findings:
 
 
 def examine_reply(
-    header: pb.MessageHeader, taken: replies.Reply, filtered: replies.Reply, examples: int | None
+    header: pb.MessageHeader, unfiltered: replies.Reply, filtered: replies.Reply, examples: int | None
 ) -> Findings:
     """Compare an app's reply with what leaves of it.
 
     header: of the app's reply.
 
-    taken, filtered: its allowed values, before and after the filters.
+    unfiltered, filtered: its allowed values, before and after the filters.
     examples: the declared count; None for a copy, which has only a part of them.
     """
-    pairs = list(zip(taken.arrays, filtered.arrays, strict=True))
+    pairs = list(zip(unfiltered.arrays, filtered.arrays, strict=True))
     counters = [pair[0].name for pair in pairs if pair[0].is_counter and _measure_change([pair])]
     return Findings(
         dropped=_count_dropped(header, filtered),
         changed_percent=_measure_change(pair for pair in pairs if not pair[0].is_counter),
         clipped_counters=sentences.listed(counters, 2),
-        examples_replaced=examples is not None and taken.claimed_examples not in (None, examples),
+        examples_replaced=examples is not None and unfiltered.claimed_examples not in (None, examples),
     )
 
 
@@ -142,11 +142,11 @@ def examine_record_names(request: reading.Request, header: pb.MessageHeader) -> 
     if reading.read_legacy_method(request.message.header):
         return Findings()
     names = {record.name for record in header.records}
-    others = sorted({array.record for array in request.unchanged.arrays} - names)
+    sent_names = sorted({array.record for array in request.unchanged.arrays} - names)
     metric_records = {record.name for record in header.records if record.metrics.entries}
     if metric_records - {request.release.metric_record}:
-        others.append(f"{request.release.metric_record} (release.metricRecord)")
-    return Findings(renamed_to=sentences.listed(others, 2))
+        sent_names.append(f"{request.release.metric_record} (release.metricRecord)")
+    return Findings(renamed_to=sentences.listed(sent_names, 2))
 
 
 def _count_dropped(header: pb.MessageHeader, filtered: replies.Reply) -> dict[str, int]:

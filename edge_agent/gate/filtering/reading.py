@@ -238,8 +238,8 @@ def open_array(message: codec.OutgoingMessage, entry: pb.ArrayEntry) -> tuple[np
 
     def transposed(start: int, stop: int) -> replies.Block:
         if (size := math.prod(layout.shape)) <= _WHOLE_VALUES:
-            whole = np.frombuffer(codec.slice_of(source, layout.start, size * width), layout.dtype)
-            return whole[_map_to_fortran_order(layout.shape, start, stop)].astype(np.float64)
+            all_values = np.frombuffer(codec.slice_of(source, layout.start, size * width), layout.dtype)
+            return all_values[_map_to_fortran_order(layout.shape, start, stop)].astype(np.float64)
         indices = np.unravel_index(np.arange(start, stop), layout.shape)
         places = np.ravel_multi_index(indices, layout.shape, order="F")
         order = np.argsort(places)

@@ -353,10 +353,10 @@ class Filtering:
         self, request: reading.Request, path: pathlib.Path
     ) -> tuple[replies.Reply, findings.Findings]:
         message = message_files.read(path)
-        taken = reading.read_reply(request, message)
-        filtered = chain.apply(self._filters, taken)
+        unfiltered = reading.read_reply(request, message)
+        filtered = chain.apply(self._filters, unfiltered)
         examples = None if self._is_private else request.examples
-        of_values = findings.examine_reply(message.header, taken, filtered, examples)
+        of_values = findings.examine_reply(message.header, unfiltered, filtered, examples)
         return filtered, of_values.merged(findings.examine_record_names(request, message.header))
 
     def _store(self, entry: spools.Entry, draft: drafts.Draft, for_audit: findings.Findings) -> None:

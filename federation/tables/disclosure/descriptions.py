@@ -39,15 +39,15 @@ def compare_left_out(outcomes: Floats, is_analysed: Flags, persons: Persons) -> 
 
     The parts are a weight, the weighted difference of the means, and its variance.
     """
-    left_out, others = outcomes[~is_analysed], outcomes[is_analysed]
+    left_out, analysed = outcomes[~is_analysed], outcomes[is_analysed]
     if (
-        not len(others)
+        not len(analysed)
         or not persons[~is_analysed].are_enough
         or persons[~is_analysed].find_dominant(left_out).any()
     ):
         return [0.0, 0.0, 0.0]
-    weight = len(left_out) * len(others) / len(outcomes)
-    return [weight, weight * float(left_out.mean() - others.mean()), weight * float(outcomes.var())]
+    weight = len(left_out) * len(analysed) / len(outcomes)
+    return [weight, weight * float(left_out.mean() - analysed.mean()), weight * float(outcomes.var())]
 
 
 def conceal_groups(check: Check, groups: Indices, count: int, sets: RowSets) -> Indices:
@@ -124,10 +124,14 @@ def count_survival(
 def _pad(is_hidden: Flags, places: Indices, persons: Persons) -> Flags:
     """Hide further persons of the largest cell until twice the minimum are hidden, or a multiple of that."""
     step = 2 * persons.minimum
-    wanted = (persons[is_hidden].count + persons.minimum + step - 1) // step * step
-    while persons[is_hidden].count < wanted and not is_hidden.all():
+    target_count = (persons[is_hidden].count + persons.minimum + step - 1) // step * step
+    while persons[is_hidden].count < target_count and not is_hidden.all():
         cell = ~is_hidden & (places == np.bincount(places[~is_hidden]).argmax())
-        keys = np.setdiff1d(persons.keys[cell], persons.keys[is_hidden])[: wanted - persons[is_hidden].count]
-        taken = cell & np.isin(persons.keys, keys)
-        is_hidden = is_hidden | (taken if taken.any() and persons[cell & ~taken].are_enough else cell)
+        keys = np.setdiff1d(persons.keys[cell], persons.keys[is_hidden])[
+            : target_count - persons[is_hidden].count
+        ]
+        is_added = cell & np.isin(persons.keys, keys)
+        is_hidden = is_hidden | (
+            is_added if is_added.any() and persons[cell & ~is_added].are_enough else cell
+        )
     return is_hidden

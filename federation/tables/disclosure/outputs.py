@@ -41,12 +41,12 @@ def find_hidden(counts: Indices, is_sensitive: Flags, hidden_sizes: Flags | None
     secrets = [*np.eye(len(unknowns))[is_sensitive[levels, groups]]]
     secrets += [*cells[is_small(counts.sum(axis=1)) & is_sensitive.any(axis=1), 0]]
     secrets += [] if hidden_sizes is None else [*sizes[hidden_sizes]]
-    known = sizes[:0] if hidden_sizes is None else sizes[~hidden_sizes]
+    published = sizes[:0] if hidden_sizes is None else sizes[~hidden_sizes]
     candidates = cells.reshape(len(counts) * len(in_column), len(unknowns))
     values = candidates @ unknowns
     order = np.lexsort((-values, values > 0))  # a hidden 0 would protect nothing: it cannot be less
     for _ in range(len(candidates)):
-        is_hidden = _eliminate(known, candidates, secrets, order).reshape(cells.shape[:2])
+        is_hidden = _eliminate(published, candidates, secrets, order).reshape(cells.shape[:2])
         # Two hidden cells whose sum is 2 are both 1.
         hidden_cells = cells * is_hidden[:, :, None]
         sums = [*hidden_cells[:, 1:].sum(axis=1), *hidden_cells.sum(axis=0)]
@@ -77,21 +77,23 @@ def coarsen_curves(counts: Indices) -> Indices | None:
     return joined
 
 
-def _eliminate(known: Floats, candidates: Floats, secrets: list[Floats], order: Indices) -> Flags:
+def _eliminate(published: Floats, candidates: Floats, secrets: list[Floats], order: Indices) -> Flags:
     """Return which candidates to hide. Each row has the weights of the unknown cells in one figure."""
     is_hidden = np.zeros(len(candidates), np.bool_)
     if not secrets:
         return is_hidden
-    rest = np.vstack([known, candidates, secrets])
-    first_secret = len(known) + len(candidates)
-    for row in [*range(len(known)), *(len(known) + order).tolist()]:
-        if not np.abs(rest[row]).max() > 1e-9:
+    residuals = np.vstack([published, candidates, secrets])
+    first_secret = len(published) + len(candidates)
+    for row in [*range(len(published)), *(len(published) + order).tolist()]:
+        if not np.abs(residuals[row]).max() > 1e-9:
             continue
-        pivot = np.abs(rest[row]).argmax()
-        touched = np.flatnonzero(np.abs(rest[:, pivot]) > 1e-9)
-        reduced = rest[touched] - np.outer(rest[touched, pivot] / rest[row, pivot], rest[row])
-        if row >= len(known) and (np.abs(reduced[touched >= first_secret]).max(axis=1) < 1e-9).any():
-            is_hidden[row - len(known)] = True
+        pivot = np.abs(residuals[row]).argmax()
+        touched = np.flatnonzero(np.abs(residuals[:, pivot]) > 1e-9)
+        reduced = residuals[touched] - np.outer(
+            residuals[touched, pivot] / residuals[row, pivot], residuals[row]
+        )
+        if row >= len(published) and (np.abs(reduced[touched >= first_secret]).max(axis=1) < 1e-9).any():
+            is_hidden[row - len(published)] = True
         else:
-            rest[touched] = reduced
+            residuals[touched] = reduced
     return is_hidden

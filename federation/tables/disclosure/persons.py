@@ -143,10 +143,10 @@ class Persons:
         for person in np.flatnonzero(by_person > SHARE_OF_ONE / self._few).tolist():
             rows = self.keys == person
             direction = basis @ basis[np.argmax(leverages * rows)]
-            others = _find_largest(np.bincount(self.keys, np.square(direction)), self._few)
+            largest = _find_largest(np.bincount(self.keys, np.square(direction)), self._few)
             groups = [(rows, SHARE_OF_ONE)]
             groups += [
-                (np.isin(self.keys, others[:size]), SHARE_OF_FEW) for size in range(1, len(others) + 1)
+                (np.isin(self.keys, largest[:size]), SHARE_OF_FEW) for size in range(1, len(largest) + 1)
             ]
             is_apart |= next(
                 (own for own, most in groups if np.linalg.norm(basis[own], 2) ** 2 > most), False
@@ -176,6 +176,6 @@ def _orthonormalize(matrix: Floats) -> Floats:
     centred /= np.abs(centred).max(axis=0)
     centred /= np.linalg.norm(centred, axis=0)
     lengths, directions = np.linalg.eigh(centred.T @ centred)
-    kept = lengths > _RANK_TOLERANCE * lengths.max(initial=0)
-    basis = centred @ (directions[:, kept] / np.sqrt(lengths[kept]))
+    is_independent = lengths > _RANK_TOLERANCE * lengths.max(initial=0)
+    basis = centred @ (directions[:, is_independent] / np.sqrt(lengths[is_independent]))
     return np.column_stack([basis, np.full(len(matrix), len(matrix) ** -0.5)])

@@ -135,7 +135,7 @@ class Federation:
     def _edge(self, node: int, epsilon: float | None, directory: Path) -> edges.Edge:
         edge, offer = self._nodes[node]
         route = None if epsilon is None else self._route(edge, offer, epsilon)
-        offer = offers.under(offer, None if route is None else route.privacy)
+        offer = offers.adapt_to_training(offer, None if route is None else route.privacy)
 
         def new_worker(data: Path) -> worker.Worker:
             context = host.make_context(grid.RUN_ID, node, offers.node_config(offer, data), self._run_config)

@@ -7,7 +7,7 @@ import dataclasses
 import pytest
 
 from coordinator.aggregator import service
-from coordinator.aggregator.exchange import lines
+from coordinator.aggregator.exchange import bandwidth
 from coordinator.aggregator.rounds import events, instructions
 from federation.api import training
 from federation.wire import frames
@@ -75,7 +75,7 @@ def test_a_silent_cluster_is_not_awaited_after_the_slow_one_has_replied():
 
 
 def test_each_direction_of_a_line_follows_its_latest_transfers():
-    line = lines.Line()
+    line = bandwidth.Line()
 
     def measure(meter, megabits):
         meter.begin(pb.TransferBegin(transfer_id="m", total_bytes=50 * MB), 0)

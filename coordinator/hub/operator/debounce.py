@@ -21,8 +21,8 @@ EARLY_PLANS = 3
 """How many rests in a row may end early: for the last reports, the aggregator's start, and its address."""
 
 
-class Rests:
-    """Times are those of the event loop."""
+class Debouncer:
+    """Delays the next plan. Times are those of the event loop."""
 
     def __init__(self) -> None:
         self._ends_at = self._quiet_seconds = 0.0
