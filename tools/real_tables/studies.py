@@ -127,7 +127,8 @@ def reference(table: pd.DataFrame, study: Study) -> pd.DataFrame:
         options = {"cov_type": "cluster", "cov_kwds": {"groups": table[study.person].factorize()[0]}}
 
     def events(name: str) -> pd.Series:
-        return (table[name] == table[name].max()).astype(int)
+        """The later value is the event, unless it is the `n` that Hanse reads as no."""
+        return ((table[name] == table[name].max()) ^ (table[name].max() == "n")).astype(int)
 
     with warnings.catch_warnings(action="ignore"):
         if study.family == "cox":
