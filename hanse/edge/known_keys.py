@@ -6,7 +6,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from federation.api import manifests, meta, policy, yaml_text
+from federation.api import manifests, meta, yaml_text
+from federation.api.gate_terms import KNOWN_MEMBERS
 from hanse.edge import applying, machine_access, machines
 from hanse.session import kube_api
 from hanse.session.errors import Refused
@@ -17,19 +18,19 @@ def add(session: Session, namespace: str, entries: Sequence[str]) -> dict[str, s
     """Store each NAME=KEY beside the earlier keys, and return all. Raises: Refused, OSError."""
     if (machine := machines.find(session)) is None:
         return session.run(_add_on_cluster, namespace, entries)
-    file = machine.at.resources / f"{policy.KNOWN_MEMBERS}.yaml"
+    file = machine.at.resources / f"{KNOWN_MEMBERS}.yaml"
     declared = machine_access.OnMachine(session, machine).resources()
     maps = {item.name: item.data for item in declared if isinstance(item, manifests.ConfigMap)}
     is_kustomized = any(file.with_name(listing).exists() for listing in manifests.KUSTOMIZATION_NAMES)
-    if not file.exists() and (is_kustomized or policy.KNOWN_MEMBERS in maps):
-        raise Refused(f"your own files in {file.parent} decide; add the keys to {policy.KNOWN_MEMBERS} there")
-    keys = _merge(session, maps.get(policy.KNOWN_MEMBERS, {}), entries)
+    if not file.exists() and (is_kustomized or KNOWN_MEMBERS in maps):
+        raise Refused(f"your own files in {file.parent} decide; add the keys to {KNOWN_MEMBERS} there")
+    keys = _merge(session, maps.get(KNOWN_MEMBERS, {}), entries)
     machine_access.write_for_agent(file, yaml_text.dump([_to_manifest(namespace, keys)]))
     return keys
 
 
 async def _add_on_cluster(session: Session, namespace: str, entries: Sequence[str]) -> dict[str, str]:
-    live = await kube_api.absent_is_none(session.api.get("ConfigMap", policy.KNOWN_MEMBERS, namespace))
+    live = await kube_api.absent_is_none(session.api.get("ConfigMap", KNOWN_MEMBERS, namespace))
     keys = _merge(session, (live or {}).get("data") or {}, entries)
     await applying.apply(session.api, _to_manifest(namespace, keys))
     return keys
@@ -49,5 +50,5 @@ def _merge(session: Session, earlier: Mapping[str, str], entries: Sequence[str])
 
 
 def _to_manifest(namespace: str, keys: Mapping[str, str]) -> dict[str, Any]:
-    metadata = {"name": policy.KNOWN_MEMBERS, "namespace": namespace}
+    metadata = {"name": KNOWN_MEMBERS, "namespace": namespace}
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": dict(keys)}

@@ -51,7 +51,7 @@ def write(findings: Findings, warnings: list[str]) -> None:
         )
         for label, values, p in shown[:_SHOWN_EFFECTS]
     ]
-    notes += [f"The report has {len(shown) - _SHOWN_EFFECTS} more."] * (len(shown) > _SHOWN_EFFECTS)
+    notes += [f"effects.csv has {len(shown) - _SHOWN_EFFECTS} more."] * (len(shown) > _SHOWN_EFFECTS)
     texts = {"task": task, "summary": summary, "notes": notes, "warnings": warnings}
     usage.write({**texts, "columns": [{"names": plan.columns, "used": True}], "exhibits": exhibits})
 
