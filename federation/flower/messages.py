@@ -7,6 +7,7 @@ again. This module also creates error replies and sets ids: Flower has no public
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from typing import Any, TypeAlias, cast
 
@@ -17,7 +18,7 @@ from flwr.common.constant import ErrorCode, MessageTypeLegacy
 from flwr.compat.common import recorddict_compat
 
 from federation.flower import arrays as flower_arrays
-from federation.wire import codec, digests
+from federation.wire import codec, digests, npy
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
 
@@ -166,6 +167,9 @@ def _array_to_wire(
     digest = digest_of(array)
     source = flower_arrays.bytes_of(array)
     arrays.setdefault(digest, source)
+    dtype = npy.dtype_of(array.dtype) if array.stype == npy.SERIALIZATION else None
+    if dtype is not None and len(source) == math.prod(array.shape) * dtype.itemsize:
+        array.stype = "numpy.raw"  # the app has called `tobytes`, and no reader of .npy files may get it
     return pb.ArrayEntry(
         name=key,
         dtype=array.dtype,

@@ -301,3 +301,12 @@ def test_headers_that_no_flower_message_can_have_are_refused(header: pb.MessageH
     """A peer's nonsense is a typed error, not an accident deep inside."""
     with pytest.raises(codec.HeaderInvalid):
         messages.to_flower(header, lambda entry: Array("", (), "", b""))
+
+
+def test_values_without_a_npy_header_do_not_travel_as_a_npy_file() -> None:
+    values = np.arange(6, dtype=np.float32).reshape(2, 3)
+    raw = Array("float32", (2, 3), "numpy.ndarray", values.tobytes())
+    content = RecordDict({"model": ArrayRecord({"raw": raw, "file": Array(values)})})
+    arrived = round_trip(make_message(metadata(), content)).content.array_records["model"]
+    assert (arrived["raw"].stype, arrived["raw"].data) == ("numpy.raw", values.tobytes())
+    assert np.array_equal(arrived["file"].numpy(), values)
