@@ -59,11 +59,9 @@ def check(session: Session, app: Path, spec: Mapping[str, Any], *, is_pinned: bo
     try:
         packed = bundle.pack(app)
         files, lock = bundle.read(packed.data), locks.of_bundle(packed.data)
-        script_checks.check_files(app)
-        script_checks.check_masks(app, spec)
+        script_checks.check(app, spec)
         warnings = [
-            *script_checks.notes(app, for_real_sites=True),
-            *script_checks.about_first_model(app, spec),
+            *script_checks.notes(app, spec),
             *config.about_idle_keys(app, spec["app"].get("runConfig") or {}),
             *_unpacked_files(packed, files, spec),
             *(_undeclared_imports(app, files, lock) if place else ()),

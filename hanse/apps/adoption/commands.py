@@ -103,13 +103,10 @@ def _needs_root(script: Source, sources: Sequence[Source]) -> bool:
     """Whether a script in a directory imports from the project's root, which only `-m` puts on the path."""
     directory = script.path.removesuffix(Path(script.path).name)
     at_root = {source.module.partition(".")[0] for source in sources}
-    beside = {
-        source.module[len(directory) :].partition(".")[0]
-        for source in sources
-        if source.path.startswith(directory) and source.path != f"{directory}__init__.py"
-    }
+    inside = [source.module[len(directory) :] for source in sources if source.path.startswith(directory)]
+    beside = {module.partition(".")[0] for module in inside}
     imported = {full.partition(".")[0] for _, full, _ in script.imports}
-    return bool(directory and imported & ({"", *at_root} - beside))
+    return bool(directory and imported & {"", *(at_root - beside)})
 
 
 def _is_setting(optional: _Input) -> bool:

@@ -21,7 +21,7 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from federation.api import metric_directions, model_urls, policy, sentences, training
+from federation.api import metric_directions, model_urls, policy, sentences
 from federation.apps import bundle, contents
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
@@ -88,7 +88,7 @@ def notes(scenario: Scenario, *, on_clusters: bool = False) -> list[str]:
     """
     app = scenario.app_directory
     try:
-        about_app = [] if app is None else _about_app(app, scenario.training.spec)
+        about_app = [] if app is None else _about_app(app, scenario.training.spec.app.run_config)
     except app_errors.AppError as error:
         raise SimulationError(f"{scenario.title}: {error}") from error
     return [
@@ -159,12 +159,11 @@ def _about_tracking(scenario: Scenario, on_clusters: bool) -> list[str]:
     return [f"spec.tracking applies to clusters; `--track {mlflow.url}` logs a simulation"]
 
 
-def _about_app(directory: Path, spec: training.FederatedTrainingSpec) -> list[str]:
-    script_checks.check_masks(directory, spec.manifest())
+def _about_app(directory: Path, overrides: Mapping[str, object]) -> list[str]:
     packed = bundle.pack(directory)
     outdated = signature_files.attach({}, signature_files.of_app(directory), packed.digest)
-    about_scripts = script_checks.notes(directory, for_real_sites=False)
-    idle = app_config.about_idle_keys(directory, spec.app.run_config)
+    about_scripts = script_checks.notes(directory)
+    idle = app_config.about_idle_keys(directory, overrides)
     return [note for note in (bundle.about_left_out(packed), *outdated, *about_scripts, *idle) if note]
 
 
@@ -242,7 +241,7 @@ def _check_app(scenario: Scenario, on_clusters: bool, imports_app: bool, fork_se
             kinds = {app_config.client_app(described): "ClientApp"}
             if described.server_app:
                 kinds[described.server_app] = "ServerApp"
-            script_checks.check_files(directory)
+            script_checks.check(directory, spec.manifest())
             imports_app = imports_app and not described.scripts  # a script starts only beside its data
         _check_server_app(scenario, "ServerApp" in kinds.values())
         further = child_variables.further_environment() if spec.server.env_from else {}

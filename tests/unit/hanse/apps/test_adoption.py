@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from federation.apps import config
+from federation.apps import config, errors
 from hanse.apps import script_checks
 from hanse.session.errors import Refused
 from hanse.session.reporter import Reporter
@@ -83,8 +83,8 @@ def test_a_simulation_of_poetry_and_hydra_gets_its_packages_its_edges_and_a_warn
     app, plan, _ = create(tmp_path, dict(files))
     assert (app.dependencies, len(plan.edges)) == (("flwr", "hydra-core>=1.3.2,==1.*"), 11)
     assert (tmp_path / "mine/app/pyproject.original.toml").read_text() == files["pyproject.toml"]
-    assert script_checks.notes(tmp_path / "mine/app", for_real_sites=False) == []
-    assert "load all partitions" in script_checks.notes(tmp_path / "mine/app", for_real_sites=True)[0]
+    assert script_checks.notes(tmp_path / "mine/app") == []
+    assert "load all partitions" in script_checks.notes(tmp_path / "mine/app", {})[0]
 
 
 @pytest.mark.parametrize(
@@ -102,15 +102,23 @@ def test_a_script_in_a_directory_runs_as_a_module_if_it_imports_from_the_root(
 def test_a_server_without_a_first_model_is_told_about_releases(tmp_path: Path) -> None:
     create(tmp_path, {"server.py": SERVER, "client.py": CLIENT})
     app = tmp_path / "mine/app"
-    assert "initial_parameters" in script_checks.about_first_model(app, {})[0]
-    assert not script_checks.about_first_model(app, {"model": {"from": {"training": "earlier"}}})
+    assert "initial_parameters" in script_checks.notes(app, {})[0]
+    assert not script_checks.notes(app, {"model": {"from": {"training": "earlier"}}})
     (app / "server.py").write_text(f"{SERVER}FedAvg(initial_parameters=first)")
-    assert not script_checks.about_first_model(app, {})
+    assert not script_checks.notes(app, {})
+
+
+def test_a_script_that_starts_all_processes_itself_is_refused_before_it_waits_for_them(
+    tmp_path: Path,
+) -> None:
+    create(tmp_path, {"main.py": f"from multiprocessing import Process\nProcess().start()\n{SERVER}{CLIENT}"})
+    with pytest.raises(errors.InvalidProject, match=r"main\.py starts the server and all clients itself"):
+        script_checks.check(tmp_path / "mine/app", {})
 
 
 def test_a_client_with_torch_is_told_that_it_may_not_resume_exactly(tmp_path: Path) -> None:
     create(tmp_path, {"server.py": SERVER, "client.py": f"import net\n{CLIENT}", "net.py": "import torch.nn"})
-    (note,) = script_checks.notes(tmp_path / "mine/app", for_real_sites=False)
+    (note,) = script_checks.notes(tmp_path / "mine/app")
     assert "may not resume exactly" in note and "torch" in note
 
 
