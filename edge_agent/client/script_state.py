@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import contextlib
 import sys
+import threading
 import types
 from collections.abc import Callable, Iterator
 from typing import Any, Final
@@ -28,6 +29,7 @@ log = logs.get_logger(__name__)
 
 RECORD: Final = "hanse.dev/script"
 _STATE, _REMOVED, _INSIDE = "state", "removed", "<inside>"
+_OPEN_MODULES: Final = ("sklearn.", "torch.optim.lr_scheduler")  # their objects have only plain attributes
 
 
 class ScriptState:
@@ -100,22 +102,14 @@ class ScriptState:
         elif id(value) not in self._holder_ids and (numbers := library_state.find_numbers(value)):
             self._holders[f"{name}.{_INSIDE}"] = numbers
             self._holder_ids.update(map(id, numbers.tensors))
-            if library_state.is_instance(value, "torch.nn", "Module"):
-                self._add_layers(name, value)
+            if library_state.is_instance(value, "torch.nn", "Module"):  # each layer has its own `training`
+                for path, layer in reversed(list(value.named_modules())):
+                    self._add_holder(f"{name}.{path}".rstrip("."), layer)
             self._holder_ids.add(id(value))
-        elif (
-            self._is_of_app(kind.__module__)
-            or kind.__module__.startswith(("sklearn.", "torch.optim.lr_scheduler"))
-            or name == "self"
-        ):
+        elif self._is_of_app(kind.__module__) or kind.__module__.startswith(_OPEN_MODULES) or name == "self":
             if hasattr(value, "__dict__") and not issubclass(kind, dict | list | set):
                 self._add_holder(name, value)
             self._add_holders(f"type({name})", kind)
-
-    def _add_layers(self, name: str, model: Any) -> None:
-        """Add a torch model's modules, which have variables such as `training`."""
-        for path, layer in reversed(list(model.named_modules())):
-            self._add_holder(f"{name}.{path}".rstrip("."), layer)
 
     def _add_holder(self, name: str, holder: object) -> None:
         if id(holder) not in self._holder_ids:
@@ -200,7 +194,10 @@ def _attributes(holder: Any) -> Iterator[tuple[str, Any]]:
             yield "cell_contents", holder.cell_contents
         return
     if type(holder) in (library_state.TorchNumbers, library_state.KerasNumbers):
-        yield "numbers", holder.numbers
+        try:
+            yield "numbers", holder.numbers
+        except Exception:  # a library may raise anything; a lock cannot be saved, so this counts as lost
+            yield "numbers", threading.Lock()
         return
     for name, value in list(vars(holder).items()):
         is_pythons = name.startswith("__") or name in ("_abc_impl", "_flat_weight_refs")  # of torch's RNNs
