@@ -97,10 +97,16 @@ real-tables:  ## compare the templates with scikit-learn and statsmodels on publ
 	@$(ENVIRONMENT) .venv-real-tables base real-tables
 	.venv-real-tables/bin/python -m tools.real_tables $(ARGS)
 
-flower-examples:  ## lock and simulate Flower's own examples (FLOWER=CLONE ARGS='--made-up quickstart-jax')
+flower-examples:  ## simulate Flower's examples (FLOWER=CLONE), or compare any projects with stock Flower (PROJECTS=DIR)
+ifdef PROJECTS
+	@$(ENVIRONMENT) .venv-projects base
+	$(if $(PACKAGES),.venv-projects/bin/uv pip install --quiet --python .venv-projects/bin/python $(PACKAGES))
+	.venv-projects/bin/python -m tests.flower_examples.compare $(PROJECTS) $(ARGS)
+else
 	@$(ENVIRONMENT) .venv base dev
 	$(BIN)/uv pip install --quiet --python $(BIN)/python --target build/pyarrow pyarrow
 	PYTHONPATH=$(CURDIR)/build/pyarrow $(BIN)/python -m tests.flower_examples $(FLOWER) $(ARGS)
+endif
 
 promises:  ## list what Hanse promises its users, the tests that show it, and the lane that runs each
 	@$(ENVIRONMENT) .venv base dev
@@ -158,4 +164,4 @@ sign:  ## sign what was pushed, the SBOMs and the files' checksums (ARGS='--key 
 	$(RELEASE)
 
 clean:  ## remove the environments and caches
-	rm -rf .venv .venv-torch .venv-bench .venv-docs .venv-fuzz .venv-real-tables .venv-s3-server .venv-mlflow-server .venv-model-clients .mypy_cache .pytest_cache .ruff_cache .hypothesis .import_linter_cache build dist *.egg-info
+	rm -rf .venv .venv-torch .venv-bench .venv-docs .venv-fuzz .venv-real-tables .venv-projects .venv-s3-server .venv-mlflow-server .venv-model-clients .mypy_cache .pytest_cache .ruff_cache .hypothesis .import_linter_cache build dist *.egg-info

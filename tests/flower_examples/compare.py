@@ -30,7 +30,7 @@ from federation.apps import config
 from hanse.apps.adoption import proposal, sources
 
 ROOT = Path(__file__).resolve().parents[2]
-SECONDS = 600
+SECONDS = 360
 _VARIABLES = {
     "PYTHONPATH": os.pathsep.join(
         filter(None, [str(ROOT), str(Path(__file__).with_name("seeds")), os.environ.get("PYTHONPATH")])
@@ -49,9 +49,11 @@ class Corrections:
     """hanse, scripts, config: replace values of [tool.hanse], [tool.hanse.scripts] and the run config.
 
     With `data-at` in `hanse`, the edges and the server get the project's own files at that path.
+    data: those files and directories, if `data-at` is ".".
     """
 
     edges: int | None = None
+    data: list[str] = dataclasses.field(default_factory=list)
     hanse: dict[str, Any] = dataclasses.field(default_factory=dict)
     scripts: dict[str, Any] = dataclasses.field(default_factory=dict)
     config: dict[str, Any] = dataclasses.field(default_factory=dict)
@@ -105,15 +107,19 @@ def adopt(project: Path, place: Path, corrections: Corrections) -> None:
     if "data-at" in corrections.hanse:
         if "data-at" in own and (place / "mine/data").exists():  # Hanse has moved the wrong directory
             (place / "mine/data").rename(place / "mine/app" / own["data-at"])
-        share_data(place / "mine", corrections.hanse["data-at"])
+        share_data(place / "mine", corrections.hanse["data-at"], corrections.data)
     own.update(corrections.hanse)
     own.get("scripts", {}).update(corrections.scripts)
     tables["tool"]["flwr"]["app"].setdefault("config", {}).update(corrections.config)
     file.write_text(tomli_w.dumps(tables))
 
 
-def share_data(mine: Path, path: str) -> None:
-    (mine / "app" / path).rename(mine / "data")
+def share_data(mine: Path, path: str, entries: list[str]) -> None:
+    if path != ".":
+        (mine / "app" / path).rename(mine / "data")
+    for entry in entries:
+        (mine / "data").mkdir(exist_ok=True)
+        (mine / "app" / entry).rename(mine / "data" / entry)
     for site in mine.glob("edges/*/site.yaml"):
         site.write_text(re.sub(r"(?m)^( +path:) .*$", r"\1 ../../data", site.read_text()))
     training = yaml.safe_load((mine / "training.yaml").read_text())
@@ -144,9 +150,13 @@ def add_seeds(place: Path, app: config.AppConfig) -> list[str]:
     return sorted(packages & {"flwr_datasets", "pandas", "sklearn", "torch", "torchvision"})
 
 
+def count_edges(place: Path) -> int:
+    return len(list(place.glob("mine/edges/*/site.yaml")))
+
+
 def run_on_stock(place: Path, app: config.AppConfig, libraries: list[str]) -> dict[str, Any]:
     """Return the model; empty if no strategy has made one. Raises: Stopped."""
-    count = len(list(place.glob("mine/edges/*/site.yaml")))
+    count = count_edges(place)
     node_configs = [{"partition-id": number, "num-partitions": count} for number in range(count)]
     commands = []
     if app.scripts and app.scripts.server:
@@ -174,13 +184,17 @@ def run_on_stock(place: Path, app: config.AppConfig, libraries: list[str]) -> di
 def run_on_hanse(place: Path) -> dict[str, Any]:
     """Return the model; empty if the run has none. Raises: Stopped."""
     options = ("--offline", "--keep", "run", "--timeout", f"{SECONDS - 60}s", "-o", "json")
-    run(place, "hanse", "hanse.cli.main", "simulate", "mine", *options)
+    pool = ["--pool"] if count_edges(place) > 5 else []
+    run(place, "hanse", "hanse.cli.main", "simulate", "mine", *options, *pool)
     return load_file(place / "run/model.safetensors") if (place / "run/model.safetensors").exists() else {}
 
 
 def describe_difference(stock: dict[str, Any], hanse: dict[str, Any]) -> str:
     if not stock or not hanse:
         return ""
+    for name in stock.keys() & hanse.keys():  # Hanse stores an array in another format than .npy as bytes
+        if hanse[name].dtype == np.uint8 and hanse[name].size == stock[name].nbytes:
+            hanse[name] = hanse[name].view(stock[name].dtype).reshape(stock[name].shape)
     if {name: array.shape for name, array in stock.items()} != {name: a.shape for name, a in hanse.items()}:
         return "other arrays"
     if all(np.array_equal(stock[name], hanse[name]) for name in stock):

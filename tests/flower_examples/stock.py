@@ -17,6 +17,7 @@ import socket
 import sys
 import tempfile
 import time
+import traceback
 from pathlib import Path
 from typing import Any
 
@@ -113,12 +114,16 @@ def run_script(command: dict[str, Any]) -> None:
     os.environ.update(command["variables"])
     program = command["program"]
     sys.argv = [program, *command["arguments"]]
-    if command["is_module"]:
-        sys.path.insert(0, str(Path.cwd()))
-        runpy.run_module(program, run_name="__main__", alter_sys=True)
-    else:
-        sys.path.insert(0, str(Path(program).resolve().parent))
-        runpy.run_path(str(Path(program).resolve()), run_name="__main__")
+    try:
+        if command["is_module"]:
+            sys.path.insert(0, str(Path.cwd()))
+            runpy.run_module(program, run_name="__main__", alter_sys=True)
+        else:
+            sys.path.insert(0, str(Path(program).resolve().parent))
+            runpy.run_path(str(Path(program).resolve()), run_name="__main__")
+    except Exception:
+        traceback.print_exc()
+        os._exit(1)  # the threads of a failed server would keep its process
 
 
 def run_scripts(spec: dict[str, Any]) -> None:
@@ -136,6 +141,9 @@ def run_scripts(spec: dict[str, Any]) -> None:
         client.start()
     while server.is_alive() and not any(client.exitcode for client in clients):
         server.join(0.1)
+        if clients and all(client.exitcode == 0 for client in clients):
+            server.join(30)  # a server in a loop waits for further clients
+            os._exit(bool(server.exitcode) or not Path(spec["work"], MODEL).exists())
     os._exit(server.exitcode != 0)  # `sys.exit` would wait for the clients
 
 
