@@ -1,4 +1,4 @@
-"""The manual's recipe for system libraries, built by buildah on an image that has no shell.
+"""The Dockerfile and the manual's recipe for system libraries, built by buildah.
 
 No registry is asked. mmdebstrap makes Debian's image from this machine's package sources. Both tools are
 unpacked from Debian packages, and nothing is installed.
@@ -18,9 +18,10 @@ from hanse.lab import cache, choose, hosttools, images, port, programs, releases
 from hanse.lab.images import archive
 from hanse.lab.images.targets import ENVIRONMENT
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]
 
-MANUAL = Path(__file__).parents[2] / "docs" / "reference" / "details" / "packages.md"
+ROOT = Path(__file__).parents[2]
+MANUAL = ROOT / "docs" / "reference" / "details" / "packages.md"
 CACHE = cache.directory(os.environ) / "tests"
 TOOLS = [releases.HostTools(name, (name,)) for name in ("buildah", "mmdebstrap")]
 
@@ -29,6 +30,15 @@ import ctypes.util, getpass, os
 import edge_agent.client.app, openslide
 
 print(os.getuid(), getpass.getuser(), ctypes.util.find_library("openslide"), openslide.__library_version__[0])
+"""
+
+PYTHON_BASE = """\
+# Stands in for python:3.11-slim-bookworm. The machine's indexes may have certificates that only it trusts.
+FROM debian:bookworm-slim
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates python3-venv && \\
+    python3 -m venv /usr/local
+COPY roots.crt /usr/local/share/roots.crt
+ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin PIP_CERT=/usr/local/share/roots.crt
 """
 
 
@@ -103,3 +113,20 @@ def test_the_recipe_adds_a_library_that_a_package_loads(
     buildah("build", "--pull-never", "--volume", f"{roots}:{roots}:ro", "--tag", "ours", context)
     container = buildah("from", "--pull-never", "ours")
     assert buildah("run", container, "python3", "-P", "-c", CHECK) == "65532 hanse libopenslide.so.0 3"
+
+
+def test_the_dockerfile_gives_an_image_in_which_hanse_runs(
+    tools: dict[str, Path], buildah: Callable[..., str], tmp_path: Path
+) -> None:
+    """This buildah passes no ARG on to a later stage, unlike BuildKit."""
+    buildah("pull", f"docker-archive:{debian(tools['mmdebstrap'], tmp_path)}")
+    context = tmp_path / "context"
+    context.mkdir()
+    (context / "Dockerfile").write_text(PYTHON_BASE)
+    (context / "roots.crt").write_bytes(Path(ENVIRONMENT["SSL_CERT_FILE"]).read_bytes())
+    buildah("build", "--pull-never", "--tag", "python-base", context)
+    options = ("--file", ROOT / "manifests" / "images" / "Dockerfile", "--target", "client", "--tag", "ours")
+    buildah("build", "--pull-never", "--build-arg", "BASE=localhost/python-base", *options, ROOT)
+    container = buildah("from", "--pull-never", "ours")
+    check = "import getpass, edge_agent.client.app; print(getpass.getuser())"
+    assert buildah("run", container, "python3", "-P", "-c", check) == "hanse"
