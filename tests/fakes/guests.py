@@ -87,9 +87,10 @@ class Guest:
         return self.root / Path(inside).relative_to("/")
 
     @contextlib.contextmanager
-    def booted(self) -> Iterator[None]:
-        """Start its systemd, and shut it down afterwards."""
+    def booted(self, network: Sequence[str] = ()) -> Iterator[None]:
+        """Start its systemd, and shut it down afterwards. network: a command that enters another network."""
         command = [
+            *network,
             *("systemd-nspawn", "--quiet", "--boot", "--register=no", "--keep-unit", "--console=passive"),
             *("--resolv-conf=copy-host", "--hostname=guest", f"--machine=hanse-{secrets.token_hex(4)}"),
             *(f"--bind={path}" for path in self._shared),
@@ -116,7 +117,8 @@ class Guest:
 
     def run(self, commands: str, *, user: str = OWNER, status: int = 0) -> str:
         """Type commands in the user's home, and return all that they have printed."""
-        enter = ("nsenter", f"--target={self._pid}", "--mount", "--pid", "--uts", "--ipc", "--root", "--wd")
+        namespaces = ("--mount", "--pid", "--uts", "--ipc", "--net")
+        enter = ("nsenter", f"--target={self._pid}", *namespaces, "--root", "--wd")
         path = "/usr/local/bin:/usr/bin:/usr/sbin"
         done = subprocess.run(
             [*enter, "runuser", "-u", user, "--", "bash", "-ec", f"cd; {commands}"],

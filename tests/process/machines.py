@@ -87,17 +87,22 @@ def write_training(
 
 
 class Hub:
-    """It has the training of `scenario`, and runs on a thread of its own."""
+    """It has the training of `scenario` and those of `others`, and runs on a thread of its own."""
 
     def __init__(
-        self, place: Path, scenario: Path, edges: Sequence[str] = ("edge-1",), **changes: Any
+        self,
+        place: Path,
+        scenario: Path,
+        edges: Sequence[str] = ("edge-1",),
+        others: Sequence[Path] = (),
+        **changes: Any,
     ) -> None:
         self.place, self.key = place, hubs.KEY
         invited = {edge: hubs.token(edge) for edge in edges}
         self.tokens = {edge: text for edge, (text, _) in invited.items()}
         settings = config.CoordinatorConfig(
             state_directory=place,
-            resources=(scenario / "training.yaml",),
+            resources=tuple(directory / "training.yaml" for directory in (scenario, *others)),
             join_tokens=tuple(record for _, record in invited.values()),
             link_grace_seconds=patient.DAY_SECONDS,
             start_grace_seconds=patient.DAY_SECONDS,
@@ -123,8 +128,9 @@ class Hub:
             self.endpoints.enrollment_address, self.tokens[edge], self.endpoints.ca_pin, edge
         )
 
-    def status(self) -> dict[str, Any]:
-        return self.do(self.coordinator.store.get(*self.key)).get("status") or {}
+    def status(self, name: str = "") -> dict[str, Any]:
+        key = self.key._replace(name=name or self.key.name)
+        return self.do(self.coordinator.store.get(*key)).get("status") or {}
 
     def entry(self, edge: str = "edge-1") -> dict[str, Any]:
         return next((entry for entry in self.status().get("clusters", ()) if entry["name"] == edge), {})

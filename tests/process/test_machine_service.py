@@ -31,15 +31,22 @@ def place() -> Iterator[Path]:
     shutil.rmtree(directory)
 
 
+def uv_cache() -> Path:
+    command = [Path(sys.prefix, "bin", "uv"), "cache", "dir"]
+    directory = Path(subprocess.check_output(command, text=True).strip())
+    directory.mkdir(parents=True, exist_ok=True)
+    return directory
+
+
+def shared_directories() -> list[Path]:
+    """Return what a container must see to run the Python of the tests."""
+    return sorted({running.ROOT, Path(sys.prefix), Path(sys.base_prefix), uv_cache()} - {Path("/usr")})
+
+
 def with_this_hanse(place: Path, *packages: str, suite: str = guests.SUITE) -> guests.Guest:
     """Return a guest whose command `hanse` is that of the tests, which saves installing it."""
-    uv_cache = Path(
-        subprocess.check_output([Path(sys.prefix, "bin", "uv"), "cache", "dir"], text=True).strip()
-    )
-    uv_cache.mkdir(parents=True, exist_ok=True)
-    shared = {running.ROOT, Path(sys.prefix), Path(sys.base_prefix), uv_cache} - {Path("/usr")}
-    guest = guests.Guest(place, ("bubblewrap", "python3", *packages), sorted(shared), suite)
-    guest.variables["UV_CACHE_DIR"] = str(uv_cache)
+    guest = guests.Guest(place, ("bubblewrap", "python3", *packages), shared_directories(), suite)
+    guest.variables["UV_CACHE_DIR"] = str(uv_cache())
     guest.path("/usr/local/bin/hanse").symlink_to(Path(sys.prefix, "bin", "hanse"))
     guest.path("/srv/numbers").mkdir(mode=0o700)
     guest.path("/srv/numbers/rows.csv").write_text("age\n63\n")

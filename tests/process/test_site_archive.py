@@ -2,18 +2,24 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shutil
 import sys
 import tarfile
 import time
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any, NamedTuple
 
 import numpy as np
 import pytest
+import yaml
 from safetensors.numpy import load_file
 
-from tests.fakes import earlier_releases, guests
+from federation.apps import bundle
+from tests.fakes import earlier_releases, guests, private_data, trainers
+from tests.process import federations
 from tests.process import machines as sites
 from tests.process import test_machine_service as services
 from tools import site_archive
@@ -23,8 +29,6 @@ pytestmark = [*services.pytestmark, pytest.mark.full]
 place = services.place
 
 RHEL_9_GLIBC_MINOR = 34
-FIRST_WITH_MACHINES = "1fd510a9"
-"""0.4.0."""
 
 
 @pytest.fixture(scope="module")
@@ -42,6 +46,55 @@ def complete(guest: guests.Guest, hub: sites.Hub) -> None:
     (services.held(guest) / "go").touch()
     services.until(guest, lambda: hub.status()["phase"] == "Completed")
     assert np.all(load_file(hub.model())["bias"] == 1 + 2 + 3)
+
+
+def write_private_training(directory: Path, guest: guests.Guest) -> Path:
+    """Write a training with a reviewed trainer. The guest gets its data set and rule as /srv/visits.yaml."""
+    example = sites.write_training(directory, rounds=1, client_app=trainers.CLIENT_APP, dataset="visits")
+    initial = federations.INITIAL_ARRAYS.replace(', "bias": np.zeros(3, np.float32)', "")
+    (example / "app" / "tiny" / "server_app.py").write_text(initial)
+    manifest = example / "training.yaml"
+    manifest.write_text(re.sub(rf"name: {federations.NAME}\b", "name: private", manifest.read_text()))
+    guest.path("/srv/visits").mkdir()
+    guest.path("/srv/visits/visits.csv").write_text(private_data.TABLE)
+    dataset = federations.dataset(Path("/srv/visits"), {"table": "$(MOUNT_PATH)/visits.csv"})
+    dataset["metadata"]["name"] = dataset["spec"]["name"] = "visits"
+    dataset["spec"]["declare"]["examples"] = len(private_data.PERSONS)
+    privacy = {"recordKey": "patient", "parts": 2, "replyTime": "WhenReady", "turnSeconds": 600}
+    dataset["spec"]["privacy"] = privacy
+    rule = trainers.RULE | {
+        "datasets": ["visits"],
+        "apps": {"digests": [bundle.pack(example / "app").digest]},
+    }
+    guest.path("/srv/visits.yaml").write_text(yaml.safe_dump_all([dataset, federations.policy([rule])]))
+    return example
+
+
+class Records(NamedTuple):
+    approvals: list[dict[str, Any]]
+    budgets: list[dict[str, Any]]
+    audit_lines: list[str]
+
+
+def read_records(run: Callable[[str], str], hanse: str = "hanse") -> Records:
+    approvals, budgets, audited = (
+        run(f"sudo {hanse} {words} -o json 2> /dev/null")
+        for words in ("approve --decided", "datasets budget", "audit show")
+    )
+    return Records(json.loads(approvals), json.loads(budgets), audited.splitlines())
+
+
+def check_records(run: Callable[[str], str], before: Records) -> None:
+    """An upgrade keeps an approval and a charged budget, and continues the audit log."""
+    assert len(before.approvals) == 1 and float(before.budgets[0]["spentEpsilon"]) > 0
+    after = read_records(run)
+    for earlier, later in zip(
+        before.approvals + before.budgets, after.approvals + after.budgets, strict=True
+    ):
+        assert earlier.items() <= later.items()
+    count = len(before.audit_lines)
+    assert after.audit_lines[:count] == before.audit_lines and len(after.audit_lines) > count > 0
+    run("sudo hanse audit verify")
 
 
 def test_no_program_needs_a_newer_glibc_than_rhel_9_has(archive: Path) -> None:
@@ -92,9 +145,11 @@ def test_it_upgrades_a_machine_that_joined_with_an_earlier_release(place: Path, 
     guest = services.with_this_hanse(place)
     guest.path("/usr/local/bin/hanse").unlink()
     shutil.copy(archive, guest.path(f"/home/{guests.OWNER}/site.run"))
-    source = earlier_releases.checkout(FIRST_WITH_MACHINES, guest.path("/srv"))
+    source = earlier_releases.checkout(earlier_releases.WITH_STUDIES, guest.path("/srv"))
     earlier = f"env PYTHONPATH=/srv/{source.name} {sys.executable} -P -m hanse.cli.main"
-    hub = sites.Hub(place / "hub", sites.write_training(place / "scenario", rounds=3, hold=2))
+    private = write_private_training(place / "private", guest)
+    held = sites.write_training(place / "scenario", rounds=3, hold=2)
+    hub = sites.Hub(place / "hub", held, others=[private])
     try:
         with guest.booted():
             guest.run(f"sudo {earlier} join --machine {hub.invitation()}")
@@ -102,13 +157,13 @@ def test_it_upgrades_a_machine_that_joined_with_an_earlier_release(place: Path, 
             assert not list(first.glob("lib/*/site-packages/hanse/machine/apparmor.py"))
             approve(guest, earlier)
             services.held(guest)
-            audited = guest.run(f"sudo {earlier} audit show -o json")
+            guest.run("sudo cp /srv/visits.yaml /etc/hanse/resources")
+            services.until(guest, lambda: hub.status("private")["phase"] in ("Completed", "Failed"))
+            records = read_records(guest.run, earlier)
 
             assert "is connected again" in guest.run("sudo sh site.run")
             assert not first.exists()
             complete(guest, hub)
-            assert guests.OWNER in guest.run("sudo hanse approve --decided")
-            guest.run("sudo hanse audit verify")
-            assert audited.splitlines()[0] in guest.run("sudo hanse audit show -o json")
+            check_records(guest.run, records)
     finally:
         hub.close()
