@@ -82,7 +82,7 @@ class Owner:
         """Record which trainings use each data set (by spec.name), and which wait for each policy."""
         now = (
             {name: tuple(sorted(set(trainings))) for name, trainings in in_use.items()},
-            {name: tuple(dict.fromkeys(requests)) for name, requests in waiting.items()},
+            {name: tuple({ask.model_dump_json(): ask for ask in waiting[name]}.values()) for name in waiting},
         )
         if now != (self._in_use, self._waiting):
             self._in_use, self._waiting = now

@@ -9,6 +9,7 @@ from typing import Any, cast
 import pytest
 
 from edge_agent.agent import owner_watch
+from federation.api import approvals
 from federation.kube import errors, stores
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.looptime]
@@ -112,3 +113,13 @@ async def test_an_invalid_resource_gets_a_status_that_says_why() -> None:
     assert {condition["reason"] for condition in api.dataset["status"]["conditions"]} == {"InvalidSpec"}
     work.cancel()
     await asyncio.gather(work, return_exceptions=True)
+
+
+async def test_a_request_that_names_the_installed_packages_waits_once() -> None:
+    owner = owner_watch.Owner(cast(Any, Api()), "hanse", buckets=cast(Any, Buckets()), now=dt.datetime.now)
+    terms = approvals.Terms(training="lab/paper", dataset="heart")
+    request = approvals.ApprovalRequest(
+        terms=terms, rule="ask", installed=approvals.Installed(image="client")
+    )
+    owner.use({}, {"paper": [request, request.model_copy()]})
+    assert owner.situation().waiting == {"paper": (request,)}
