@@ -35,7 +35,10 @@ _KNOWN_SUFFIXES: Final = frozenset(mimetypes.MimeTypes().types_map[True]).union(
 
 @dataclasses.dataclass(frozen=True)
 class Survey:
-    """tables: the files to read, workbooks last. unused: each other file, with the reason."""
+    """Lists the files of a data set.
+
+    tables: the files to read, workbooks last. unused: each other file, with the reason.
+    """
 
     tables: list[Path]
     unused: dict[Path, str]

@@ -36,7 +36,10 @@ def place_of(spec: Mapping[str, Any]) -> locking.Place | None:
 
 
 class NotReady(Refused):
-    """problems: each is a sentence with its next step."""
+    """An app lacks something that it needs on clusters.
+
+    problems: each is a sentence with its next step.
+    """
 
     def __init__(self, subject: object, problems: Sequence[str]) -> None:
         self.problems = list(dict.fromkeys(problems))

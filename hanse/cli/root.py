@@ -15,118 +15,136 @@ from federation.system import version
 from hanse.cli.common import groups
 from hanse.cli.common.lazy_group import Entry, LazyGroup
 
-COMMANDS = {
-    "new": Entry(
-        "simulation.new:new", "Create a small Flower app with its training and three edges, ready to run."
-    ),
-    "simulate": Entry("simulation.simulate:simulate", "Run a whole federation on this machine."),
-    "handout": Entry(
-        "simulation.handout:handout", "Write the files for the owners of real edges, and the hub's training."
-    ),
-    "serve": Entry(
-        "model.serve:serve",
-        "Answer requests with a trained model, until Ctrl-C. A page has a form to try it.",
-        connects=True,
-    ),
-    "report": Entry(
-        "model.report:report",
-        "Write one HTML file about a model: its data, its metrics by cluster and class, and how to "
-        "repeat it.",
-        connects=True,
-    ),
-    "track": Entry(
-        "training.tracking:track",
-        "Log a finished simulation in MLflow or Weights & Biases. Sends only what is missing there.",
-    ),
-    "ui": Entry(
-        "training.ui:ui",
-        "Open a page that shows trainings, their rounds and clusters. Ctrl-C ends it.",
-        connects=True,
-    ),
-    "logs": Entry(
-        "training.logs:show", "Show the logs of a simulation, or of a training on a cluster.", connects=True
-    ),
-    "apply": Entry(
-        "training.apply:apply",
-        "Start a training on clusters: pack its app, apply both on the hub, and show the progress.",
-        connects=True,
-    ),
-    "watch": Entry(
-        "training.watch:watch",
-        "Show the progress of a training until it ends. Exit code 0 if it completed.",
-        connects=True,
-    ),
-    "join": Entry(
-        "edge.join:join",
-        "Join a federation: print the agent's manifests, or apply them and wait.",
-        connects=True,
-    ),
-    "leave": Entry(
-        "edge.leave:leave",
-        "Leave the federation: tell the hub, end the agent and its clients, and delete their credentials.",
-        connects=True,
-    ),
-    "approve": Entry(
-        "edge.approvals:approve",
-        "Review, approve or reject a training that waits for your edge's approval, or list those that wait.",
-        connects=True,
-    ),
-    "export": Entry(
-        "backup.commands:export",
-        "Save a hub in one encrypted file of at most 1 GiB, for `hanse import`.",
-        connects=True,
-    ),
-    "import": Entry(
-        "backup.commands:import_",
-        "Let a newly installed hub take over from an exported one. It needs the cluster's administrator.",
-        connects=True,
-    ),
-    "mcp": Entry(
-        "training.assistant:serve",
-        "Let an assistant read trainings, rounds, clusters, data sets and models of the hub.",
-        connects=True,
-    ),
-    "doctor": Entry(
-        "health.doctor:doctor",
-        "Check this machine, or a running hub or edge, and name the next step for each fault.",
-        connects=True,
-    ),
-    "completion": Entry(
-        "completion:completion", "Print the script that completes commands and options in your shell."
-    ),
-    "runs": Entry("experiment.run_commands:app", "List, compare, name and tag runs."),
-    "checkpoints": Entry(
-        "simulation.checkpoint_commands:app", "List and delete the checkpoints of unfinished simulations."
-    ),
-    "journal": Entry("training.journal:app", "Show or check the record of a training."),
-    "lab": Entry("simulation.lab:app", "Run a hub and edges, real Kubernetes clusters, on this machine."),
-    "trainings": Entry(
-        "training.trainings:app",
-        "List, describe, suspend, resume and delete trainings, and show their rounds.",
-    ),
-    "models": Entry(
-        "model.models:app", "Fetch, list, describe and compare models. `hanse models TRAINING` fetches."
-    ),
-    "policy": Entry("edge.policies:app", "An edge's rules: try them on a training, or stop one."),
-    "audit": Entry("edge.audit:app", "What left an edge, and what its policy decided."),
-    "gate": Entry("edge.gate:app", "Your edge's gate, through which all replies leave."),
-    "datasets": Entry(
-        "dataset.datasets:app",
-        "List, find and compare the data sets of the federation; copy data to an edge.",
-    ),
-    "clusters": Entry(
-        "membership.memberships:app", "List, approve and expel the clusters of the federation."
-    ),
-    "token": Entry("membership.join_tokens:app", "Create, list and revoke the tokens with which edges join."),
-    "ca": Entry(
-        "membership.authority:app", "Show, rotate and replace the federation's certificate authority."
-    ),
-    "app": Entry("training.apps:app", "Flower apps: lock, pack and sign them."),
+_SECTIONS = {
+    "First steps, on this machine": {
+        "new": Entry(
+            "simulation.new:new", "Create a small Flower app with its training and three edges, ready to run."
+        ),
+        "simulate": Entry("simulation.simulate:simulate", "Run a whole federation on this machine."),
+        "ui": Entry(
+            "training.ui:ui",
+            "Open a page that shows trainings, their rounds and clusters. Ctrl-C ends it.",
+            connects=True,
+        ),
+        "report": Entry(
+            "model.report:report",
+            "Write one HTML file about a model: its data, its metrics by cluster and class, and how to "
+            "repeat it.",
+            connects=True,
+        ),
+        "serve": Entry(
+            "model.serve:serve",
+            "Answer requests with a trained model, until Ctrl-C. A page has a form to try it.",
+            connects=True,
+        ),
+        "doctor": Entry(
+            "health.doctor:doctor",
+            "Check this machine, or a running hub or edge, and name the next step for each fault.",
+            connects=True,
+        ),
+    },
+    "For data scientists": {
+        "handout": Entry(
+            "simulation.handout:handout",
+            "Write the files for the owners of real edges, and the hub's training.",
+        ),
+        "apply": Entry(
+            "training.apply:apply",
+            "Start a training on clusters: pack its app, apply both on the hub, and show the progress.",
+            connects=True,
+        ),
+        "watch": Entry(
+            "training.watch:watch",
+            "Show the progress of a training until it ends. Exit code 0 if it completed.",
+            connects=True,
+        ),
+        "logs": Entry(
+            "training.logs:show",
+            "Show the logs of a simulation, or of a training on a cluster.",
+            connects=True,
+        ),
+        "trainings": Entry(
+            "training.trainings:app",
+            "List, describe, suspend, resume and delete trainings, and show their rounds.",
+        ),
+        "models": Entry(
+            "model.models:app", "Fetch, list, describe and compare models. `hanse models TRAINING` fetches."
+        ),
+        "datasets": Entry(
+            "dataset.datasets:app",
+            "List, find and compare the data sets of the federation; copy data to an edge.",
+        ),
+        "runs": Entry("experiment.run_commands:app", "List, compare, name and tag runs."),
+        "app": Entry("training.apps:app", "Flower apps: lock, pack and sign them."),
+        "track": Entry(
+            "training.tracking:track",
+            "Log a finished simulation in MLflow or Weights & Biases. Sends only what is missing there.",
+        ),
+        "checkpoints": Entry(
+            "simulation.checkpoint_commands:app", "List and delete the checkpoints of unfinished simulations."
+        ),
+        "journal": Entry("training.journal:app", "Show or check the record of a training."),
+        "mcp": Entry(
+            "training.assistant:serve",
+            "Let an assistant read trainings, rounds, clusters, data sets and models of the hub.",
+            connects=True,
+        ),
+    },
+    "For data owners": {
+        "join": Entry(
+            "edge.join:join",
+            "Join a federation: print the agent's manifests, or apply them and wait.",
+            connects=True,
+        ),
+        "approve": Entry(
+            "edge.approvals:approve",
+            "Review, approve or reject a training that waits for your edge's approval, or list those that "
+            "wait.",
+            connects=True,
+        ),
+        "policy": Entry("edge.policies:app", "An edge's rules: try them on a training, or stop one."),
+        "audit": Entry("edge.audit:app", "What left an edge, and what its policy decided."),
+        "gate": Entry("edge.gate:app", "Your edge's gate, through which all replies leave."),
+        "leave": Entry(
+            "edge.leave:leave",
+            "Leave the federation: tell the hub, end the agent and its clients, and delete their "
+            "credentials.",
+            connects=True,
+        ),
+    },
+    "For operators of a hub": {
+        "token": Entry(
+            "membership.join_tokens:app", "Create, list and revoke the tokens with which edges join."
+        ),
+        "clusters": Entry(
+            "membership.memberships:app", "List, approve and expel the clusters of the federation."
+        ),
+        "ca": Entry(
+            "membership.authority:app", "Show, rotate and replace the federation's certificate authority."
+        ),
+        "export": Entry(
+            "backup.commands:export",
+            "Save a hub in one encrypted file of at most 1 GiB, for `hanse import`.",
+            connects=True,
+        ),
+        "import": Entry(
+            "backup.commands:import_",
+            "Let a newly installed hub take over from an exported one. It needs the cluster's administrator.",
+            connects=True,
+        ),
+    },
+    "Tools": {
+        "lab": Entry("simulation.lab:app", "Run a hub and edges, real Kubernetes clusters, on this machine."),
+        "completion": Entry(
+            "completion:completion", "Print the script that completes commands and options in your shell."
+        ),
+    },
 }
+COMMANDS = {name: entry for section in _SECTIONS.values() for name, entry in section.items()}
 
 
 class _Hanse(LazyGroup):
-    entries = COMMANDS
+    sections = _SECTIONS
 
 
 app = groups.group(

@@ -29,7 +29,10 @@ _KINDS: Final = {
 
 @dataclasses.dataclass(frozen=True)
 class Advice:
-    """proposal: the value of `spec.columns` that follows the warnings; empty if there are none."""
+    """Holds what an owner is told about the columns.
+
+    proposal: the value of `spec.columns` that follows the warnings; empty if there are none.
+    """
 
     warnings: tuple[str, ...] = ()
     proposal: str = ""

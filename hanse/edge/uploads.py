@@ -43,7 +43,10 @@ _SHOWN = 5
 
 @dataclasses.dataclass(frozen=True)
 class Upload:
-    """copied: paths below the source. unchanged: how many files were there already."""
+    """Describes a finished copy.
+
+    copied: paths below the source. unchanged: how many files were there already.
+    """
 
     copied: Sequence[str]
     copied_bytes: int

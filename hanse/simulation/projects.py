@@ -359,7 +359,10 @@ def _plain_sites(edges: Sequence[str], further_config: str = "") -> dict[str, st
 
 
 def _write_manifests(directory: Path, training: str, sites: Mapping[str, str]) -> None:
-    """sites: the manifests of each edge, by its name."""
+    """Write the training and each edge's manifests.
+
+    sites: the manifests of each edge, by its name.
+    """
     (directory / "training.yaml").write_text(training, "utf-8")
     for edge, manifests in sites.items():
         data = directory / "edges" / edge / "data"

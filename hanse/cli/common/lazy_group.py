@@ -10,6 +10,7 @@ from typing import Any, ClassVar
 
 import click
 import typer
+import typer.core
 import typer.main
 from click import shell_completion
 
@@ -60,16 +61,17 @@ class _Commands(Mapping[str, click.Command]):
 
 
 class LazyGroup(groups.Group):
-    """A subclass names its commands in `entries`."""
+    """A subclass names its commands in `sections`, by the title under which the help lists them."""
 
-    entries: ClassVar[Mapping[str, Entry]]
+    sections: ClassVar[Mapping[str, Mapping[str, Entry]]]
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
-        self.commands = _Commands(self.entries)  # type: ignore[assignment]  # nothing adds a command later
+        entries = {name: entry for section in self.sections.values() for name, entry in section.items()}
+        self.commands = _Commands(entries)  # type: ignore[assignment]  # nothing adds a command later
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        return list(self.entries)
+        return list(self.commands)
 
     def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         with self._summaries_only():
@@ -83,7 +85,9 @@ class LazyGroup(groups.Group):
     def _summaries_only(self) -> Iterator[None]:
         commands = self.commands
         self.commands = {
-            name: click.Command(name, help=entry.summary) for name, entry in self.entries.items()
+            name: typer.core.TyperCommand(name, help=entry.summary, rich_help_panel=title)
+            for title, section in self.sections.items()
+            for name, entry in section.items()
         }
         try:
             yield

@@ -6,6 +6,7 @@ import sys
 
 import pytest
 import typer.main
+from typer import testing
 
 from hanse.cli import root
 from hanse.simulation.local import fork_servers
@@ -69,6 +70,20 @@ def test_the_fork_server_starts_before_the_commands_larger_imports():
 def test_the_fork_server_imports_nothing_that_only_clusters_need():
     modules = modules_after(*fork_servers.BEFORE_NUMPY, *fork_servers.WITH_NUMPY)
     assert not modules & {"aiohttp", "kopf", "kubernetes"}
+
+
+def test_the_help_groups_the_commands_by_who_uses_them():
+    text = testing.CliRunner().invoke(root.app, ["--help"]).stdout
+    words = (
+        "First steps",
+        " new ",
+        "For data scientists",
+        " apply ",
+        "For data owners",
+        " join ",
+        "For operators",
+    )
+    assert [text.index(word) for word in words] == sorted(map(text.index, words))
 
 
 def test_the_list_of_commands_has_the_first_paragraph_of_each_help():

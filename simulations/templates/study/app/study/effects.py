@@ -17,7 +17,10 @@ _Z = float(special.ndtri(0.975))
 
 @dataclasses.dataclass(frozen=True)
 class Effect:
-    """values: estimate and limits, as a ratio if the family has one; None for a reference."""
+    """Describes one row of a table or a forest plot.
+
+    values: estimate and limits, as a ratio if the family has one; None for a reference.
+    """
 
     label: str
     values: tuple[float, float, float] | None = None
@@ -70,7 +73,10 @@ def list_coefficients(own: FittedModel) -> Iterator[Sequence[object]]:
 
 @dataclasses.dataclass(frozen=True)
 class BySite:
-    """estimates: by site, and then by method of pooling, the estimate and its standard error."""
+    """Holds the sites' own estimates of one coefficient.
+
+    estimates: by site, and then by method of pooling, the estimate and its standard error.
+    """
 
     coefficient: designs.Coefficient
     estimates: dict[str, Sequence[float]]

@@ -31,7 +31,10 @@ def style() -> Iterator[None]:
 
 
 def render(figure: Figure, form: str) -> bytes:
-    """form: svg or png."""
+    """Return a figure as the content of a file.
+
+    form: svg or png.
+    """
     figure.savefig(
         content := io.BytesIO(), format=form, dpi=300, metadata={"Date": None} if form == "svg" else {}
     )
@@ -39,7 +42,10 @@ def render(figure: Figure, form: str) -> bytes:
 
 
 def draw_flow(steps: Sequence[tuple[str, str]], last: str) -> Figure:
-    """steps: the text of a box, and what is removed after it."""
+    """Draw who is included.
+
+    steps: the text of a box, and what is removed after it.
+    """
     figure = Figure((WIDTH, 0.8 * len(steps) + 0.5))
     axes = figure.add_axes((0, 0, 1, 1), xlim=(0, 1), ylim=(len(steps) + 0.3, -0.3))
     axes.set_axis_off()
@@ -57,7 +63,10 @@ def draw_flow(steps: Sequence[tuple[str, str]], last: str) -> Figure:
 
 
 def draw_forest(effects: Sequence[Effect], measure: str, *, is_ratio: bool, pooled: int = 0) -> Figure:
-    """pooled: so many of the last effects are drawn as diamonds."""
+    """Draw estimates with their intervals.
+
+    pooled: so many of the last effects are drawn as diamonds.
+    """
     effects = effects[-MAXIMUM_LINES:] if pooled else effects[:MAXIMUM_LINES]
     height = LINE * len(effects) + 0.7
     figure = Figure((WIDTH, height))

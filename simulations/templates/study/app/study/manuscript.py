@@ -17,7 +17,10 @@ _MAXIMUM_ROWS, _MAXIMUM_COLUMNS = 200, 7
 
 
 class Manuscript:
-    """exhibits: as data-use.json lists them."""
+    """Collects the exhibits of a study.
+
+    exhibits: as data-use.json lists them.
+    """
 
     def __init__(self, title: str) -> None:
         self.exhibits: list[dict[str, str]] = []
