@@ -30,7 +30,8 @@ from federation.apps import config
 from hanse.apps.adoption import proposal, sources
 
 ROOT = Path(__file__).resolve().parents[2]
-SECONDS = 360
+SECONDS = 600
+_ERROR = re.compile(r"(?m)^[\w.]*(?:Error|Exception)\b.*")
 _VARIABLES = {
     "PYTHONPATH": os.pathsep.join(
         filter(None, [str(ROOT), str(Path(__file__).with_name("seeds")), os.environ.get("PYTHONPATH")])
@@ -90,9 +91,7 @@ def run(place: Path, log: str, *arguments: object) -> str:
         with contextlib.suppress(ValueError, KeyError):
             raise Stopped(json.loads(output.read_text())["message"])
         text = errors.read_text().strip()
-        raise Stopped(
-            (re.findall(r"(?m)^[\w.]*(?:Error|Exception)\b.*", text) or text.splitlines() or ["?"])[-1]
-        )
+        raise Stopped((_ERROR.findall(text) or text.splitlines() or ["?"])[-1])
     return output.read_text()
 
 
@@ -178,6 +177,9 @@ def run_on_stock(place: Path, app: config.AppConfig, libraries: list[str]) -> di
     }
     (place / "stock.json").write_text(json.dumps(spec))
     run(place, "stock", "tests.flower_examples.stock", place / "stock.json")
+    for log in place.glob("nodes-*/*/output.log"):  # Flower's strategies go on without failed clients
+        if errors := _ERROR.findall(log.read_text()):
+            raise Stopped(f"a client failed: {errors[0]}")
     return dict(np.load(place / "stock.npz")) if (place / "stock.npz").exists() else {}
 
 
