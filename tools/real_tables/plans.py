@@ -116,10 +116,14 @@ sites <- t(sapply(split(d, d$centre), function(rows) {{
 for (method in c("FE", "REML")) {{
   pooled <- rma(sites[, 1], sei = sites[, 2], method = method, control = list(threshold = 1e-12))
   say("pooled", c(pooled$b, pooled$se))
+  if (method == "FE") say("heterogeneity", c(pooled$I2, pooled$QEp))
 }}
 say("quartiles", quantile(d${number}, c(0.5, 0.25, 0.75)))
 by_group <- split(d${number}, d${group})
 say("smd", abs(diff(sapply(by_group, mean))) / sqrt(mean(sapply(by_group, var))))
+shares <- prop.table(table(d${factor}, d${group}), 2)[-1, ]
+spread <- (diag(rowSums(shares)) - tcrossprod(shares)) / 2
+say("smd", sqrt(mahalanobis(shares[, 1], shares[, 2], spread)))
 if ("{family}" == "cox") say("log-rank", survdiff(update({formula}, . ~ {group} + strata(centre)), d)$chisq)
 """
 
@@ -135,7 +139,8 @@ def judge(place: Path, table: pd.DataFrame, name: str) -> Verdict:
     options += [word for text in plan.include for word in ("--include", text)]
     options += ["--model", f"crude: {plan.crude}", "--model", f"some: {plan.crude} if {plan.subset}"]
     limits = {"minimum-persons: 5": "minimum-persons: 1", "persons-per-term: 3": "persons-per-term: 0"}
-    card = commands.simulated(place, table, [*options, "--table-one", plan.number], (), limits)
+    options += ["--table-one", f"{plan.number}, C({plan.factor})"]
+    card = commands.simulated(place, table, options, (), limits)
     commands.hanse(place, "report", "run")
     faults = [
         figure
@@ -173,7 +178,7 @@ def _compare(files: Path, card: dict, r: dict[str, list[float]], plan: Plan) -> 
     models, sites, described = (
         read("model-coefficients"),
         read("site-coefficients"),
-        read("table-1").iloc[1:3],
+        read("table-1").iloc[1:4],
     )
     pooled = sites[(sites.term == plan.crude.split("~ ")[1]) & sites.site.str.contains(" effect")]
     notes, margins = json.dumps(card["data_use"]["exhibits"]), TOLERANCE * pd.Series(r["errors"])
@@ -181,6 +186,7 @@ def _compare(files: Path, card: dict, r: dict[str, list[float]], plan: Plan) -> 
     quartiles = map(float, re.findall(r"[\d.]+", described["all"].iloc[1]))
     remaining = {*(read("flow").before - read("flow").excluded)}
     log_rank = [float(text) for text in re.findall(r"by site: chi-squared ([\d.]+),", notes)]
+    heterogeneity = [float(str(text).strip("<% ")) for text in read("site-estimates").iloc[0, -2:]]
     return {
         "flow": r["after"][-1] in remaining
         and len(set(r["after"]) - remaining) <= 1,  # a small step is joined
@@ -193,6 +199,7 @@ def _compare(files: Path, card: dict, r: dict[str, list[float]], plan: Plan) -> 
             10 * TOLERANCE * r["pooled"][1],
         ),
         "quartiles": are_close(list(quartiles), r["quartiles"], float(bound[1] if bound else 0) + 0.051),
-        "SMD": are_close([float(described.SMD.iloc[0])], r["smd"], 0.00051),
+        "SMD": are_close(described.SMD.iloc[[0, 2]].astype(float), r["smd"], 0.00051),
+        "I² and Q": are_close(heterogeneity, r["heterogeneity"], pd.Series([0.51, 0.0011])),
         "log-rank": are_close(log_rank, r.get("log-rank", []), 0.0051),
     }
