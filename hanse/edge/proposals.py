@@ -23,7 +23,10 @@ from hanse.session.session import Session
 
 @dataclasses.dataclass(frozen=True)
 class Proposal:
-    """data: the spec of the EdgeDataset, without name and volume. rule: that of the EdgePolicy."""
+    """Holds what an owner is about to offer.
+
+    data: the spec of the EdgeDataset, without name and volume. rule: that of the EdgePolicy.
+    """
 
     name: str
     data: Mapping[str, Any]
