@@ -240,7 +240,11 @@ def test_small_counts_leave_only_under_masks_that_the_owner_demands(study, rare,
 
     plain, masked = study(sites, **config), study(sites, {"hanse.masked": True}, **config)
 
-    assert int(rows_of(plain["table-1.csv"])["x: withheld"][2]) > 0
+    table = rows_of(plain["table-1.csv"])
+    if rare == "a":  # the model prints the rows of each level, from which those of all sites follow
+        assert "x: withheld" not in table and table[row] == rows_of(masked["table-1.csv"])[row]
+    else:
+        assert int(table["x: withheld"][2]) > 0
     counts = np.concatenate([np.ravel(plain["sent"][f"counts-{place}"]) for place in (0, 1)])
     assert counts[counts > 0].min() >= 5
     is_placebo = patients()["arm"] == "placebo"
@@ -324,6 +328,24 @@ def test_one_death_follows_neither_from_table_one_nor_from_a_curve(study) -> Non
     assert not any(0 < int(row["events"]) < 5 for row in curve)
     assert "These curves are without bern" in plain["data-use.json"]
     assert not np.any(plain["sent"]["survival"])
+
+
+@pytest.mark.parametrize("small_arms", ["b", "bc"])
+def test_the_events_of_withheld_persons_do_not_follow_from_those_of_the_model(study, small_arms: str) -> None:
+    """At sion, each small arm has five patients, of whom one or two have died."""
+    rows = np.arange(360)
+    arms, died = np.array(list("abc"))[rows // 3 % 3], 1 + rows // 9 % 2
+    for deaths, arm in enumerate(small_arms, start=1):
+        own = np.flatnonzero((arms == arm) & (rows % 3 == 2))
+        arms[own[5:]], died[own[:5]] = "a", 1 + (np.arange(5) < deaths)
+    sites = tables(patients() | {"arm": arms, "died": died})
+
+    result = study(sites, formula="died ~ age", family="binomial", group="arm", **{"table-one": "died"})
+
+    table, deaths = rows_of(result["table-1.csv"]), int(np.sum(died == 2))
+    assert f"which {deaths} rows have" in result["data-use.json"]
+    assert table["died: 2"][0].startswith(f"{deaths} (") and "died: withheld" not in table
+    assert [cell == "hidden" for cell in table["died: 2"][1:4]] == [False, *[small_arms == "bc"] * 2]
 
 
 def test_table_one_and_the_model_do_not_differ_by_one_person(study) -> None:

@@ -36,6 +36,17 @@ class FittedModel:
     def rows(self) -> int:
         return int(self.moments["sizes"][0])
 
+    def count_levels(self, column: str) -> dict[str, int]:
+        """Return the rows of each level of the outcome or a factor; nothing for another column."""
+        sums, outcome = self.moments["moments"][:, 0], self.model.formula.outcome
+        label, counts = "", {}
+        if outcome.column == column and outcome.label in self.levels:
+            label, counts = outcome.label, {self.levels[outcome.label][1]: round(sums[-2])}
+        for place, own in enumerate(self.coefficients):
+            if len(own.term) == 1 and own.term[0].column == column and own.levels[0] is not None:
+                label, counts[own.levels[0]] = own.term[0].label, round(sums[place])
+        return {self.levels[label][0]: self.rows - sum(counts.values()), **counts} if label else {}
+
 
 @dataclasses.dataclass(frozen=True)
 class Findings:

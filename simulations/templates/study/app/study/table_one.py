@@ -1,5 +1,6 @@
 """Turns the sites' sums into the rows of Table 1. The hub's check of the results chooses the hidden cells."""
 
+import copy
 import itertools
 from collections.abc import Iterator
 
@@ -32,11 +33,14 @@ def to_rows(findings: Findings) -> Iterator[list[str]]:
     ]
     yield ["rows", *printed, *[""] * has_differences]
     for variable in variables:
+        variable, is_unknown = _add_withheld(variable, findings)
         table = variable.counts.T  # levels or bins, and the further cells x groups and the rest
         if variable.levels is None:
             labels, columns = ["mean (SD)", "median (quartiles)"], _format_numbers(variable, hidden_sizes)
         else:
             labels, columns = list(variable.levels), _format_levels(table, hidden_sizes)
+            for place in np.flatnonzero(is_unknown):
+                columns[place + 1] = [HIDDEN] * len(table)
         is_whole = not any(cell in (HIDDEN, "–") for column in columns for cell in column[: len(labels)])
         difference = f"{_standardize(variable):.3f}" if has_differences and is_whole else "–"
         for place, label in enumerate([*labels, *_FURTHER_CELLS]):
@@ -65,6 +69,32 @@ def describe_bounds(findings: Findings) -> str:
         f"Quartiles come from histograms. Each is at most this far from the exact one: {', '.join(texts)}."
         * bool(texts)
     )
+
+
+def _add_withheld(variable: Variable, findings: Findings) -> tuple[Variable, Flags]:
+    """Return a variable with the counts that a model shows anyway, and the groups whose cells are unknown.
+
+    The report prints the events and the levels of each model. Beside these, the counts without the withheld
+    persons would show the levels of those few.
+    """
+    counts, levels = variable.counts.copy(), variable.levels or ()
+    is_unknown, has_withheld = np.zeros(len(counts) - 1, np.bool_), counts[:, -1] > 0
+    totals = (own.count_levels(variable.factor.column) for own in findings.models if own.rows == counts.sum())
+    total = next((own for own in totals if own and own.keys() == set(levels)), None)
+    if total is None or not has_withheld.any():
+        return variable, is_unknown
+    withheld = np.array([total[level] for level in levels]) - counts[:, : len(levels)].sum(axis=0)
+    if has_withheld.sum() > 1:
+        if not outputs.is_small(withheld).any():
+            return variable, is_unknown
+        is_unknown = has_withheld[:-1]
+        counts[-1] += counts[:-1][is_unknown].sum(axis=0)
+        counts[:-1][is_unknown] = 0
+    group = -1 if is_unknown.any() else has_withheld.argmax()
+    counts[group] = [*(counts[group, : len(levels)] + withheld), 0, 0, 0]
+    completed = copy.copy(variable)
+    completed.counts = counts
+    return completed, is_unknown
 
 
 def _with_total(by_group: Indices | Floats) -> list[Floats]:
