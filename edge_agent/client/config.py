@@ -15,7 +15,7 @@ Scalar = bool | int | float | str
 """The types that Flower allows in a run config and a node config."""
 
 NOT_RESTORED = "not restored after the restart"
-"""The event that `saved_generators` logs, and that `hanse simulate` passes on."""
+"""The event that `saved_generators` and `script_state` log, and that `hanse simulate` passes on."""
 
 REPLACED = 75
 """The exit status of a client whose session another client with the same identity took over. The other client

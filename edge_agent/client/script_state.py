@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from flwr.app import Array, ConfigRecord, Context, Message
 
-from edge_agent.client import config, library_state, module_variables, shutdown
+from edge_agent.client import library_state, module_variables, shutdown
 from federation.api import failures
 from federation.flower import object_state, outside_state
 from federation.telemetry import logs
@@ -185,7 +185,7 @@ class ScriptState:
 
     def _report(self, names: list[str]) -> None:
         self.is_incomplete = True
-        log.warning(config.NOT_RESTORED, name=", ".join(names))
+        log.warning("not restored after the restart", name=", ".join(names))
 
 
 def _attributes(holder: Any) -> Iterator[tuple[str, Any]]:
