@@ -39,7 +39,7 @@ def to_rows(findings: Findings) -> Iterator[list[str]]:
             labels, columns = ["mean (SD)", "median (quartiles)"], _format_numbers(variable, hidden_sizes)
         else:
             labels, columns = list(variable.levels), _format_levels(table, hidden_sizes)
-            for place in np.flatnonzero(is_unknown):
+            for place in np.flatnonzero(is_unknown).tolist():
                 columns[place + 1] = [HIDDEN] * len(table)
         is_whole = not any(cell in (HIDDEN, "–") for column in columns for cell in column[: len(labels)])
         difference = f"{_standardize(variable):.3f}" if has_differences and is_whole else "–"
