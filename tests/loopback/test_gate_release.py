@@ -3,8 +3,10 @@
 import asyncio
 import functools
 import hashlib
+import os
 import pathlib
 import shutil
+import threading
 import tracemalloc
 from collections.abc import Callable, Iterator
 
@@ -19,7 +21,7 @@ from federation.api import release
 from federation.audit import events, files, verification
 from federation.wire import codec, limits
 from federation.wire import hanse_pb2 as pb
-from tests.fakes import filtered_edge, waiting
+from tests.fakes import filtered_edge, system_calls, waiting
 from tests.fakes.filtered_edge import FilteredEdge, content_of, message, records, reply, running
 
 MODEL = {"weights": np.zeros((2, 3), np.float32), "bias": np.zeros(2), "personal": np.full(3, 7.0)}
@@ -395,6 +397,34 @@ async def test_a_withdrawn_message_is_not_answered_and_its_arrays_are_held(tmp_p
     withdrawn, sent = audited(edge)
     assert (withdrawn.kind, withdrawn.reason, withdrawn.message_type) == ("Stopped", "Withdrawn", "train")
     assert sent.kind == "Sent"
+
+
+async def test_a_reply_may_begin_while_its_withdrawn_message_is_removed(
+    tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    has_begun = threading.Event()
+
+    def remove_first(path: object, *_: object) -> None:
+        if str(path).endswith("1.message") and threading.current_thread() is threading.main_thread():
+            has_begun.set()
+            while os.access(path, os.F_OK):
+                os.sched_yield()
+
+    async with running(tmp_path) as edge:
+        await edge.hub.send(message("m1", MODEL))
+        await edge.client.receive()
+        system_calls.before(monkeypatch, "stat", remove_first)
+        system_calls.before(
+            monkeypatch, "replace", lambda _, path: str(path).endswith("tally.json") and has_begun.wait()
+        )
+        try:
+            await edge.hub.say(withdrawn=pb.MessageWithdrawn(message_id="m1"))
+            await edge.client.until("withdrawn")
+            await edge.client.send(reply("m1", records(TRAINED)))
+            await edge.hub.send(message("m2", MODEL))
+            assert (await edge.client.receive()).header.message_id == "m2"
+        finally:
+            has_begun.set()
 
 
 async def test_a_large_model_is_filtered_in_little_memory(tmp_path: pathlib.Path) -> None:

@@ -158,11 +158,11 @@ class ClientSide:
             self._changed.clear()
             await tasks.at_most(POLL_SECONDS, self._changed.wait())
         message_id = self._arriving = outbox.answered_by(begin.transfer_id) or ""
-        entry = self._spool.entries.get(message_id)
-        if entry is None or not self._spool.awaits(message_id, self._copy):
+        message_bytes = self._spool.measure_message(message_id)
+        if message_bytes is None or not self._spool.awaits(message_id, self._copy):
             self._confirm(begin.transfer_id[: limits.MAX_ID_CHARACTERS])
             return
-        limit_bytes = REPLY_FACTOR * self._spool.message_path(entry).stat().st_size + SPARE_BYTES
+        limit_bytes = REPLY_FACTOR * message_bytes + SPARE_BYTES
         if begin.total_bytes > limit_bytes:
             text = f"the reply has more than the {limit_bytes:,} bytes that the gate takes"
             self._reject(message_id, text, replies.Cause.REPLY_TOO_LARGE)

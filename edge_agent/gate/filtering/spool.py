@@ -130,6 +130,13 @@ class Spool:
     def reply_path(self, entry: Entry) -> pathlib.Path:
         return self.directory / f"{entry.number}.reply"
 
+    def measure_message(self, message_id: str) -> int | None:
+        """Return the bytes of an open message, or None if it is closed."""
+        try:
+            return self.message_path(self.entries[message_id]).stat().st_size
+        except (KeyError, FileNotFoundError):  # another thread may close it at any moment
+            return None
+
     def admit(self, header: pb.MessageHeader, file: pathlib.Path) -> None:
         """Move a message of the hub here, unless it is a repeated one or too many are open."""
         key = digests.digest(header.message_id.encode())[:8].hex()
