@@ -5,6 +5,7 @@ connections.
 from __future__ import annotations
 
 import contextlib
+import functools
 import signal
 import threading
 import time
@@ -73,6 +74,9 @@ def up(
     ipv6: Annotated[
         bool, typer.Option("--ipv6", help="With bare: give nodes, pods and Services IPv6 addresses only.")
     ] = False,
+    with_images: Annotated[
+        bool, typer.Option("--load", help="Build Hanse's images while the clusters start, and load them.")
+    ] = False,
     name: _Name = _DEFAULT,
     form: output.Form = output.Output.TEXT,
 ) -> None:
@@ -81,7 +85,7 @@ def up(
     Example: `hanse lab up --edges 3`
     """
     with _refusing():
-        from hanse.lab import choose, port, state
+        from hanse.lab import choose, cluster_images, port, state
 
         lab = choose.lab(name, requested=_provider(provider))
         before = state.State(name).read()
@@ -95,7 +99,10 @@ def up(
         if plan.ipv6 and lab.provider is not port.Provider.BARE:
             raise port.LabError("only labs of the provider bare have IPv6: add --provider bare")
         began = time.monotonic()
-        lab.up(plan, _Progress(form))
+        if with_images:
+            cluster_images.start_and_load(lab, plan, _Progress(form))
+        else:
+            lab.up(plan, _Progress(form))
         _show(lab.status(), name, form, up_seconds=round(time.monotonic() - began, 1))
 
 
@@ -233,10 +240,12 @@ def load(
 ) -> None:
     """Load images into the clusters' nodes, without a registry.
 
+    Of Hanse's images, each cluster gets those that it runs. A cluster that `--cluster` names gets all.
+
     Examples: `hanse lab load`, `hanse lab load images.tar --cluster edge-1`
     """
     with _refusing():
-        from hanse.lab import images
+        from hanse.lab import cluster_images, images, port
 
         lab = _existing_lab(name)
         lab_status = lab.status()
@@ -248,11 +257,16 @@ def load(
         if archives:
             lab.load(archives, clusters)
         else:
-            progress = _Progress(form)
-            archive, names = images.ready(images.DEFAULT, lambda line: progress("images", line))
-            progress("images", "loading")
-            lab.load([archive], clusters)
-            files = list(names.values())
+            progress = functools.partial(_Progress(form), "images")
+            if cluster:
+                archive, names = images.ready(images.DEFAULT, progress)
+                built = cluster_images.ClusterImages({archive: cluster}, names)
+            else:
+                edges = [edge for edge in clusters if edge != port.HUB]
+                built = cluster_images.build(images.DEFAULT, edges, progress)
+            progress("loading")
+            built.load(lab)
+            files = list(built.names.values())
         message = f"loaded {', '.join(files)} into {', '.join(clusters)}"
         output.result(form, message, {"loaded": files, "clusters": clusters})
 

@@ -57,6 +57,10 @@ class Target:
     environment: Mapping[str, str] = field(default_factory=dict)
     """Variables in addition to ENVIRONMENT."""
 
+    @property
+    def runs_at_edges(self) -> bool:
+        return self.entrypoint[-1].startswith("edge_agent")
+
 
 _GPU = {"LD_LIBRARY_PATH": "/usr/local/nvidia/lib64"}
 """GKE mounts a GPU's driver there. Only clients have it: a confidential aggregator's policy refuses it."""

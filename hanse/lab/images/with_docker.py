@@ -14,7 +14,6 @@ from hanse.lab.images import layers, source
 from hanse.lab.images.targets import MODELS, TARGETS, Layer
 from hanse.session import bundled
 
-ARCHIVE = "with-docker.tar"
 ENVIRONMENT = {
     "DOCKER_BUILDKIT": "1",
     # An attestation makes an image look like one for two platforms, and a node cannot import the second.
@@ -50,9 +49,10 @@ def archive(
             if models and Layer.MODELS in TARGETS[target].layers:
                 _add_models(name, models)
     on_progress("writing the archive")
-    with cache.new_file(root / ARCHIVE) as partial:
+    path = root / f"with-docker.{'+'.join(sorted(names))}.tar"
+    with cache.new_file(path) as partial:
         _run(["docker", "save", "--output", str(partial), *names.values()])
-    return root / ARCHIVE
+    return path
 
 
 def _add_models(name: str, models: Sequence[Path]) -> None:

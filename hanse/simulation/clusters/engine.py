@@ -26,7 +26,7 @@ from federation.models import round_history, training_status
 from federation.models.training_view import Training
 from hanse.display import view
 from hanse.hub import package_uploads
-from hanse.lab import base, choose, images, programs, state
+from hanse.lab import base, choose, cluster_images, images, programs, state
 from hanse.lab import port as lab_port
 from hanse.results import live_status, outcomes
 from hanse.session.errors import SimulationError, SimulationFailed
@@ -39,8 +39,7 @@ SETTLE_SECONDS = 20.0
 """An edge on a cluster responds after its agent has read the policies, which takes less than this time."""
 
 TRAINING = "FederatedTraining"
-TARGETS = ("coordinator", "edge-agent", "client")
-"""The images. They share layers, so one archive of all of them is hardly larger than the largest."""
+TARGETS = images.DEFAULT
 
 Result = TypeVar("Result")
 
@@ -90,14 +89,14 @@ class Simulation:
             lab_plan = lab_port.Plan(LAB, self._edges, minor, self._options.node_image)
             lab.check(lab_plan)
             objects.hub(self._plan)
-            archive, names = await _run_uncancelled(self._images)
+            built = await _run_uncancelled(self._images)
             await self._bring_up(lab, lab_plan)
             try:
                 self._view.start("loading images into the clusters")
-                await _run_uncancelled(lab.load, [archive], (lab_port.HUB, *self._edges))
+                await _run_uncancelled(built.load, lab)
                 lab_federation = federation.Federation(lab, self._view.start)
                 await self._install(lab_federation)
-                return await self._train(lab, lab_federation, names)
+                return await self._train(lab, lab_federation, built.names)
             finally:
                 await self._take_down(lab)
 
@@ -128,7 +127,7 @@ class Simulation:
             shutil.copyfile(log, log_directory / f"lab.{log.name}")
         return f"; its logs are in {log_directory}"
 
-    def _images(self) -> tuple[Path, Images]:
+    def _images(self) -> cluster_images.ClusterImages:
         additional = objects.images_for(self._plan)
         models: list[Path] = []
         if additional == images.WITH_TRANSFORMERS and not objects.brings_models(self._plan):
@@ -138,7 +137,7 @@ class Simulation:
                     "no model that the run config names is in the cache of Hugging Face, and pods cannot "
                     "download one; `hanse simulate` with local processes downloads it"
                 )
-        return images.ready((*TARGETS, *additional), self._view.start, models=models)
+        return cluster_images.build((*TARGETS, *additional), self._edges, self._view.start, models)
 
     async def _install(self, lab_federation: federation.Federation) -> None:
         await lab_federation.install_hub()

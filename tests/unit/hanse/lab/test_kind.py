@@ -537,6 +537,26 @@ def test_images_are_loaded_into_the_clusters_that_are_named(world: World, lab: K
     ]
 
 
+@pytest.mark.parametrize(
+    ("lines", "expected"),
+    [
+        (["up --edges 1 --load"], {"hub": "coordinator", "edge-1": "client+edge-agent"}),
+        (["up --edges 1", "load"], {"hub": "coordinator", "edge-1": "client+edge-agent"}),
+        (["up --edges 1", "load --cluster hub"], {"hub": "client+coordinator+edge-agent"}),
+        (["up --edges 0", "load"], {"hub": "client+coordinator+edge-agent"}),
+    ],
+)
+def test_each_cluster_gets_the_images_that_it_runs(
+    world: World, tmp_path: Path, lines: list[str], expected: dict[str, str]
+) -> None:
+    variables = {"XDG_CACHE_HOME": str(tmp_path), "XDG_STATE_HOME": str(tmp_path), "HANSE_LAB": "try"}
+    for line in lines:
+        result = CliRunner().invoke(root.app, ["lab", *line.split()], env=variables)
+        assert result.exit_code == 0, result.output
+    loads = [call.split() for call in world.calls("kind load")]
+    assert {words[5].removeprefix("hanse-try-"): words[3].split(".")[-2] for words in loads} == expected
+
+
 def test_what_is_missing_is_said(world: World, tmp_path: Path) -> None:
     """No Docker, no daemon, no kind: each in its own words; and nothing where all is there."""
     assert missing() == ""
