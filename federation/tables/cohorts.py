@@ -17,6 +17,7 @@ class Cohort:
 
     stages: all rows, and those that remain after each criterion. analysed: see `plans.Plan`.
     origins: by computed column, what the check must know about it.
+    matched: those of `Plan.sought` that enough persons have.
     """
 
     def __init__(self, table: reading.Table, plan: plans.Plan, site_name: str) -> None:
@@ -24,7 +25,7 @@ class Cohort:
             dataclasses.replace(table, columns=dict(table.columns)),
             dict[str, studies.Origin](),
         )
-        columns = self.table.columns
+        columns, self.matched = self.table.columns, set[tuple[str, str]]()
         columns.setdefault(plans.SITE, cells.Column.of([site_name])[np.zeros(len(table), np.intp)])
         for name in columns.keys() & set(plan.columns):
             columns[name] = _without_unit(columns[name])
@@ -66,6 +67,8 @@ class Cohort:
         if not table.columns.keys() >= set(expression.columns):
             raise Refusal("column", subject)
         studies.check_expression(table, expression, self.origins, subject)
+        for own in dict(sought := {*expression.list_sought()}):
+            self.matched |= sought & {(own, cells.category(text)) for text in table.count_common(own)}
         if expression.column == name:
             return
         try:

@@ -75,6 +75,14 @@ class Expression:
     def columns(self) -> list[str]:
         return list(dict.fromkeys(part.column for part in self.walk() if part.column))
 
+    def list_sought(self) -> Iterator[tuple[str, str]]:
+        """Yield each column with each value that `==`, `!=` or `%in%` looks for in it."""
+        for part in (part for part in self.walk() if part.operation in ("==", "!=", "in")):
+            values = part.values or [own.values[0] for own in part.operands if own.operation == "constant"]
+            for operand, value in itertools.product(part.operands, values):
+                if operand.column and not isinstance(value, bool):
+                    yield operand.column, cells.category(value)
+
 
 def to_tree(text: str) -> tuple[ast.expr, Callable[[ast.AST], str]]:
     """Return the tree of a text, and a function that writes a node. Raises: ValueError."""
@@ -306,7 +314,9 @@ def _read_breaks(
     named = {option.arg: option.value for option in options}
     listed = [*listed, *filter(None, [named.pop("breaks", None)])]
     is_right_closed = to_constant(named.pop("right", ast.Constant(True)))
-    breaks = _list_constants(listed[0], write) if len(listed) == 1 and not named else ()
+    if named:
+        raise ValueError("cut has only the options breaks and right, and ifelse gives other labels")
+    breaks = _list_constants(listed[0], write) if len(listed) == 1 else ()
     are_numbers = len(breaks) > 2 and all(isinstance(own, float) and not math.isnan(own) for own in breaks)
     if not are_numbers or any(low >= high for low, high in itertools.pairwise(breaks)):
         raise ValueError("cut needs ascending bounds, as in cut(age, c(0, 50, 70, Inf), right = FALSE)")

@@ -76,15 +76,18 @@ class Plan:
         return [*self.criteria, *filter(None, (model.subset for model in self.models))]
 
     @property
+    def all_expressions(self) -> list[Expression]:
+        return [*(own.expression for own in self.factors), *self.conditions, *dict(self.derived).values()]
+
+    @property
+    def sought(self) -> list[tuple[str, str]]:
+        return sorted({pair for own in self.all_expressions for pair in own.list_sought()})
+
+    @property
     def columns(self) -> list[str]:
         """The columns of the files that it reads."""
-        used = [
-            *(own.expression for own in self.factors),
-            *self.conditions,
-            *(own for _, own in self.derived),
-        ]
         return self.find_inputs(
-            [*(name for own in used for name in own.columns), *filter(None, [self.group])]
+            [*(name for own in self.all_expressions for name in own.columns), *filter(None, [self.group])]
         )
 
     def find_inputs(self, names: Iterable[str]) -> list[str]:
@@ -178,16 +181,22 @@ def _choose_variables(names: Iterable[str], main: formulas.Formula) -> tuple[for
 
     def to_factor(name: str) -> formulas.Factor:
         is_coded = bool(match := re.fullmatch(r"(?:C|factor)\((.*)\)", name))
-        key = settings.name(match[1] if match else name)
-        return formulas.Factor(key, Expression("column", values=(key,), label=key), is_coded)
+        key = settings.name(typed := match[1] if match else name)
+        return formulas.Factor(key, Expression("column", values=(key,), label=typed), is_coded)
 
     chosen = list(map(to_factor, names)) or [
-        factor if len(factor.expression.columns) > 1 else to_factor(factor.expression.columns[0])
+        factor if len(factor.expression.columns) > 1 else to_factor(_spell_column(factor.expression))
         for factor in main.factors
     ]
     if len(variables := {factor.column: factor for factor in chosen}) > MAXIMUM_VARIABLES:
         raise ValueError(f"it has more than {MAXIMUM_VARIABLES} columns")
     return tuple(variables.values())
+
+
+def _spell_column(expression: Expression) -> str:
+    """Return the first column's name in the plan's upper and lower case."""
+    part = next(part for part in expression.walk() if part.column)
+    return part.label if settings.name(part.label) == part.column else part.column
 
 
 def _check_time(plan: Plan, formula: formulas.Formula) -> None:

@@ -101,13 +101,14 @@ def _run(tables: dict[str, str], node_config: dict, config: dict) -> dict:
 
 
 def _read(path: Path) -> str:
-    """Return a file's text. Of a Word document, that is its paragraphs, cells and number of pictures."""
+    """Return a file's text. Of a Word document, that is its texts, columns' widths and number of pictures."""
     if path.suffix != ".docx":
         return path.read_text()
     import docx
 
     document = docx.Document(str(path))
     cells = [cell.text for table in document.tables for row in table.rows for cell in row.cells]
+    cells += [f"{own.width.pt:.0f} pt wide" for table in document.tables for own in table.columns]
     return "\n".join(
         [*(own.text for own in document.paragraphs), *cells, f"{len(document.inline_shapes)} pictures"]
     )

@@ -160,6 +160,33 @@ def test_a_faulty_or_revealing_plan_gets_a_sentence(study, config: dict, sentenc
     [
         (lambda t, n: t["age"], {}, None),
         (lambda t, n: t["age"], {"person": ""}, "Set `person: id`"),
+        (lambda t, n: t["age"], {"include": "arm != 'plazebo'"}, "arm is plazebo for nobody"),
+        (lambda t, n: t["age"], {"include": "arm %in% c('drug', 'plazebo')"}, "arm is plazebo for nobody"),
+        (lambda t, n: t["age"], {"derive": "old = age > 60", "include": "1 != old"}, "old is 1 for nobody"),
+        (lambda t, n: t["age"], {"include": "arm != 'PLACEBO' & died == 2"}, None),
+        (lambda t, n: t["age"], {"derive": "arm = arm == 'Drug'", "include": "arm == TRUE"}, None),
+        *(
+            (
+                lambda t, n: (t["age"] > 60) + (n % 3 == 2) * 1,
+                {"formula": "days ~ age"} | config,
+                "x is 0 or 1 at 2 of the sites, and 1 or 2 at 1",
+            )
+            for config in (
+                {"include": "x == 1"},
+                {"derive": "male = x == 1", "formula": "days ~ male"},
+                {"group": "x"},
+            )
+        ),
+        (
+            lambda t, n: np.where(n < 90, "", t["age"]),
+            {"formula": "days ~ arm", "models": "adjusted: days ~ arm + x"},
+            "The model adjusted has 270 of the 360 analysed rows",
+        ),
+        (
+            lambda t, n: np.where(t["arm"] == "Drug", 50 + n % 41, t["days"]),
+            {"formula": "Surv(x, died) ~ arm", "family": "cox"},
+            "The hazards of the model main are not proportional",
+        ),
         (
             lambda t, n: (t["age"] > 60) + (n % 3 == 2) * 1,
             {},
@@ -333,6 +360,58 @@ def test_the_manuscript_follows_strobe(study) -> None:
     titles = ["Who is included", "Table 1", "Hazard ratios", "Do the sites agree?", "Method"]
     assert [line for line in result["study.docx"].splitlines() if line in titles] == titles
     assert json.loads(result["data-use.json"])["exhibits"][0]["title"] == "Hazard ratios"
+
+
+def test_a_flow_with_carried_persons_says_how_far_it_is_off(study) -> None:
+    table, rows = without_ids(patients()), np.arange(360)
+    table["age"] = np.where(np.isin(rows, [0, 3, 6, *range(1, 30, 3)]), 25, table["age"])
+    result = study(tables(table), formula="days ~ age", family="gaussian", include="age >= 30; died == 2")
+    assert rows_of(result["flow.csv"])["do not meet age >= 30"] == ["360", "10"]  # of 13
+    for text in (warnings_of(result), result["method.txt"]):
+        assert "can be off by up to 4 persons" in text
+
+
+def test_the_curves_are_within_their_printed_bounds(study) -> None:
+    table = without_ids(patients())
+    result = study(tables(table), formula="Surv(days, died) ~ age", family="cox")
+    order = np.argsort(table["days"])
+    exact = np.append(1, np.cumprod(1 - (table["died"][order] == 2) / np.arange(360, 0, -1)))
+    errors = [
+        abs(float(row["survival"]) - exact[(table["days"] <= float(row["time"])).sum()])
+        for row in records(result, "survival.csv")
+        if int(row["at_risk"]) >= 20
+    ]
+    assert 100 * max(errors) <= sum(map(float, re.findall(r"([\d.]+) points", result["study.docx"]))) < 10
+
+
+def test_table_one_has_the_plans_spelling_and_no_misleading_difference(study) -> None:
+    table, rows = without_ids(patients(900)), np.arange(900)
+    table["copd"] = np.where(rows % 3 == 0, rows < 9, rows % 4 == 0).astype(int)
+    config = {"formula": "days ~ log(Age) + Arm", "family": "gaussian", "group": "Arm"}
+    described = rows_of(study(tables(table), **config)["table-1.csv"])
+    assert described[""][1] == "Arm Drug"
+    assert float(described["Age: mean (SD)"][-1]) < 0.2
+    assert described["Arm: Drug"][-1] == "–"
+    result = study(tables(table), **config, **{"table-one": "COPD"})
+    assert rows_of(result["table-1.csv"])["COPD: 0"][-1] == "–"
+    assert "Warning: Table 1 hides or withholds" in result["study.docx"]
+
+
+def test_a_further_model_names_its_event_and_counts_it(study) -> None:
+    table, models = without_ids(patients()), "old, binomial: died ~ arm if age > 50"
+    result = study(tables(table), formula="days ~ age", family="gaussian", models=models)
+    events = ((table["died"] == 2) & (table["age"] > 50)).sum()
+    assert f"age > 50. The event is died = 2, which {events} rows have." in result["method.txt"]
+
+
+def test_the_sites_estimates_of_a_term_have_the_same_decimals_and_room_for_them(study) -> None:
+    table = without_ids(patients()) | {"x": np.random.default_rng(1).normal(0, 6.5, 360)}
+    result = study(
+        tables(table), formula="x ~ age", family="gaussian", group="arm", labels="x: " + "long " * 9
+    )
+    assert min(map(int, re.findall(r"(\d+) pt wide", result["study.docx"]))) >= 36  # or 0.267 breaks in two
+    cells = " ".join(rows_of(result["site-estimates.csv"])["age"][:-2])
+    assert len({*map(len, re.findall(r"\.(\d+)", cells))}) == 1
 
 
 def test_codes_keep_their_digits(study) -> None:

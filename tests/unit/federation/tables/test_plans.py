@@ -61,6 +61,7 @@ def test_a_plan_lists_the_columns_of_the_files() -> None:
         ({"derive": "a = b + 1; b = age"}, "b is defined twice, or after its use"),
         ({"derive": "old == age"}, "is not written as"),
         ({"derive": "a = cut(age, c(5, 1, 9))"}, "ascending bounds"),
+        ({"derive": "a = cut(age, c(1, 5, 9), labels = c('a', 'b'))"}, "only the options breaks and right"),
         ({"models": "y ~ x"}, "is not written as `crude: died ~ drug`"),
         ({"models": "a: y ~ x; a: y ~ z"}, "two models have one name"),
         ({"models": "a, probit: y ~ x"}, "the family is probit"),

@@ -6,15 +6,16 @@ from collections.abc import Iterator, Sequence
 from federation.api import sentences
 from federation.apps.errors import NoResult
 from federation.tables import exact_sums, plans
+from federation.tables.disclosure import outputs
 from federation.tables.settings import Settings
 
-from . import fitting, steps
+from . import fitting, method, steps
 from .findings import Findings
 from .numerals import format_number, format_p
 from .rounds import Sites, Sums
 
 MOST_DISPERSION = 1.5
-LEFT_OUT_P = 0.01
+LEFT_OUT_P = HAZARDS_P = 0.01
 _BASELINE = (
     "If a person's values are in several rows, take them from the first, as in `derive: age = first(age)`"
 )
@@ -38,6 +39,7 @@ def list_warnings(findings: Findings, settings: Settings, uncompared: Sequence[s
             yield f"The study leaves out {count} file{'s' * (count > 1)} {kind}. The sites' logs say where."
     if kinds["is-empty"]:
         yield f"At {kinds['is-empty']} of the sites, each row has a gap or is excluded, so they add nothing."
+    yield from method.describe_carried(findings)
     yield from _about_left_out(findings)
     if kinds["has-visits"] and not settings.person:
         names = " or ".join(exact_sums.texts_in(kinds["person"])[0]) or "COLUMN"
@@ -53,10 +55,10 @@ def list_warnings(findings: Findings, settings: Settings, uncompared: Sequence[s
             f"Table 1{tests} {'count' if tests else 'counts'} rows, and a person has several. The models' "
             "intervals allow for that."
         )
-    for factor, (low, high) in zip(plan.factors, kinds["codings"], strict=True):
+    for name, (low, high) in zip(plan.columns, kinds["codings"], strict=True):
         if low and high:
             yield (
-                f"{factor.label} is 0 or 1 at {low} of the sites, and 1 or 2 at {high}. If they mean the "
+                f"{name} is 0 or 1 at {low} of the sites, and 1 or 2 at {high}. If they mean the "
                 "same, have these sites correct their files."
             )
     for name in (name for name, count in zip(plan.columns, kinds["gap-words"], strict=True) if count):
@@ -65,6 +67,13 @@ def list_warnings(findings: Findings, settings: Settings, uncompared: Sequence[s
             f'`values: "{name}: nil=none"`.'
         )
     yield from settings.warn_of_unmatched([place for place, count in enumerate(kinds["matched"]) if count])
+    unmatched = [pair for pair, count in zip(plan.sought, kinds["sought"], strict=False) if not count]
+    for name in dict(unmatched):
+        values = sentences.listed([value for own, value in unmatched if own == name])
+        yield (
+            f"{name} is {values} for nobody, or for too few at each site. Check the plan's spelling. Compare "
+            "a condition with TRUE, and a code that has a label with that label."
+        )
     if unknown := [name for name, _ in plan.labels if name not in (*plan.columns, *dict(plan.derived))]:
         yield f"labels names {sentences.listed(unknown)}, which the plan does not use."
     yield from _about_models(findings)
@@ -101,8 +110,22 @@ def _about_models(findings: Findings) -> Iterator[str]:
         if own.place and (sites := findings.sites.withholding[own.place]):
             yield (
                 f"The model {own.model.name} is without {sites}: there, its rows or levels have too few "
-                "persons, or differ from those of another model by too few."
+                "persons, or differ from those of another model by too few. If a few gaps cause that, "
+                "exclude them from all models, as in `include: !is.na(bmi)`."
             )
+        elif not own.model.subset and own.rows < (rows := findings.models[0].rows):
+            yield (
+                f"The model {own.model.name} has {'few' if outputs.is_small(own.rows) else f'{own.rows:,}'} "
+                f"of the {rows:,} analysed rows, because the others have a gap. To compare models on the "
+                "same rows, exclude these, as in `include: !is.na(bmi)`."
+            )
+        if own.family == "cox" and not own.place:
+            each, joint = fitting.proportional_hazards(own.fit.last_sums)
+            if (p := fitting.to_chi_squared_p(joint, len(each))) < HAZARDS_P:
+                yield (
+                    f"The hazards of the model main are not proportional (p {format_p(p)}). Report the "
+                    "ratios as averages over the follow-up; proportional-hazards.csv names the terms."
+                )
         if own.family == "poisson" and math.isinf(own.fit.degrees) and "products" not in own.fit.last_sums:
             pearson, degrees = own.fit.last_sums["pearson"][0], own.rows - len(own.coefficients)
             if pearson > MOST_DISPERSION * degrees and fitting.to_chi_squared_p(pearson, degrees) < 0.001:

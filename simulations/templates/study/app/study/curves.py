@@ -18,6 +18,7 @@ class Curves:
     """Each array is groups x times. at_risk: at the start of the interval that ends with that time.
 
     rounding: the most by which the grid makes a curve too high.
+    joining: about the most by which the events that count in a neighbouring interval shift it.
     """
 
     groups: Sequence[str]
@@ -28,6 +29,7 @@ class Curves:
     lower: Floats
     upper: Floats
     rounding: float
+    joining: float
 
     def to_rows(self) -> Iterator[list[object]]:
         yield ["group", "time", "at_risk", "events", "survival", "lower", "upper"]
@@ -62,9 +64,12 @@ def estimate(findings: Findings, warnings: list[str]) -> Curves | None:
         margins, is_inside = 1.959964 * np.sqrt(variances) / np.log(survival), (survival > 0) & (survival < 1)
         lower, upper = (np.where(is_inside, survival ** np.exp(sign * margins), survival) for sign in (-1, 1))
     groups = findings.groups if len(counts) == len(findings.groups) else ["all"]
-    rounding = float(np.max((survival - lowest) * (at_risk - censored >= 4 * limits.MINIMUM_PERSONS)))
+    has_many = at_risk - censored >= 4 * limits.MINIMUM_PERSONS
+    drops = -np.diff(survival, prepend=1) / np.maximum(events, 1)  # of one event
+    moved = len(findings.sites.names) * (limits.MINIMUM_PERSONS - 1)
+    errors = (min(float(np.max(own * has_many)), 1) for own in (survival - lowest, moved * drops))
     return Curves(
-        groups, findings.description.times, at_risk, events, survival.astype(float), lower, upper, rounding
+        groups, findings.description.times, at_risk, events, survival.astype(float), lower, upper, *errors
     )
 
 
@@ -75,7 +80,9 @@ def describe(findings: Findings, curves: Curves) -> str:
     note += (
         "They have the analysed rows, so rows with a gap are left out. Times are rounded up to a grid, which "
         f"raises a curve by at most {np.ceil(1000 * curves.rounding) / 10:g} points while 20 patients "
-        "remain. Too few patients in one interval count in a neighbouring one. The bands are 95 % intervals."
+        "remain. Too few patients in one interval count in a neighbouring one. With the default limit, that "
+        f"shifts it by up to about {np.ceil(100 * curves.joining):g} points more. Both figures hold at the "
+        "times of the grid. The bands are 95 % intervals."
     )
     if len(curves.groups) > 1:
         excess, *rows = findings.description.curves["log-rank"]

@@ -10,7 +10,7 @@ from federation.tables.disclosure import outputs
 
 from . import designs, fitting, pooling
 from .findings import RATIOS, Findings, FittedModel
-from .numerals import format_number, format_p, format_with_interval
+from .numerals import count_decimals, format_number, format_p, format_with_interval
 
 _Z = float(special.ndtri(0.975))
 
@@ -26,11 +26,13 @@ class Effect:
     values: tuple[float, float, float] | None = None
     p: float | None = None
     counts: str = ""
+    decimals: int = 0
 
     def format_cells(self) -> list[str]:
         if self.values is None:
             return ["reference", "", ""]
-        return [*format_with_interval(*self.values), "" if self.p is None else format_p(self.p)]
+        p = "" if self.p is None else format_p(self.p)
+        return [*format_with_interval(*self.values, self.decimals), p]
 
 
 def list_effects(findings: Findings, own: FittedModel) -> Iterator[Effect]:
@@ -83,10 +85,12 @@ class BySite:
     pooled: pooling.Pooled
 
     def list_effects(self, family: str) -> list[Effect]:
-        return [
-            Effect(name, _to_scale(family, value, value - _Z * error, value + _Z * error))
+        scaled = {
+            name: _to_scale(family, value, value - _Z * error, value + _Z * error)
             for name, (value, error) in self.estimates.items()
-        ]
+        }
+        decimals = count_decimals(*scaled["fixed effect"][1:])  # it has the narrowest interval
+        return [Effect(name, values, decimals=decimals) for name, values in scaled.items()]
 
 
 def compare_sites(findings: Findings) -> Iterator[BySite]:

@@ -45,7 +45,8 @@ class Manuscript:
         if len(rows[0]) > max(len(rows), _MAXIMUM_COLUMNS):  # such as one column for each site
             shown = list(zip(*rows, strict=True))
         table = self._document.add_table(0, len(shown[0]), "Light Shading")
-        widths = [max(map(len, column)) + 4 for column in zip(*shown, strict=True)]
+        # A long text can wrap, and a number must not.
+        widths = [min(max(map(len, column)), 22) + 9 for column in zip(*shown, strict=True)]
         for column, width in zip(table.columns, widths, strict=True):
             column.width = shared.Inches(figures.WIDTH * width / sum(widths))
         for row in shown:

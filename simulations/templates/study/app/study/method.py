@@ -8,11 +8,9 @@ import scipy
 
 from federation.api import sentences
 from federation.system.version import VERSION
-from federation.tables.disclosure import outputs
+from federation.tables.disclosure import limits, outputs
 
-from .findings import KINDS, Findings
-
-CARRIED = "Where a criterion excludes too few persons at a site, they count in the next step."
+from .findings import KINDS, Findings, FittedModel
 
 
 def summarize(findings: Findings) -> str:
@@ -23,17 +21,24 @@ def summarize(findings: Findings) -> str:
     unnamed = [f"{empty_count - len(empty)} with no complete row"] * (empty_count > len(empty))
     lacking = sentences.listed([*sorted({*sites.left_out, *empty}), *unnamed])
     text += f" at {len(sites.names) - empty_count} sites{f', without {lacking}' * bool(lacking)}."
-    if (outcome := findings.plan.main.outcome).label in own.levels:
-        events = round(own.moments["moments"][-2, 0])
-        text += f" The event is {outcome.label}" + f" = {own.levels[outcome.label][1]}" * bool(
-            outcome.expression.column
-        )
-        text += (
-            "."
-            if outputs.is_small(np.array([events, own.rows - events])).any()
-            else f", which {events:,} rows have."
-        )
-    return text
+    return text + _describe_event(own)
+
+
+def _describe_event(own: FittedModel) -> str:
+    if (outcome := own.model.formula.outcome).label not in own.levels:
+        return ""
+    events = round(own.moments["moments"][-2, 0])
+    level = f" = {own.levels[outcome.label][1]}" * bool(outcome.expression.column)
+    is_small = outputs.is_small(np.array([events, own.rows - events])).any()
+    return f" The event is {outcome.label}{level}{f', which {events:,} rows have' * (not is_small)}."
+
+
+def describe_carried(findings: Findings) -> list[str]:
+    most = findings.kinds["has-carried"] * (limits.MINIMUM_PERSONS - 1)
+    return [
+        "Where a criterion excludes too few persons at a site, they count in the next step. With the default "
+        f"limit, a step of the flow chart can be off by up to {most} persons. The analysed rows are exact."
+    ] * bool(most)
 
 
 def list_flow(findings: Findings) -> list[tuple[str, int, int]]:
@@ -71,17 +76,18 @@ def describe(findings: Findings) -> str:
         if count or plan.criteria
     ]
     if findings.kinds["has-carried"]:  # the gaps of each variable would show these few
-        parts.append(CARRIED)
+        parts += describe_carried(findings)
     elif len(gaps := _list_gaps(findings)) > 1:
         counts = [f"{name} ({'few' if outputs.is_small(count) else count})" for name, count in gaps.items()]
         parts.append(f"Values were missing in {', '.join(counts)}.")
     parts.append("No value was imputed. Table 1 and all models use the remaining rows.")
+    parts += ["A further model leaves out those with a gap in its own variables."] * (len(plan.models) > 1)
     for own in findings.models[1:]:
         subset = f", in the rows with {own.model.subset.label}" if own.model.subset else ""
         lacking = f", without {sites}" if (sites := findings.sites.withholding[own.place]) else ""
         parts.append(
             f"The model {own.model.name} is the {KINDS[own.family]} regression "
-            f"{own.model.formula.text}{subset}{lacking}."
+            f"{own.model.formula.text}{subset}{lacking}.{_describe_event(own)}"
         )
     parts.append(
         "Each model was fitted by maximum likelihood with Newton's method, on gradients and information "

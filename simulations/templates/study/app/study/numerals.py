@@ -18,12 +18,16 @@ def format_with_spread(mean: float, spread: float) -> str:
     return f"{mean:,.{decimals}f} ({spread:,.{decimals}f})".replace("-", "\N{MINUS SIGN}")
 
 
-def format_with_interval(value: float, low: float, high: float) -> tuple[str, str]:
-    """Return estimate and interval with two decimals. A ratio for each unit of income needs more."""
-    decimals = next(
+def count_decimals(low: float, high: float) -> int:
+    """Return two for most intervals. A ratio for each unit of income needs more."""
+    return next(
         (own for own in range(2, 13) if high - low >= 10.0 ** (1 - own) and (low > 10.0**-own or low <= 0)),
         13,
     )
+
+
+def format_with_interval(value: float, low: float, high: float, least_decimals: int) -> tuple[str, str]:
+    decimals = max(count_decimals(low, high), least_decimals)
     texts = [
         format_number(own) if abs(own) >= 1e6 else f"{own:.{decimals}f}".replace("-", "\N{MINUS SIGN}")
         for own in (value, low, high)

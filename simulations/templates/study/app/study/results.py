@@ -15,11 +15,14 @@ def write(findings: Findings, warnings: list[str]) -> None:
     plan, main = findings.plan, findings.models[0]
     task, summary = f"{KINDS[main.family]} regression: {plan.main.text}", method.summarize(findings)
     estimated = curves.estimate(findings, warnings) if plan.main.time else None
+    described = list(table_one.to_rows(findings))
+    if any(table_one.HIDDEN in row[1:] or row[0].endswith(": withheld") for row in described):
+        warnings.append("Table 1 hides or withholds some cells, because they would show too few persons.")
     paper = Manuscript(task[0].upper() + task[1:])
     for text in (summary, *(f"Warning: {warning}" for warning in warnings)):
         paper.add_paragraph(text)
     with figures.style():
-        _add_patients(paper, findings, warnings)
+        _add_patients(paper, findings, described)
         _add_effects(paper, findings)
         if estimated and plan.main.time:
             usage.write_table("survival.csv", estimated.to_rows())
@@ -99,12 +102,11 @@ def _add_effects(paper: Manuscript, findings: Findings) -> None:
         )
 
 
-def _add_patients(paper: Manuscript, findings: Findings, warnings: list[str]) -> None:
+def _add_patients(paper: Manuscript, findings: Findings, described: list[list[str]]) -> None:
     steps = method.list_flow(findings)
     usage.write_table("flow.csv", [["rows that", "before", "excluded"], *steps])
     boxes = [(f"{before:,} rows", f"{count:,} {reason}") for reason, before, count in steps]
-    note = "A row with a gap in a criterion does not meet it."
-    note += f" {method.CARRIED}" * bool(findings.kinds["has-carried"])
+    note = " ".join(["A row with a gap in a criterion does not meet it.", *method.describe_carried(findings)])
     paper.add_figure(
         "flow.svg",
         "Who is included",
@@ -113,12 +115,11 @@ def _add_patients(paper: Manuscript, findings: Findings, warnings: list[str]) ->
     )
     note = (
         "The analysed rows. SMD is the standardized difference. Withheld rows hide a small cell of a site, "
-        "and a small group of a site counts only for all. Hidden cells are small, or would show one. "
+        "so a rare level is more common than its count and percentage say, and the variable has no SMD. "
+        "A small group of a site counts only for all. Hidden cells are small, or would show one. "
         f"{table_one.describe_bounds(findings)}"
     )
-    paper.add_table("table-1.csv", "Table 1", rows := list(table_one.to_rows(findings)), note.strip())
-    if any(table_one.HIDDEN in row[1:] or row[0].endswith(": withheld") for row in rows):
-        warnings.append("Table 1 hides or withholds some cells, because they would show too few persons.")
+    paper.add_table("table-1.csv", "Table 1", described, note.strip())
 
 
 def _add_sites(paper: Manuscript, findings: Findings) -> None:

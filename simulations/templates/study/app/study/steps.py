@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from federation.tables import cells, exact_sums, table_files
+from federation.tables import cells, exact_sums, reading, table_files
 from federation.tables.disclosure import descriptions, studies
 
 from . import families
@@ -34,18 +34,15 @@ def describe_kinds(site: Site, question: Question) -> Sums:
     exclusions, has_carried = descriptions.count_exclusions(
         [*cohort.stages, cohort.analysed], table.persons, is_pooled=site.check.is_pooled
     )
-    values = [
-        {*map(cells.category, site.table.count_common(factor.column))}
-        if _has_two(site, factor.column)
-        else None
-        for factor in plan.factors
-    ]
+    # A criterion can remove a stray code, or one of the two.
+    values = [[_find_codes(own, name) for own in (table, site.table)] for name in plan.columns]
     has_visits = site.table.persons.count < len(site.table)
     return {
         "texts": [site.has_texts(factor) for factor in plan.factors],
         "gaps": [(table[factor.column].is_gap & cohort.stages[-1]).sum() for factor in plan.main.factors],
         "flow": [len(table), *exclusions],
-        "codings": [[own == coding for coding in CODINGS] for own in values],
+        "codings": [[coding in own for coding in CODINGS] for own in values],
+        "sought": [*(pair in cohort.matched for pair in plan.sought), False],  # no array is empty
         "gap-words": [bool(table.find_doubtful_gaps(name)) for name in plan.columns],
         "matched": [place in table.matched for place in range(len(site.settings.replacements) + 1)],
         "files": np.bincount(kinds, minlength=len(UNUSED_FILES)) if kinds else np.zeros(len(UNUSED_FILES)),
@@ -181,9 +178,10 @@ STEPS = {
 }
 
 
-def _has_two(site: Site, name: str) -> bool:
-    numbers = site.table[name].numbers
-    return bool(np.isin(numbers[~np.isnan(numbers)], (0, 1, 2)).all())
+def _find_codes(table: reading.Table, name: str) -> set[str]:
+    numbers = table[name].numbers
+    has_codes = name not in table.kept and np.isin(numbers[~np.isnan(numbers)], (0, 1, 2)).all()
+    return {*map(cells.category, table.count_common(name))} if has_codes else set()
 
 
 @functools.lru_cache(maxsize=32)

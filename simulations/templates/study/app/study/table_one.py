@@ -20,10 +20,8 @@ _QUARTILES = np.array([0.5, 0.25, 0.75])
 
 def to_rows(findings: Findings) -> Iterator[list[str]]:
     groups, variables = findings.groups, findings.description.variables
-    title, has_differences = (
-        dict(findings.plan.labels).get(findings.plan.group, findings.plan.group),
-        len(groups) > 1,
-    )
+    title = dict(findings.plan.labels).get(findings.plan.group, findings.config["group"])
+    has_differences = len(groups) > 1
     yield ["", "all", *(f"{title} {group}" for group in groups), *["SMD"] * has_differences]
     sizes = variables[0].counts.sum(axis=1)
     hidden_sizes = outputs.find_hidden_sizes(sizes)
@@ -42,6 +40,8 @@ def to_rows(findings: Findings) -> Iterator[list[str]]:
             for place in np.flatnonzero(is_unknown).tolist():
                 columns[place + 1] = [HIDDEN] * len(table)
         is_whole = not any(cell in (HIDDEN, "–") for column in columns for cell in column[: len(labels)])
+        # The withheld persons are those with the rare values, so the others look too much alike.
+        is_whole &= not table[-1, :-1].any() and variable.factor.column != findings.plan.group
         difference = f"{_standardize(variable):.3f}" if has_differences and is_whole else "–"
         for place, label in enumerate([*labels, *_FURTHER_CELLS]):
             if place < len(labels) or table[place - len(labels) - 3].any():
