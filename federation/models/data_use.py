@@ -58,6 +58,7 @@ class DataUse:
     warnings: what may make the model or its figures wrong. A report has them at its top.
 
     summary: with which a report begins, if the result is no model that predicts.
+    without: the clusters that were asked, and have added no row to the model.
     """
 
     task: str = ""
@@ -67,6 +68,7 @@ class DataUse:
     warnings: tuple[str, ...] = ()
     exhibits: tuple[Exhibit, ...] = ()
     summary: str = ""
+    without: tuple[str, ...] = ()
 
 
 def written_in(directory: Path) -> dict[str, Any]:
@@ -142,6 +144,7 @@ def _parsed(document: object) -> DataUse:
         columns=groups(document.get("columns", ())),
         files=groups(document.get("files", ())),
         summary=_text(document.get("summary", "")),
+        without=_texts(document.get("without", ())),
         notes=_texts(document.get("notes", ())),
         warnings=_texts(document.get("warnings", ())),
         exhibits=tuple(map(_exhibit, _list(document.get("exhibits", ())))),
@@ -156,7 +159,9 @@ def _exhibit(entry: object) -> Exhibit:
 
 def _list(value: object) -> Sequence[object]:
     if not isinstance(value, list | tuple):
-        raise ValueError("columns, files, notes, warnings, exhibits, names and clusters must be lists")
+        raise ValueError(
+            "columns, files, notes, warnings, exhibits, without, names and clusters must be lists"
+        )
     return value
 
 

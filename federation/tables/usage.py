@@ -77,6 +77,18 @@ def warn_of_withholding(
                 use["warnings"].insert(0 if is_absent else len(use["warnings"]), warning)
 
 
+def name_absent_edges(use: dict[str, Any], flags_by_edge: Mapping[str, Sequence[Any]]) -> None:
+    """Add to `document` which edges have added no row. flags_by_edge: empty for one without an update."""
+    use["without"] = sorted(
+        edge for edge, flags in flags_by_edge.items() if list(flags) in ([], [training.STAYS_OUT])
+    )
+    use["warnings"][:0] = [
+        f"The model is without {edge}: it has sent no update. If it has refused, its client's log says why."
+        for edge in use["without"]
+        if not flags_by_edge[edge]
+    ]
+
+
 def note_joined_scores(use: dict[str, Any]) -> None:
     """Add to `document` why the AUC is approximate."""
     note = (
@@ -88,7 +100,10 @@ def note_joined_scores(use: dict[str, Any]) -> None:
 
 def describe_withheld(schema: Schema, flags: Sequence[Any]) -> Iterator[str]:
     if list(flags) == [training.STAYS_OUT]:
-        yield "no row is used, because too few persons would remain. The client's log there names the cause."
+        yield (
+            "no row is used, because too few persons would remain. The client's log there names the cause. "
+            "List columns in ignore, merge classes with values, or ask its owner to lower minimum-persons."
+        )
     elif any(flags[:1]):
         kind = "a rare" if schema.classes else "an extreme"
         yield (

@@ -20,9 +20,10 @@ def of(matrix: Matrix) -> str:
     """Return the sentence; an empty text for a run without a model."""
     if not matrix.run.card:
         return ""
-    if summary := data_use.of_card(matrix.run.card).summary:
-        return summary
-    quality = _quality(matrix) + _against_baseline(matrix)
+    if (use := data_use.of_card(matrix.run.card)).summary:
+        return use.summary
+    without = f"; it is without {_and(use.without)}" if use.without else ""
+    quality = _quality(matrix) + without + _against_baseline(matrix)
     return f"{_task(matrix.run)} {quality}; {_gains(matrix)}{_limits(matrix)}."
 
 

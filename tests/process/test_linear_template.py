@@ -159,6 +159,20 @@ def test_the_others_go_on_without_a_tiny_edge(
     assert coefficients(results)[0, 0] == pytest.approx(coefficients(plain[1])[0, 0], rel=0.3)
 
 
+def test_the_first_sentence_names_each_edge_that_adds_no_row(study: Path, tmp_path: Path) -> None:
+    (study / "edges/edge-3/data/data.csv").write_text(f"age,ward,outcome\n{rows(4, 1)}")
+    site = study / "edges/edge-2/site.yaml"
+    site.write_text(site.read_text().replace("  volume:", "  columns: {deny: [outcome]}\n  volume:"))
+
+    results, _ = simulate(tmp_path, study, "--set", "spec.clusters.minimum=1")
+    summary, page = report(results, alone=False)
+
+    assert "; it is without edge-2 and edge-3;" in summary
+    assert "The model is without edge-2: it has sent no update" in page
+    assert "ask its owner to lower minimum-persons" in page
+    assert "the training rows of 1 edge together" in page
+
+
 def test_a_label_in_two_spellings_ends_with_one_sentence(study: Path, tmp_path: Path) -> None:
     table = study / "edges/edge-3/data/data.csv"
     table.write_text(table.read_text().replace(",ill", ",1").replace(",well", ",0"))

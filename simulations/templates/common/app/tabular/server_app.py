@@ -38,6 +38,7 @@ class Strategy(FedAvg):
         self.fit: Any = None  # the model's `Fit`, if it has one
         self.use: dict[str, Any] = {}
         self.names: dict[int, str] = {}
+        self.withheld: dict[str, list[int]] = {}  # by edge; empty until it has sent more than errors
         self.grid: Any = None  # only during an evaluation, because a snapshot cannot hold it
         self.is_measured = False
 
@@ -85,9 +86,10 @@ class Strategy(FedAvg):
         self, server_round: int, replies: Iterable[Message]
     ) -> tuple[ArrayRecord | None, None]:
         replies = [reply for reply in replies if reply.has_content()]
+        for name in sorted({*self.names.values()} - {self.config["train-without"]}):
+            self.withheld.setdefault(name, [])
         if not replies:
             return None, None
-        nodes = sorted(reply.metadata.src_node_id for reply in replies)
         metrics: list[Mapping[str, Any]] = [
             reply.content.metric_records.get("metrics", {}) for reply in replies
         ]
@@ -96,7 +98,10 @@ class Strategy(FedAvg):
             for reply, own in zip(replies, metrics, strict=True)
         }
         usage.warn_of_withholding(self.use, self.schema, withheld)
-        if all(list(flags) == [training.STAYS_OUT] for flags in withheld.values()):
+        self.withheld |= withheld
+        nodes = sorted(reply.metadata.src_node_id for reply in replies)
+        nodes = [node for node in nodes if withheld[self.names[node]] != [training.STAYS_OUT]]
+        if not nodes:
             raise NoResult(
                 "each edge refuses, because too few persons would remain for these columns and classes; list "
                 "columns in ignore, merge classes with values, or ask the owners to lower minimum-persons"
@@ -184,4 +189,5 @@ def main(grid: Grid, context: Context) -> None:
     if strategy.fit:
         terms = features.terms(reading.Table(), strategy.schema)
         strategy.fit.describe(strategy.use, strategy.weights, terms, strategy.schema, strategy.positive)
+    usage.name_absent_edges(strategy.use, strategy.withheld)
     usage.write(strategy.use)
