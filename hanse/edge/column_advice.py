@@ -11,7 +11,7 @@ from typing import Final
 
 from federation.api import dataset, sentences
 from federation.apps import owner_settings
-from federation.tables import cells, measures, notation, table_files
+from federation.tables import agreement, cells, measures, notation, reading, summaries, table_files
 from federation.tables.disclosure import columns, headers
 from federation.tables.disclosure.limits import Limits
 from federation.tables.disclosure.persons import Persons
@@ -101,7 +101,10 @@ def _judge(name: str, column: cells.Column, person: cells.Column | None, limits:
         if re.fullmatch(rf"(.*[\W_])?({pattern})", name):
             return kind
     texts = list(column.text_counts)
-    if not texts or 2 * column.text_counts.total() < (~column.is_gap).sum() or measures.are_measures(texts):
+    if not texts:
+        summary = summaries.of_column(reading.Table(columns={name: column}), name)
+        return "an id" * (columns.may_be_person(name) or agreement.is_id(name, [summary]))
+    if 2 * column.text_counts.total() < (~column.is_gap).sum() or measures.are_measures(texts):
         return ""
     is_aligned = person is not None and len(person) == len(column)
     persons = (

@@ -42,7 +42,7 @@ _SENDS: Final = {
     ],
     "images": [
         "It sends the names of the classes that {n} or more persons have, counts of images, and metrics of "
-        "{n} or more persons.",
+        "{n} or more persons. A count of predictions or of unused files can be smaller.",
         "It sends the last layer of a network, which can memorize images. The check cannot prevent that.",
     ],
     "study": [
@@ -117,7 +117,10 @@ def describe(
             "Your data set lowers minimum-persons to 1, so single persons can leave.",
         ]
     minimum = max(limits.minimum_persons, grouping.MINIMUM_ROWS * (template == "comparison"))
-    lines.append(f"{_describe_persons(template, settings)} The limit here is {minimum} persons.")
+    lines.append(
+        "Each reply passes your edge's check of disclosure. "
+        f"{_describe_persons(template, settings, minimum)} The limit here is {minimum} persons."
+    )
     lines += [text.format(n=minimum) for text in _SENDS[template]]
     lines += [_UNDER_MASKS] * (template == "study" and limits.is_masked)
     return [*map(visible, lines), _TOGETHER]
@@ -188,10 +191,14 @@ def _describe_rewriting(run_config: Mapping[str, Any]) -> list[str]:
     return lines
 
 
-def _describe_persons(template: str, settings: table_settings.Settings) -> str:
+def _describe_persons(template: str, settings: table_settings.Settings, minimum: int) -> str:
+    if template == "images" and settings.limits.person:
+        return "Each folder below that of a class counts as a person."
     if template == "images":
-        unit = "folder below that of a class" if settings.limits.person else "image"
-        return f"Each {unit} counts as a person."
+        return (
+            "Each image counts as a person, because your data set has no spec.columns.person. So a folder "
+            f"with {minimum} images of one person is a class, and its name leaves."
+        )
     if settings.limits.person:
         return f"Persons are counted by your column {settings.limits.person}, which must exist."
     otherwise = (
@@ -199,7 +206,8 @@ def _describe_persons(template: str, settings: table_settings.Settings) -> str:
     )
     return (
         "Your data set has no spec.columns.person. If Hanse recognises a repeating column such as "
-        f"patient_id, it says who a person is; otherwise {otherwise}."
+        f"patient_id, it says who a person is; otherwise {otherwise}. A person with {minimum} rows can then "
+        f"count as {minimum}, and their name can leave."
     )
 
 

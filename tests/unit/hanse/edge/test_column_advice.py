@@ -50,3 +50,10 @@ def test_a_list_that_another_person_has_written_ends_no_warning(tmp_path: Path) 
     assert not column_advice.examine(write_visits(tmp_path), DATA, listed).warnings
     (warning,) = column_advice.examine(tmp_path, DATA, listed, is_own_list=False).warnings
     assert warning.endswith("which look personal: last name (a name)")
+
+
+def test_numbers_that_were_given_out_are_ids_under_any_name(tmp_path: Path) -> None:
+    rows = (f"{70000 + row},{row // 2},{943_476_591 + row // 2 * 7919},{40 + row % 31}" for row in range(90))
+    (tmp_path / "stays.csv").write_text("\n".join(["fallnr,mrn,pat_nr,age", *rows]))
+    proposal = json.loads(column_advice.examine(tmp_path, DATA, None).proposal)
+    assert proposal == {"person": "mrn", "deny": ["fallnr", "pat_nr"]}
