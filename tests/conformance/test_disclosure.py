@@ -136,6 +136,8 @@ TABLE_SETTINGS = st.fixed_dictionaries(
         "task": st.sampled_from(["", "", "classification", "regression"]),
         "person": st.sampled_from(["KEY", "KEY", "KEY", "", "days"]),
         "categories": st.sampled_from(["", "", "name", "age", "KEY"]),
+        "classes": st.sampled_from(["", "", "", "", "no,yes", "1000,1001,1002,2000"]),
+        "ignore": st.sampled_from(["", "", "name", "age,dose"]),
         "numbers": st.sampled_from(["", "KEY"]),
         "validation-fraction": st.sampled_from([0.2, 0.02, 0.9]),
         **REWRITING,
@@ -210,7 +212,7 @@ def runners(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable]:
     def get(name: str, app: str = "new", edge: str = "new") -> Callable[[dict], dict]:
         if (name, app, edge) not in started:
             directory, templates = place / f"{name}-{app}-{edge}", roots[app] / "simulations/templates"
-            for part in {"sklearn": ["common", name], "study": [name]}.get(name, ()):
+            for part in {"comparison": [], "study": [name]}.get(name, ["common", name]):
                 shutil.copytree(templates / part / "app", directory, dirs_exist_ok=True)
             if name == "comparison":
                 bundle.unpack(bundle.pack(roots[app] / "federation/apps/comparison").data, directory)
@@ -233,6 +235,31 @@ def drawn(examples: int) -> hypothesis.settings:
 @hypothesis.given(COHORTS, TABLE_SETTINGS)
 def test_a_table_template_lets_no_person_out(runners, cohort: Cohort, settings: dict) -> None:
     assert not find_faults(runners("sklearn"), cohort, settings | {"num-server-rounds": 2})
+
+
+@drawn(15)
+@hypothesis.given(COHORTS, TABLE_SETTINGS)
+def test_boosted_trees_send_no_text_of_few_persons(runners, cohort: Cohort, settings: dict) -> None:
+    assert not find_faults(runners("xgboost"), cohort, settings | {"num-server-rounds": 1})
+
+
+@pytest.mark.parametrize(("release", "has_enough"), [("old", False), ("new", True)])
+def test_each_leaf_of_a_tree_has_five_persons(runners, release: str, has_enough: bool) -> None:
+    visits, draw = 6, random.Random(0)
+    rows = [f"{person},{draw.uniform(40, 80)},{draw.uniform(1, 400)}" for person in range(60)] * visits
+    record = runners("xgboost", release, release)(
+        {
+            "edges": [{"all.csv": "\n".join(["patient_id,age,days", *rows])}] * 2,
+            "traced": [],
+            "node_config": {},
+            "run_config": {"label": "days", "person": "patient_id", "num-server-rounds": 1},
+        }
+    )
+    # In a regression, the Hessian of a node is the number of its rows.
+    trees = re.findall(r'"sum_hessian":(\[.*?\])', "".join(record["texts"]))
+    sizes = [size for tree in trees for size in json.loads(tree)]
+    assert len(sizes) > len(trees)
+    assert (min(sizes) >= 5 * visits) == has_enough
 
 
 @pytest.mark.promise("No text and no sum of fewer than five persons leaves through a study")

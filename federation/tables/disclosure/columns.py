@@ -19,8 +19,9 @@ _LEAST_PERSONS: Final = 10
 """A column with a vague name and fewer values is no guess for the person: `subject` may be that of an exam.
 """
 _CLEAR_NAME: Final = re.compile(
-    r"(patient|pat|person|subject|subj|participant|customer|employee|user|record)[\W_]?"
-    r"(id|no|nr|num|number|code|key|name)|usubjid|mrn|ssn|pseudonym|(last|sur|family|full|nach)[\W_]?name"
+    r"((patient|person|proband)(en)?|pat|subject|subj|participant|customer|employee|user|record)[\W_]?"
+    r"(id|no|nr|num|number|nummer|code|key|name)|usubjid|mrn|ssn|nhs[\W_]?(no|number)|pseudonym"
+    r"|(last|sur|family|full|nach)[\W_]?name"
 )
 _VAGUE_NAME: Final = re.compile(r"patient(in)?|person|subject|participant|(p|study[\W_]?)?id|name")
 _AGE_NAME: Final = re.compile(r"(.*[\W_])?(age|alter|dob|birth.*|geburt.*)([\W_].*)?")
@@ -53,7 +54,9 @@ def choose_person(
     ages, guesses = [column for name, column in originals.items() if _AGE_NAME.fullmatch(name)], []
     for name, column in originals.items():
         has_texts = bool(ages and column.texts) and not _AGE_NAME.fullmatch(name)
-        if limits.vouches_for(name) or not (may_be_person(name) or has_texts):
+        # An owner may allow patient_id so that a training can group by it. It is still the person.
+        is_cleared = limits.vouches_for(name) and not _CLEAR_NAME.fullmatch(name)
+        if is_cleared or not (may_be_person(name) or has_texts):
             continue
         least, values = 2 if _CLEAR_NAME.fullmatch(name) else _LEAST_PERSONS, len(column.category_counts())
         if not least <= values <= (~column.is_gap).sum() - must_repeat:

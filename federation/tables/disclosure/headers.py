@@ -69,12 +69,13 @@ def _is_confirmed(path: Path, layout: table_formats.Layout, limits: Limits) -> b
     if named_by_owner.intersection(map(notation.key, layout.header)):
         return True
     rows = _read_first_rows(path, layout, _SAMPLED_ROWS)
-    votes = (
+    votes = [
         _vote(name, [row[place] for row in rows if row[place].lower() not in cells.GAPS])
         for place, name in enumerate(layout.header[:_SAMPLED_COLUMNS])
         if name != f"column {place + 1}"
-    )
-    return sum(votes) > 0
+    ]
+    # Above other words, a patient's rare words look like names. The owner's columns then decide.
+    return sum(votes) > 0 and (max(votes) > 1 or not (limits.person or limits.allowed))
 
 
 def _vote(name: str, texts: Sequence[str]) -> float:

@@ -46,6 +46,10 @@ class Examples:
     targets: npt.NDArray[Any]
     persons: Persons
 
+    def may_send_trees(self, leaves: npt.NDArray[Any]) -> bool:
+        """Whether each leaf has enough persons, as its value is their mean. leaves: rows x trees."""
+        return not any(self.persons.find_rare(tree).any() for tree in leaves.T)
+
     def count_scores(self, probabilities: Floats, schema: Schema) -> Indices:
         """Return `measuring.histograms` with enough persons in each bin.
 

@@ -112,6 +112,10 @@ OWNER = {"hanse.columns": json.dumps({"person": "Key"})}
         ("key", {}, {"person": "key", "gaps": "key: 21"}, False),
         ("key", OWNER, {}, False),
         ("Patient-ID", {}, {}, False),
+        ("Patientennummer", {}, {}, False),
+        ("NHS number", {}, {}, False),
+        ("patient_id", {"hanse.columns": json.dumps({"allow": ["patient_id", "ward", "y"]})}, {}, False),
+        ("subject", {"hanse.columns": json.dumps({"allow": ["subject", "ward", "y"]})}, {}, True),
         ("key", OWNER | {"hanse.private": True}, {}, True),
         ("key", {"minimum-persons": 10}, {}, False),
     ],
@@ -174,6 +178,13 @@ def test_an_odd_header_is_still_confirmed(tmp_path: Path, header: str) -> None:
         for row in range(20)
     )
     assert list(read(tmp_path, [header, *rows])[0].columns) == header.split(",")
+
+
+@pytest.mark.parametrize("columns", [{"person": "key"}, {"allow": ["y"]}])
+def test_a_row_of_rare_words_is_no_header_if_it_lacks_the_owners_columns(tmp_path, columns: dict) -> None:
+    lines = ["Anna Meier,lupus,Zug", *(f"p{chr(97 + row)},flu,Bern" for row in range(20))]
+    with pytest.raises(Withheld, match="its first row may be a person's"):
+        read(tmp_path, lines, {"hanse.columns": json.dumps(columns)}, label="y")
 
 
 def test_an_edge_replaces_rare_cells_says_so_and_holds_out_five_persons(tmp_path: Path) -> None:

@@ -28,7 +28,7 @@ def new(feature_count: int, class_count: int, settings: Mapping[str, Any]) -> We
 
 
 def train(weights: Weights, examples: Examples, settings: Mapping[str, Any], seed: int) -> Weights:
-    """Return only the new trees. A leaf's value is a mean of its rows, so each leaf needs enough persons."""
+    """Return only the new trees. Their leaves get larger until the edge's check accepts them."""
     if not len(examples.targets):
         return new(examples.features.shape[1], 0, settings)
     options = {"eta": settings["learning-rate"], "max_depth": settings["max-depth"], "seed": seed}
@@ -40,7 +40,7 @@ def train(weights: Weights, examples: Examples, settings: Mapping[str, Any], see
         )
         trees = after[before.num_boosted_rounds() :]
         leaves = trees.predict(rows, pred_leaf=True).reshape(len(examples.targets), -1)
-        if not any(examples.persons.find_rare(own).any() for own in leaves.T):
+        if examples.may_send_trees(leaves):
             return _weights(trees.save_raw("json"))
         least_weight *= 1.5
 
