@@ -39,6 +39,10 @@ class Command:
     is_module: bool
     arguments: tuple[str, ...]
 
+    @property
+    def placeholders(self) -> set[str]:
+        return {name for name, _ in _PLACEHOLDER.findall(self.text)}
+
     def find_file(self, files: Container[str]) -> str:
         """Return which of the app's files the command runs, or raise InvalidProject.
 

@@ -39,6 +39,7 @@ _NO_FIRST_MODEL = (
     "sites, give its strategy initial_parameters=flwr.common.ndarrays_to_parameters(ARRAYS), or set "
     "spec.model.from"
 )
+_OF_OWNERS = "the client's command line needs {}; ask each owner to set that in the data set's nodeConfig"
 
 
 def check(app: Path, spec: Mapping[str, Any]) -> None:
@@ -58,7 +59,8 @@ def check(app: Path, spec: Mapping[str, Any]) -> None:
 
 def notes(app: Path, real_spec: Mapping[str, Any] | None = None) -> list[str]:
     """Return the sentences. real_spec: the training's, if it is for real sites. Raises: AppError, OSError."""
-    if not (scripts := config.load(app, needs_component=False).scripts):
+    described = config.load(app, needs_component=False)
+    if not (scripts := described.scripts):
         return []
     project, file = sources.read(app), scripts.client.find_file(bundle.files(app))
     used = sources.follow_imports([source for source in project if source.path == file], project)
@@ -72,4 +74,6 @@ def notes(app: Path, real_spec: Mapping[str, Any] | None = None) -> list[str]:
         texts = ((app / name).read_bytes() for name in bundle.files(app) if name.endswith((".py", ".yaml")))
         if not any(re.search(rb"initial(ize)?_parameters", text) for text in texts):
             warnings.append(_NO_FIRST_MODEL)
+    if real_spec is not None and (keys := scripts.client.placeholders - {*described.defaults, "data"}):
+        warnings.append(_OF_OWNERS.format(sentences.listed(sorted(keys))))
     return warnings

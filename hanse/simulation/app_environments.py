@@ -9,7 +9,7 @@ import platform
 from collections.abc import Iterator
 from pathlib import Path
 
-from federation.apps import contents
+from federation.apps import config, contents
 from federation.apps import environment as app_environment
 from federation.apps import lock as locks
 from federation.apps.errors import AppError
@@ -30,6 +30,8 @@ def lock(session: Session, plan: scenario.Scenario, *, on_clusters: bool = False
     if on_clusters:  # the lab takes the image that the app's dependencies ask for
         place = readiness.place_of(spec.manifest()) and locking.Place.of_images(*stock_images.PARTS)
     try:
+        # A wrong `--set` must not wait for the packages, which can take minutes.
+        config.merge(config.load(app).defaults, spec.app.run_config)
         locking.ensure(session, app, place, is_pinned=bool(spec.app.digest or spec.signatures))
         locked = locks.of_directory(app)
         for note in (

@@ -137,10 +137,12 @@ def _find_arguments(script: Source) -> Iterator[_Input]:
 
 def _find_others(script: Source) -> Iterator[_Input]:
     """Yield the environment variables, and the items of `sys.argv`."""
+    numbers = [argument for call in script.find_calls("int|float") for argument in call.args]
     for call in script.find_calls(r"os\.(getenv|environ\.get)"):
         name, default, *_ = (*map(read_literal, call.args), None, None)
         if isinstance(name, str) and name.isidentifier():
-            yield _Input(name, f"{name}={{}}", is_required=False, example=_read_integer(default))
+            is_required = call in numbers and not (call.args[1:] or call.keywords)  # int(None) fails
+            yield _Input(name, f"{name}={{}}", is_required, example=_read_integer(default))
     positions = 0
     for node in script.nodes:
         if isinstance(node, ast.Subscript) and isinstance(node.ctx, ast.Load):

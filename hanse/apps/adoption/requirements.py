@@ -27,9 +27,11 @@ _PACKAGES_OF_MODULES = {
     "sklearn": "scikit-learn",
     "yaml": "pyyaml",
 }
-_BOUNDED = {"hydra-core": "hydra-core>=1.3,<1.4"}
+_BOUNDED = {"hydra-core": "hydra-core>=1.3,<1.4", "openml": "openml>=0.15"}
 """A lock prefers versions whose dependencies all have wheels. For these, that would be a very old one,
 or a pre-release."""
+_BEFORE_NUMPY_1_26 = re.compile(r"(==|<=)1\.(1\d|2[0-5])\b|~=1\.(1\d|2[0-5])\.|<1\.(1\d|2[0-6])\b")
+"""Flower needs 1.26. The packages beside an older pin were built for numpy 1, and fail with numpy 2."""
 
 
 def find(directory: Path, modules: Set[str]) -> tuple[list[str], list[str]]:
@@ -45,14 +47,19 @@ def find(directory: Path, modules: Set[str]) -> tuple[list[str], list[str]]:
             f"{note} before the first run: {', '.join(sorted(imported))}"
         ]
     dependencies, unread, replaced = list[str](), list[str](), list[str]()
+    unlisted = imported - stock_images.packages().keys()
     for line in lines:
         try:
             name = canonicalize_name(Requirement(line).name)
         except InvalidRequirement:
             unread.append(bundle.shown(line))
             continue
+        unlisted.discard(name)
+        if name == "numpy" and _BEFORE_NUMPY_1_26.search(line.replace(" ", "")):
+            dependencies.append("numpy<2")
+            replaced.insert(0, f"{line} (now numpy<2)")
         # `pip freeze` also lists what an older Flower needed, and today's cannot run with those versions.
-        if name == "flwr" or (name not in imported and name in (*stock_images.packages(), "ray")):
+        elif name == "flwr" or name in {*stock_images.packages(), "ray"} - {*imported, "numpy"}:
             replaced += [line] if line != name else []
         else:
             dependencies.append(_BOUNDED.get(line, line))
@@ -63,6 +70,8 @@ def find(directory: Path, modules: Set[str]) -> tuple[list[str], list[str]]:
         notes.append(
             f"`dependencies` lacks these lines, which name no package: {sentences.listed(unread, 3)}"
         )
+    if names := ", ".join(sorted(unlisted)):
+        notes.append(f"the code also imports {names}; add to `dependencies` what no listed package brings")
     return ["flwr", *dependencies], notes
 
 

@@ -74,6 +74,51 @@ def test_a_frozen_list_keeps_the_apps_packages_and_loses_those_of_an_older_flowe
     assert "grpcio==1.51.0" in notes and "name no package: -e ." in notes
 
 
+@pytest.mark.parametrize(
+    ("listed", "want"),
+    [
+        ("numpy==1.24.3", "numpy<2"),
+        ("NumPy ~= 1.21.0", "numpy<2"),
+        ("numpy>=1.19,<1.26", "numpy<2"),
+        ("numpy==1.26.4", "numpy==1.26.4"),
+        ("numpy>=1.21", "numpy>=1.21"),
+        ("numpy==2.1.3", "numpy==2.1.3"),
+    ],
+)
+def test_numpy_keeps_the_major_version_for_which_the_other_packages_were_built(
+    tmp_path: Path, listed: str, want: str
+) -> None:
+    files = {"server.py": SERVER, "client.py": f"import sklearn\n{CLIENT}"}
+    app, _, notes = create(tmp_path, {**files, "requirements.txt": f"{listed}\nscikit_learn==1.2.2"})
+    assert app.dependencies == ("flwr", want, "scikit_learn==1.2.2")
+    assert (listed in notes) == (listed != want) and "also imports" not in notes
+
+
+def test_imports_that_the_requirements_lack_are_named_and_not_installed(tmp_path: Path) -> None:
+    files = {"server.py": SERVER, "client.py": f"import os, PIL, numpy, pandas, sklearn\n{CLIENT}"}
+    app, _, notes = create(tmp_path, {**files, "requirements.txt": "pandas"})
+    assert app.dependencies == ("flwr", "pandas")
+    assert "also imports pillow, scikit-learn;" in notes
+
+
+def test_openml_gets_a_bound_because_its_first_versions_cannot_be_built(tmp_path: Path) -> None:
+    app, _, _ = create(tmp_path, {"server.py": SERVER, "client.py": f"import openml\n{CLIENT}"})
+    assert app.dependencies == ("flwr", "openml>=0.15")
+
+
+def test_a_variable_that_must_be_a_number_is_part_of_the_command_line(tmp_path: Path) -> None:
+    server = "import os\nint(os.getenv('STEPS'))\nfloat(os.getenv('RATE', RATE))\nos.getenv('PASSWORD')\n"
+    _, _, notes = create(tmp_path, {"server.py": server + SERVER, "client.py": CLIENT})
+    assert 'server = "STEPS={steps} server.py"; give steps a value' in notes
+
+
+def test_real_sites_are_asked_for_the_values_that_a_simulation_supplies(tmp_path: Path) -> None:
+    client = "p.add_argument('--cid')\np.add_argument('data')\np.add_argument('rate')\n"
+    create(tmp_path, {"server.py": SERVER, "client.py": client + CLIENT})
+    assert "needs partition-id; ask each owner" in script_checks.notes(tmp_path / "mine/app", {})[-1]
+    assert not script_checks.notes(tmp_path / "mine/app")
+
+
 def test_a_simulation_of_poetry_and_hydra_gets_its_packages_its_edges_and_a_warning(tmp_path: Path) -> None:
     files = {
         "pyproject.toml": '[tool.poetry.dependencies]\npython = "^3.8"\nhydra-core = "^1.3.2"\n',

@@ -14,13 +14,14 @@ from federation.apps import bundle, environment, errors
 from federation.apps import lock as locks
 from federation.system import library_settings
 from hanse.apps import cache, environments, hugging_face, locking, offline, public_data, readiness
-from hanse.session.errors import Failed
+from hanse.session.errors import Failed, SimulationError
 from hanse.session.session import Session
 from hanse.simulation import app_environments
 from hanse.simulation.local import scenario
 from tests.fakes import package_index, wheels
 from tests.process import federations
 from tests.unit.hanse.apps import test_locking
+from tests.unit.hanse.apps.test_adoption import CLIENT, SERVER, create
 from tests.unit.hanse.apps.test_locking import Notes, write_app
 
 index, notes, session = test_locking.index, test_locking.notes, test_locking.session
@@ -126,3 +127,13 @@ def test_a_declared_model_does_not_cut_a_simulation_off_from_an_undeclared_data_
     (plan.app_directory / "tiny" / "rows.py").write_text("import datasets\ndatasets.load_dataset('org/rows')")
     with app_environments.prepared(session, plan, tmp_path):
         assert os.environ[environment.OFFLINE_VARIABLE] == "0"
+
+
+@pytest.mark.usefixtures("index")
+def test_a_wrong_run_config_is_refused_before_any_package_is_locked(tmp_path: Path, session: Session) -> None:
+    create(tmp_path, {"server.py": SERVER, "client.py": CLIENT, "requirements.txt": "curves"})
+    training = tmp_path / "mine/training.yaml"
+    training.write_text(training.read_text().replace("runConfig: {}", "runConfig: {rate: 1}"))
+    with pytest.raises(SimulationError, match="no run config 'rate'"):
+        app_environments.lock(session, scenario.read(tmp_path / "mine"))
+    assert not (tmp_path / "mine/app" / locks.FILE).exists()

@@ -16,6 +16,8 @@ from tests.unit.hanse.apps.test_adoption import CLIENT, SERVER, create
         ("FileNotFoundError: data/rows.csv", "each edge's data set at `data`"),
         ("FileNotFoundError: logs/run.txt", "directories in [tool.hanse.scripts]"),
         ("the client's script did not start: ModuleNotFoundError: No module named 'ox'", "package with ox"),
+        ("the client's script did not start: ModuleNotFoundError: No module named 'ox'", "hanse app lock"),
+        ("ValueError: numpy.dtype size changed, may indicate binary incompatibility", 'add "numpy<2"'),
         ("KeyError: 'age'", None),
     ],
 )
