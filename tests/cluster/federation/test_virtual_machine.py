@@ -155,7 +155,7 @@ def test_it_joins_and_trains_beside_a_cluster(
         virtual.reboot()
         test_machine.hanse(variables, "simulate", example, "--keep", place / "kept")
         virtual.run(f"sudo touch {wait_until_held(virtual)}/go")
-        profile = "sudo cat /proc/$(systemctl show --value -p MainPID hanse-agent)/attr/current"
+        profile = "sudo cat /proc/$(sudo systemctl show --value -p MainPID hanse-agent)/attr/current"
         assert virtual.run(profile).strip() == "hanse-agent (enforce)"
         wait_for_file(virtual, "packages/environments/*/python/lib/*/site-packages/brought")
         trained = fetch_model(clusters, "cardiology/beside", place / "model")
@@ -181,6 +181,8 @@ def test_it_upgrades_a_machine_that_joined_with_an_earlier_release(
         guest.run(f"sudo env PYTHONPATH=/srv/{source.name} {sys.executable} -P /srv/build.py")
     (first,) = guest.path("/opt/hanse").iterdir()
     assert not list(first.glob("lib/*/site-packages/hanse/machine/apparmor.py"))
+    # The service's copy stands in for pipx's here, which also has the locks.
+    shutil.copytree(source / "requirements", next(first.glob("lib/*/*/hanse/_bundled")) / "requirements")
     earlier = f"/opt/hanse/{first.name}/bin/hanse"
     guest.path("/srv/numbers").mkdir()
     guest.path("/srv/numbers/rows.csv").write_text("age\n63\n")
