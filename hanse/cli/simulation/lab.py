@@ -5,7 +5,6 @@ connections.
 from __future__ import annotations
 
 import contextlib
-import functools
 import signal
 import threading
 import time
@@ -75,7 +74,7 @@ def up(
         bool, typer.Option("--ipv6", help="With bare: give nodes, pods and Services IPv6 addresses only.")
     ] = False,
     with_images: Annotated[
-        bool, typer.Option("--load", help="Build Hanse's images while the clusters start, and load them.")
+        bool, typer.Option("--load", help="Also build Hanse's images. Each cluster gets those that it runs.")
     ] = False,
     name: _Name = _DEFAULT,
     form: output.Form = output.Output.TEXT,
@@ -240,12 +239,10 @@ def load(
 ) -> None:
     """Load images into the clusters' nodes, without a registry.
 
-    Of Hanse's images, each cluster gets those that it runs. A cluster that `--cluster` names gets all.
-
     Examples: `hanse lab load`, `hanse lab load images.tar --cluster edge-1`
     """
     with _refusing():
-        from hanse.lab import cluster_images, images, port
+        from hanse.lab import images
 
         lab = _existing_lab(name)
         lab_status = lab.status()
@@ -257,16 +254,11 @@ def load(
         if archives:
             lab.load(archives, clusters)
         else:
-            progress = functools.partial(_Progress(form), "images")
-            if cluster:
-                archive, names = images.ready(images.DEFAULT, progress)
-                built = cluster_images.ClusterImages({archive: cluster}, names)
-            else:
-                edges = [edge for edge in clusters if edge != port.HUB]
-                built = cluster_images.build(images.DEFAULT, edges, progress)
-            progress("loading")
-            built.load(lab)
-            files = list(built.names.values())
+            progress = _Progress(form)
+            archive, names = images.ready(images.DEFAULT, lambda line: progress("images", line))
+            progress("images", "loading")
+            lab.load([archive], clusters)
+            files = list(names.values())
         message = f"loaded {', '.join(files)} into {', '.join(clusters)}"
         output.result(form, message, {"loaded": files, "clusters": clusters})
 

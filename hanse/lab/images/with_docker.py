@@ -49,6 +49,8 @@ def archive(
             if models and Layer.MODELS in TARGETS[target].layers:
                 _add_models(name, models)
     on_progress("writing the archive")
+    # A lab needs two archives at a time: the hub's and the edges'.
+    layers.keep_newest(root, "with-docker*.tar", 1)
     path = root / f"with-docker.{'+'.join(sorted(names))}.tar"
     with cache.new_file(path) as partial:
         _run(["docker", "save", "--output", str(partial), *names.values()])

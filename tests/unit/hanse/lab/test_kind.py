@@ -541,9 +541,9 @@ def test_images_are_loaded_into_the_clusters_that_are_named(world: World, lab: K
     ("lines", "expected"),
     [
         (["up --edges 1 --load"], {"hub": "coordinator", "edge-1": "client+edge-agent"}),
-        (["up --edges 1", "load"], {"hub": "coordinator", "edge-1": "client+edge-agent"}),
+        (["up --edges 1", "load"], dict.fromkeys(("hub", "edge-1"), "client+coordinator+edge-agent")),
         (["up --edges 1", "load --cluster hub"], {"hub": "client+coordinator+edge-agent"}),
-        (["up --edges 0", "load"], {"hub": "client+coordinator+edge-agent"}),
+        (["up --edges 0 --load"], {"hub": "client+coordinator+edge-agent"}),
     ],
 )
 def test_each_cluster_gets_the_images_that_it_runs(
