@@ -6,7 +6,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
 .PHONY: help simulate test test-all test-fast test-torch lint generate docs pictures flower-examples promises bench chaos fuzz lock clean
 .PHONY: test-conformance test-machine test-kubernetes lanes real-tables
-.PHONY: dist dist-notes dist-wheel dist-site dist-manifests dist-charts dist-images push-images push-charts sign
+.PHONY: dist dist-notes dist-wheel dist-site dist-manifests dist-charts dist-images test-dist push-images push-charts sign
 
 # Python keeps what it has compiled, whatever the shell says: a process that finds nothing compiled takes three times as
 # long to start.
@@ -153,6 +153,10 @@ dist-charts:  ## pack the Helm charts
 
 dist-images:  ## build the images for this machine's processor, with SBOMs (on Debian)
 	$(RELEASE)
+
+test-dist:  ## install the files in dist/ on kind and on a machine, and train (Debian as root)
+	@$(ENVIRONMENT) .venv base dev
+	CI=true HANSE_TEST_DIST=$(CURDIR)/dist $(PYTEST) -s $(ARGS) tests/cluster/test_dist.py
 
 push-images:  ## push the images in dist/ to REGISTRY, all processors under one tag
 	$(RELEASE)

@@ -98,6 +98,24 @@ jobs:
         with: {persist-credentials: false}
       - run: tools/try_dockerfile.sh ${{ matrix.builder }} --build-arg BASE=docker.io/library/python:3.11-slim-bookworm
 
+  dist:
+    runs-on: ubuntu-24.04
+    # The test starts its own Docker, and a Debian with systemd.
+    container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr", /tmp]}
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with: {persist-credentials: false}
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
+      - run: apt-get update && apt-get install -y iproute2 && git config --global --add safe.directory "$PWD"
+      - name: Make room on the runner's disk
+        if: runner.environment == 'github-hosted'
+        run: cd /runner/usr && rm -rf local/.ghcup local/lib/android share/dotnet share/swift && df -h .
+      - name: Lift Ubuntu's restriction of user namespaces, which holds in a container too
+        run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      - run: make dist REGISTRY=registry.test/hanse
+      - run: make test-dist
+
   macos:
     runs-on: macos-15
     timeout-minutes: 45

@@ -12,6 +12,7 @@ import sys
 from typing import Any
 
 from tests.bench import (
+    first_lab,
     gate_cost,
     growth,
     hanse,
@@ -40,6 +41,7 @@ RESULTS = hanse.ROOT / "bench-results"
 PARTS = (
     comparison.PART,
     start.PART,
+    first_lab.PART,
     rounds.PART,
     reconnect.PART,
     memory.PART,

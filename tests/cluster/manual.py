@@ -22,9 +22,9 @@ ROOT = Path(__file__).resolve().parents[2]
 NAME = f"quick-{CHECKOUT}"
 
 
-def blocks(page: str, heading: str) -> list[str]:
+def blocks(page: str, heading: str, clone: Path = ROOT) -> list[str]:
     """The commands below a heading, block by block; what they print is fenced, and is left out."""
-    text = (ROOT / "docs" / page).read_text(encoding="utf-8")
+    text = (clone / "docs" / page).read_text(encoding="utf-8")
     _, separator, below = text.partition(f"\n## {heading}\n")
     assert separator, f"{page} has no heading {heading}"
     section = re.split(r"^## ", below, maxsplit=1, flags=re.MULTILINE)[0]

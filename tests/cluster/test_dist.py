@@ -1,0 +1,135 @@
+"""The files of `make dist` train on kind and on a machine. No command of Hanse sees the clone.
+
+`HANSE_TEST_DIST` names the directory with the files. Without it, the test builds them.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import platform
+import shutil
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+from safetensors.numpy import load_file
+
+from federation.system.version import VERSION
+from hanse.lab import port, programs
+from tests.cluster import engine, labs
+from tests.cluster.conftest import CHECKOUT
+from tests.cluster.manual import Shell
+from tests.fakes import guests
+from tests.process import test_machine_service
+from tools import conda, releasing
+
+pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]
+
+place = test_machine_service.place
+
+LAB = f"dist-{CHECKOUT}"
+BY_MANIFEST, BY_CHART, MACHINE = "budapest", "cleveland", "zurich"
+TRAINING = "cardiology/hospitals"
+
+
+@pytest.fixture
+def dist(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    if directory := os.environ.get("HANSE_TEST_DIST"):
+        assert Path(directory, "hub-install.yaml").exists(), "first run: make dist REGISTRY=HOST/PATH"
+        return Path(directory)
+    release = releasing.Release(tmp_path_factory.mktemp("dist"), "registry.test/hanse")
+    for name, step in releasing.STEPS.items():
+        if name.startswith("dist-"):
+            step(release)
+    return release.directory
+
+
+@pytest.fixture
+def operator(dist: Path, kubectl: Path, tmp_path: Path, tmp_path_factory) -> Iterator[Shell]:
+    """A shell with Docker, kind, Helm, the installed wheel, and a copy of the wheel's example."""
+    variables = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
+    Shell(tmp_path, variables).type(f"""
+        ln -s {dist} dist
+        {sys.executable} -m venv venv
+        venv/bin/pip install --quiet dist/hanse-{VERSION}-*.whl
+        cp -r "$(find venv/lib -type d -path '*/hanse/*' -name hospitals -prune)" example
+    """)
+    helm = Path(conda.program("helm", "kubernetes-helm"))
+    with engine.running(LAB, tmp_path_factory.mktemp("engine"), print) as docker:
+        variables |= docker.environment | {"HANSE_LAB": LAB}
+        variables["PATH"] = f"{tmp_path}/venv/bin:{variables['PATH']}:{kubectl.parent}:{helm.parent}"
+        shell = Shell(tmp_path, variables, docker.enter)
+        try:
+            yield shell
+        finally:
+            shell.type("hanse lab down")
+
+
+def image(target: str) -> str:
+    return f"dist/{target}_{VERSION}_{programs.architecture()}.tar"
+
+
+def on(cluster: str) -> str:
+    return f"export KUBECONFIG=$(hanse lab kubeconfig {cluster})"
+
+
+def install_hub(operator: Shell) -> None:
+    """kind has no load balancer, so the Service gets the port that the lab publishes."""
+    service = {"spec": {"type": "NodePort", "ports": [{"port": 443, "nodePort": port.HUB_NODE_PORT}]}}
+    operator.type(f"""
+        hanse lab load {image("coordinator")} --cluster hub
+        {on("hub")}
+        kubectl apply --server-side -f dist/hub-install.yaml
+        kubectl -n hanse-system patch service hanse-door -p '{json.dumps(service)}'
+        kubectl -n hanse-system rollout status deployment/hanse-coordinator
+    """)
+
+
+def join_cluster(operator: Shell, edge: str, install: str) -> None:
+    token = json.loads(operator.type(f"hanse token create --cluster {edge} --approve -o json"))
+    invitation = f"{token['hub']} --token {token['token']} --ca-hash {token['caHash']} --name {edge}"
+    operator.type(f"""
+        hanse lab load {image("edge-agent")} {image("client")} --cluster {edge}
+        {on(edge)}
+        {install}
+        hanse join {invitation} --only-invitation | kubectl apply --server-side -f -
+        kubectl -n hanse rollout status deployment/hanse-agent
+        kubectl apply --server-side -k example/edges/{edge}
+        {on("hub")}
+    """)
+
+
+@pytest.mark.promise("The files of a release train a model")
+def test_the_files_train_on_two_clusters_and_a_machine(operator: Shell, dist: Path, place: Path) -> None:
+    operator.type(f"hanse lab up --provider kind --edge {BY_MANIFEST} --edge {BY_CHART}")
+    install_hub(operator)
+    join_cluster(operator, BY_MANIFEST, "kubectl apply --server-side -f dist/edge-install.yaml")
+    join_cluster(
+        operator, BY_CHART, f"helm install hanse dist/hanse-edge-{VERSION}.tgz -n hanse --create-namespace"
+    )
+    operator.type(f"""
+        helm install hanse dist/hanse-hub-{VERSION}.tgz -n hanse-system --take-ownership --force-conflicts \
+            --set door.type=NodePort --set door.nodePort={port.HUB_NODE_PORT}
+        kubectl -n hanse-system rollout status deployment/hanse-coordinator
+    """)
+
+    guest = guests.Guest(place, ("bubblewrap",))
+    (archive,) = dist.glob(f"*{VERSION}*{platform.machine()}*.run")
+    shutil.copy(archive, guest.path("/srv/site.run"))
+    shutil.copytree(operator.directory / "example" / "edges" / MACHINE / "data", guest.path("/srv/heart"))
+    invitation = operator.type(f"hanse token create --machine --cluster {MACHINE} --approve").split()[-1]
+    with guest.booted(operator.enter):
+        guest.run(f"sudo sh /srv/site.run {invitation}")
+        node_config = f"--node-config 'data=$(MOUNT_PATH)/{MACHINE}.csv'"
+        guest.run(f"sudo hanse datasets offer heart-disease /srv/heart {node_config}")
+        operator.type("kubectl create namespace cardiology; hanse apply example --no-watch --yes")
+        labs.wait_for(lambda: list(guest.path("/var/lib/hanse/reviews").glob("*.fab")), "the review")
+        guest.run(f"sudo hanse approve {TRAINING} --yes")
+        assert "Completed: All 20 rounds are done." in operator.type(f"hanse watch {TRAINING}")
+
+    status = json.loads(operator.type("kubectl -n cardiology get ft hospitals -o json"))["status"]
+    assert {cluster["name"] for cluster in status["clusters"]} == {BY_MANIFEST, BY_CHART, MACHINE}
+    operator.type(f"hanse models {TRAINING} --to model")
+    assert any(array.any() for array in load_file(operator.directory / "model/model.safetensors").values())
