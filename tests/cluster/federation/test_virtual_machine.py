@@ -162,7 +162,7 @@ def test_it_joins_and_trains_beside_a_cluster(
         assert "the hub knows that zurich left" in virtual.run("sudo hanse leave")
         virtual.run("! ls -d /opt/hanse && ! sudo grep hanse /sys/kernel/security/apparmor/profiles")
 
-    simulated = max(place.glob("kept/**/[0-9]*/model.safetensors"), key=lambda path: int(path.parent.name))
+    simulated = place / "kept" / "model.safetensors"
     assert trained.keys() == load_file(simulated).keys()
     for name, values in load_file(simulated).items():
         # The emulated processor lacks AVX, so numpy adds in another order there.
