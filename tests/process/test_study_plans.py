@@ -404,6 +404,50 @@ def test_a_further_model_names_its_event_and_counts_it(study) -> None:
     assert f"age > 50. The event is died = 2, which {events} rows have." in result["method.txt"]
 
 
+def with_old_patients(deaths: int) -> dict[str, str]:
+    """Twenty patients are older than all others. They are at bern, and have got the drug."""
+    table, old = without_ids(patients(900)), np.arange(20) * 3
+    table["age"][old], table["arm"][old], table["died"][old] = 93, "Drug", 1 + (np.arange(20) < deaths)
+    return tables(table)
+
+
+@pytest.mark.parametrize(
+    ("config", "subset", "deaths"),
+    [
+        ({"formula": "died ~ age"}, "age < 93", 16),
+        ({"formula": "died ~ arm"}, "age < 93 & arm == 'Drug'", 4),
+        ({"formula": "died ~ arm"}, "age < 93 & arm == 'Drug'", 5),
+        ({"formula": "died ~ age", "group": "arm"}, "age < 93 & arm == 'Drug'", 16),
+        ({"formula": "days ~ age", "family": "gaussian", "table-one": "C(died)"}, "age < 93", 1),
+    ],
+)
+def test_a_further_models_events_differ_from_no_printed_count_by_a_few(study, config, subset, deaths) -> None:
+    config = {"family": "binomial", "models": f"a, binomial: died ~ age if {subset}"} | config
+    result = study(with_old_patients(deaths), **config)
+    assert np.any(result["sent"]["1.moments"]) == (deaths == 5)
+    assert ("rows have" in result["method.txt"].partition("The model a")[2]) == (deaths == 5)
+
+
+def test_a_lowered_limit_prints_no_events_of_further_models(study) -> None:
+    config = {"formula": "died ~ age", "family": "binomial", "models": "a: died ~ age if age < 93"}
+    result = study(with_old_patients(2), {"minimum-persons": 2}, **config)
+    assert "age < 93. The event is died = 2. " in result["method.txt"]
+
+
+def test_masks_lift_nothing_at_a_site_that_withholds_a_model(study) -> None:
+    """The sum with sion, less the sum without it, would be its three events."""
+    sites, masked = test_study.with_three_events(), {"hanse.masked": True}
+    config = {"formula": "died ~ age + arm", "family": "binomial"}
+    assert "error" not in study(sites, masked, models="crude: died ~ arm", **config)
+
+    error = study(sites, masked, models="a: died ~ dose", **config)["error"]
+    assert error.startswith("site sion refused: died singles out too few persons, and masks cannot hide")
+
+    config = {"formula": "days ~ age", "family": "gaussian", "table-one": "C(died)"}
+    result = study(sites, masked, models="a, binomial: died ~ dose", **config)
+    assert "died: withheld" in result["table-1.csv"]
+
+
 def test_the_sites_estimates_of_a_term_have_the_same_decimals_and_room_for_them(study) -> None:
     table = without_ids(patients()) | {"x": np.random.default_rng(1).normal(0, 6.5, 360)}
     result = study(

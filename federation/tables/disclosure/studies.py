@@ -35,6 +35,7 @@ REASONS: Final = {
     "identifier": "{} singles out each person, as an id or a name does",
     "owner": "its owner does not let templates use a column of {}",
     "levels": f"{{}} has more than {MAXIMUM_LEVELS} levels, or a very long one",
+    "unmasked": "{} singles out too few persons, and masks cannot hide them at a site that withholds a model",
     "group": "the group has too many values, a very long one, or is a column that its owner keeps",
 }
 
@@ -99,7 +100,8 @@ def check_expression(
 class Check:
     """Judges what a site sends about some of its rows.
 
-    may_pool: False for a model that other sites may withhold, so that masks may hide nothing.
+    may_pool: False where masks may hide nothing. That is a model that other sites may withhold, and all of a
+        site that withholds a model: the sums with that site, less those without it, are its own.
     """
 
     def __init__(
@@ -214,11 +216,21 @@ class Check:
 class RowSets:
     """Holds the sets of rows whose sums a site sends, so that no difference of sums is that of a few persons.
 
-    A model has the set of all its rows, and one for each of its levels.
+    A model has the set of all its rows, and one for each of its levels, for its events and for the others.
     """
 
     def __init__(self, persons: Persons) -> None:
         self._persons, self._sets = persons, np.ones((len(persons.keys), 1), np.bool_)
+        self._cells = self._sets[:, :0]
+
+    @staticmethod
+    def of_model(matrix: Floats, outcome: Floats, is_chosen: Flags) -> Flags:
+        """Return analysed rows x the sets of a model. is_chosen: the analysed rows that it has."""
+        columns = np.column_stack([np.ones(len(outcome)), matrix, outcome, 1 - outcome])
+        columns = columns[:, ((columns == 0) | (columns == 1)).all(axis=0)]
+        sets = np.zeros((len(is_chosen), columns.shape[1]), np.bool_)
+        sets[is_chosen] = columns
+        return sets
 
     def find_exposed(self, sets: Flags) -> Flags:
         """Return the rows that would be set apart with these further sets. sets: rows x sets."""
@@ -226,11 +238,22 @@ class RowSets:
         for new in sets.T:
             for old in self._sets.T:
                 is_exposed |= (new != old) & self._persons[new != old].are_few
-        before, after = (
-            self._persons.find_set_apart(own.astype(np.float64))
-            for own in (self._sets, np.hstack([self._sets, sets]))
-        )
-        return is_exposed | (after & ~before)
+        # A cell may be small itself. That must not excuse a model that sets the same persons apart.
+        for earlier in [self._sets] + [np.hstack([self._sets, self._cells])] * bool(self._cells.size):
+            before, after = (
+                self._persons.find_set_apart(own.astype(np.float64))
+                for own in (earlier, np.hstack([earlier, sets]))
+            )
+            is_exposed |= after & ~before
+        return is_exposed
 
     def add(self, sets: Flags) -> None:
         self._sets = np.hstack([self._sets, sets])
+
+    def add_outcome(self, places: Indices) -> None:
+        """Add the events and the other rows of each set so far, as the tables print them by level and group.
+
+        places: for each row, 1 for an event, 0 for none, and -1 for a gap.
+        """
+        by_outcome = [self._sets & (places == place)[:, None] for place in (0, 1)]
+        self._cells = np.hstack([self._cells, *by_outcome])

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from hypothesis.extra import numpy as arrays
 
 from federation.tables import histograms, measuring, reading, summaries
-from federation.tables.disclosure import errors, headers, images, outputs, training
+from federation.tables.disclosure import errors, headers, images, outputs, studies, training
 from federation.tables.disclosure.limits import Limits, Withheld
 from federation.tables.disclosure.persons import Persons
 from federation.tables.schema import Schema
@@ -288,3 +288,19 @@ def test_joined_scores_do_not_separate_the_classes() -> None:
         assert counts.sum(axis=0)[counts.any(axis=0)].min() >= 5
         aucs.append(measuring.of_histograms(counts, schema, 1)["auc"])
     assert np.std(aucs) < 0.16  # the exact AUC of a coin has 0.15
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_a_subgroup_may_not_lack_a_few_of_a_levels_events(seed: int) -> None:
+    draw = np.random.default_rng(seed)
+    matrix, outcome = draw.integers(0, 2, (200, 4)), draw.integers(0, 2, 200)
+    sets = studies.RowSets(Persons.one_per_row(200, 5))
+    sets.add(sets.of_model(matrix, outcome, np.ones(200, bool)))
+    sets.add_outcome(outcome)
+    is_chosen, lacking = matrix[:, 0] == seed % 2, draw.permutation([seed % 5 + 1, 10])
+    for value, count in enumerate(lacking):
+        is_chosen[np.flatnonzero(is_chosen & (outcome == value))[:count]] = False
+
+    subgroup = sets.of_model(matrix[is_chosen, :0], outcome[is_chosen], is_chosen)
+
+    assert sets.find_exposed(subgroup).any() == (lacking.min() < 5)

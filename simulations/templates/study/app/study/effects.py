@@ -41,7 +41,7 @@ def list_effects(findings: Findings, own: FittedModel) -> Iterator[Effect]:
     for term, places in _group_by_term(own).items():
         levels, counts = own.levels.get(term[0].label, ()) if len(term) == 1 else (), [""] * (len(places) + 1)
         if len(levels) == len(places) + 1:
-            counts = _format_counts(own, places)
+            counts = counts if own.place else _format_counts(own, places)
             yield Effect(f"{findings.to_title(term[0])}: {levels[0]}", counts=counts[0])
         for place, text in zip(places, counts[1:], strict=True):
             values = _to_scale(own.family, own.fit.estimates[place], lower[place], upper[place])

@@ -32,7 +32,6 @@ class Rows:
         return {
             "sizes": [len(self.outcome), persons],
             "moments": [[column.sum(), column @ column] for column in columns],
-            "events": self.outcome @ self.matrix,
             "exposure": [np.exp(self.offset.clip(-60, 60)).sum()],
         }
 

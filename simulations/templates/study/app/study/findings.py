@@ -18,7 +18,7 @@ KINDS = {"gaussian": "linear", "binomial": "logistic", "poisson": "Poisson", "co
 class FittedModel:
     """Holds one model of the plan with its estimates.
 
-    place: in the plan. moments: the sum of `families.Rows.moments`.
+    place: in the plan. moments: the sum of `steps.sum_moments`.
     """
 
     model: plans.Model

@@ -21,16 +21,18 @@ def summarize(findings: Findings) -> str:
     unnamed = [f"{empty_count - len(empty)} with no complete row"] * (empty_count > len(empty))
     lacking = sentences.listed([*sorted({*sites.left_out, *empty}), *unnamed])
     text += f" at {len(sites.names) - empty_count} sites{f', without {lacking}' * bool(lacking)}."
-    return text + _describe_event(own)
+    return text + _describe_event(findings, own)
 
 
-def _describe_event(own: FittedModel) -> str:
+def _describe_event(findings: Findings, own: FittedModel) -> str:
     if (outcome := own.model.formula.outcome).label not in own.levels:
         return ""
     events = round(own.moments["moments"][-2, 0])
     level = f" = {own.levels[outcome.label][1]}" * bool(outcome.expression.column)
-    is_small = outputs.is_small(np.array([events, own.rows - events])).any()
-    return f" The event is {outcome.label}{level}{f', which {events:,} rows have' * (not is_small)}."
+    # The sites' check bounds the difference from another model only if each adds its rows, at the full limit.
+    is_unchecked = own.place and (findings.sites.withholding[own.place] or findings.kinds["has-low-limit"])
+    is_hidden = is_unchecked or outputs.is_small(np.array([events, own.rows - events])).any()
+    return f" The event is {outcome.label}{level}{f', which {events:,} rows have' * (not is_hidden)}."
 
 
 def describe_carried(findings: Findings) -> list[str]:
@@ -87,7 +89,7 @@ def describe(findings: Findings) -> str:
         lacking = f", without {sites}" if (sites := findings.sites.withholding[own.place]) else ""
         parts.append(
             f"The model {own.model.name} is the {KINDS[own.family]} regression "
-            f"{own.model.formula.text}{subset}{lacking}.{_describe_event(own)}"
+            f"{own.model.formula.text}{subset}{lacking}.{_describe_event(findings, own)}"
         )
     parts.append(
         "Each model was fitted by maximum likelihood with Newton's method, on gradients and information "

@@ -25,12 +25,14 @@ _STEPS = {
     "identifier": "leave it out, or ask the owner to name the true person in spec.columns.person",
     "owner": "leave it out, or ask the owner to change spec.columns of the data set",
     "levels": "merge them with values",
+    "unmasked": "remove the further models that have `if` or a new term",
     "group": "name another in training.yaml",
 }
 _LIMITS = {
     "small": "minimum-persons",
     "few": "minimum-persons",
     "apart": "minimum-persons",
+    "unmasked": "minimum-persons",
     "terms": "persons-per-term",
 }
 _MASKS = "have the owners demand masks, which works if another site has enough persons with that value"

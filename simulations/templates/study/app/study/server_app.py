@@ -110,7 +110,7 @@ def _fit(
         "moments",
         {"model": place},
         {"sizes": (2,)},
-        {"moments": (size + 2, 2), "exposure": (1,), "events": (size,)},
+        {"moments": (size + 2, 2), "exposure": (1,)} | ({} if place else {"events": (size,)}),
     )
     search = fitting.fit(family, [own.name for own in coefficients], moments, is_robust=is_robust)
     try:

@@ -11,7 +11,7 @@ import numpy as np
 import numpy.typing as npt
 
 from federation.tables import cohorts, plans, reading
-from federation.tables.cells import Flags, Indices
+from federation.tables.cells import Indices
 from federation.tables.disclosure import descriptions, studies
 from federation.tables.disclosure.studies import Refusal
 from federation.tables.formulas import Factor, Formula
@@ -27,10 +27,12 @@ class Accepted:
     """Holds what a site may send sums of.
 
     models: the rows of each; None for one that the site withholds. groups: of Table 1, for each row.
+    check: for Table 1 and the curves.
     """
 
     models: list[families.Rows | None]
     groups: Indices
+    check: studies.Check
 
 
 class Site:
@@ -77,16 +79,31 @@ class Site:
 
         agreed: JSON with the `designs.Levels` of each model, and the groups.
         """
-        (first_levels, *further_levels), group_names = json.loads(agreed)
+        accepted = self._judge(*json.loads(agreed), self.check)
+        if all(accepted.models) or not self.check.is_pooled:
+            return accepted
+        alone = studies.Check(self.cohort.table, self._rows, self.cohort.origins, may_pool=False)
+        try:
+            return self._judge(*json.loads(agreed), alone)
+        except Refusal as refusal:
+            raise Refusal("unmasked", refusal.args[1]) from None
+
+    def _judge(
+        self, by_model: Sequence[designs.Levels], group_names: Sequence[str], first_check: studies.Check
+    ) -> Accepted:
         sets = studies.RowSets(self.table.persons)
-        first = self._design(self.plan.main, first_levels, self.check)
-        sets.add(_find_sets(first, np.ones(len(self.table), np.bool_)))
+        first = self._design(self.plan.main, by_model[0], first_check)
+        sets.add(sets.of_model(first.matrix, first.outcome, np.ones(len(self.table), np.bool_)))
         groups = descriptions.conceal_groups(
-            self.check, self.find_groups(group_names), len(group_names), sets
+            first_check, self.find_groups(group_names), len(group_names), sets
         )
         sets.add(groups[:, None] == np.arange(len(group_names)))
+        outcomes = [model.formula.outcome for model in self.plan.models]
+        for outcome, levels in dict(zip(outcomes, by_model, strict=True)).items():
+            if outcome.is_category:
+                sets.add_outcome(self.table[outcome.column].indices_in(levels.get(outcome.label, ())))
         models: list[families.Rows | None] = [first]
-        for model, levels in zip(self.plan.models[1:], further_levels, strict=True):
+        for model, levels in zip(self.plan.models[1:], by_model[1:], strict=True):
             is_chosen = self.cohort.find_rows_of(model)
             # No site withholds a model that has the rows of the first, and some of its terms.
             is_nested = (
@@ -99,7 +116,8 @@ class Site:
             )
             try:
                 rows = self._design(model.formula, levels, check)
-                if sets.find_exposed(own_sets := _find_sets(rows, is_chosen)).any() and not check.is_pooled:
+                own_sets = sets.of_model(rows.matrix, rows.outcome, is_chosen)
+                if not check.is_pooled and sets.find_exposed(own_sets).any():
                     raise Refusal("few", model.name)
             except Refusal as refusal:
                 if refusal.args[0] in ("infinite", "negative"):  # a fault of the plan
@@ -108,7 +126,7 @@ class Site:
             else:
                 sets.add(own_sets)
                 models.append(rows)
-        return Accepted(models, groups)
+        return Accepted(models, groups, first_check)
 
     def _design(self, formula: Formula, levels: designs.Levels, check: studies.Check) -> families.Rows:
         """Return the rows of the check as numbers, if it lets their sums leave. Raises: Refusal."""
@@ -176,12 +194,3 @@ def _read(
     if (is_count or factor == formula.time) and (column.numbers < 0).any():
         raise Refusal("negative", factor.label)
     return column.numbers
-
-
-def _find_sets(rows: families.Rows, is_chosen: Flags) -> Flags:
-    """Return analysed rows x sets: all rows of a model, and those of each of its columns of 0 and 1."""
-    columns = np.column_stack([np.ones(len(rows.outcome)), rows.matrix, rows.outcome])
-    columns = columns[:, ((columns == 0) | (columns == 1)).all(axis=0)]
-    sets = np.zeros((len(is_chosen), columns.shape[1]), np.bool_)
-    sets[is_chosen] = columns
-    return sets

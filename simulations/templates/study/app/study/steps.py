@@ -8,13 +8,13 @@ from typing import Any
 import numpy as np
 
 from federation.tables import cells, exact_sums, reading, table_files
-from federation.tables.disclosure import descriptions, studies
+from federation.tables.disclosure import descriptions, limits, studies
 
 from . import families
 from .site import Site
 
 CODINGS = ({"0", "1"}, {"1", "2"})
-FLAGS = ("has-group", "is-empty", "has-carried", "has-visits", "has-persons")
+FLAGS = ("has-group", "is-empty", "has-carried", "has-visits", "has-persons", "has-low-limit")
 UNUSED_FILES = ("without the outcome", "that Hanse cannot read", "that are taken for copies")
 
 Question = Mapping[str, Any]
@@ -52,6 +52,7 @@ def describe_kinds(site: Site, question: Question) -> Sums:
             has_carried,
             has_visits,
             table.persons.count < len(table),
+            table.persons.minimum < limits.MINIMUM_PERSONS,
         ],
         "person": exact_sums.text_cells([table.person[:15]] * has_visits, 0),
     }
@@ -73,9 +74,11 @@ def list_levels(site: Site, question: Question) -> Sums:
 
 
 def sum_moments(site: Site, question: Question) -> Sums:
-    """Send the sums and sums of squares of a model's columns."""
+    """Send the sums and sums of squares of a model's columns, and the first model's events by level."""
     rows = site.accept(question["agreed"]).models[question["model"]]
-    return {} if rows is None else rows.moments()
+    if rows is None:
+        return {}
+    return rows.moments() | ({} if question["model"] else {"events": rows.outcome @ rows.matrix})
 
 
 def sum_fit(site: Site, question: Question) -> Sums:
@@ -112,11 +115,8 @@ def sum_variables(site: Site, question: Question) -> Sums:
 
 def count_table_one(site: Site, question: Question) -> Sums:
     """Send each variable's counts by level, or its counts by bin and its moments."""
-    groups, count, sums = (
-        site.accept(question["agreed"]).groups,
-        len(json.loads(question["agreed"])[1]),
-        Sums(),
-    )
+    accepted, sums = site.accept(question["agreed"]), Sums()
+    check, groups, count = accepted.check, accepted.groups, len(json.loads(question["agreed"])[1])
     factors = list(filter(None, [*site.plan.table_one, site.plan.main.time]))
     for place, (factor, own) in enumerate(zip(factors, question["variables"], strict=True)):
         if "levels" in own:
@@ -131,10 +131,10 @@ def count_table_one(site: Site, question: Question) -> Sums:
                 size + descriptions.GAP,
                 np.where(places < 0, size + descriptions.OTHER, places),
             )
-            sums[f"counts-{place}"] = descriptions.count_levels(site.check, places, size, groups, count)
+            sums[f"counts-{place}"] = descriptions.count_levels(check, places, size, groups, count)
         else:
             pair = descriptions.count_numbers(
-                site.check, factor.column, np.array(own["bounds"]), own["centre"], groups, count
+                check, factor.column, np.array(own["bounds"]), own["centre"], groups, count
             )
             sums[f"counts-{place}"], sums[f"moments-{place}"] = pair
     return sums
@@ -145,16 +145,13 @@ def count_survival(site: Site, question: Question) -> Sums:
 
     An interval ends with its time of the grid. The last one is beyond the grid.
     """
-    rows, times, names = (
-        site.accept(question["agreed"]).models[0],
-        question["times"],
-        json.loads(question["agreed"])[1],
-    )
+    accepted, names = site.accept(question["agreed"]), json.loads(question["agreed"])[1]
+    rows, times = accepted.models[0], question["times"]
     if rows is None or rows.time is None or len(times) > studies.MAXIMUM_TIMES:
         return {"withheld": [1]}
     groups, count, events = site.find_groups(names), len(names) or 1, rows.outcome > 0
     counts = descriptions.count_survival(
-        site.check, np.searchsorted(times, rows.time), len(times) + 1, events, groups, count
+        accepted.check, np.searchsorted(times, rows.time), len(times) + 1, events, groups, count
     )
     if counts is None:
         return {"withheld": [1]}
