@@ -12,6 +12,7 @@ from typing import Final
 from federation.api import sentences
 from federation.apps.errors import NoResult
 from federation.tables import cells, disagreements, summaries, tasks
+from federation.tables.disclosure import columns
 from federation.tables.schema import Schema
 from federation.tables.settings import Settings
 from federation.tables.summaries import ColumnSummary, Moments, Summary
@@ -19,10 +20,6 @@ from federation.tables.summaries import ColumnSummary, Moments, Summary
 MAXIMUM_LEVELS: Final = 10
 """So few different numbers with a unit are categories."""
 
-_ID_NAME: Final = re.compile(
-    r"(.*[\W_])?(id|uid|uuid|mrn)|(patient|person|subject|subj|case|record|customer|user|passenger|participant"
-    r"|row)[\W_]?(id|no|nr|num|number|names?)?|index|unnamed: 0|column 1"
-)
 _TIME_NAME: Final = re.compile(r"(?<![a-z])(age|year|time|month|week|day|date)s?(?![a-z])")
 _LEAST_IDS: Final = 10
 _CERTAIN_COINCIDENCES: Final = 7
@@ -58,7 +55,7 @@ def agree(by_edge: Mapping[str, Summary], settings: Settings) -> Agreement:
         parts = {edge: summary.columns.get(name, ColumnSummary()) for edge, summary in by_edge.items()}
         agreement.remarks[name] = _add_column(agreement, name, parts, settings)
     ids = {name for summary in by_edge.values() for name in summary.repeated_ids}
-    agreement.warnings += map(about_repeated_id, sorted(ids))
+    agreement.warnings += propose_person(sorted(ids))
     if all(summary.matched is not None for summary in by_edge.values()):
         agreement.warnings += settings.warn_of_unmatched(
             {place for own in by_edge.values() for place in own.matched or ()}
@@ -166,7 +163,7 @@ def is_id(name: str, all_parts: Iterable[ColumnSummary]) -> bool:
     parts = [part for part in all_parts if part.has_values]
     if not parts or not all(part.values for part in parts) or sum(part.values for part in parts) < _LEAST_IDS:
         return False
-    if _ID_NAME.fullmatch(name) or any(part.is_coded and part.categories for part in parts):
+    if columns.may_be_id(name) or any(part.is_coded and part.categories for part in parts):
         return True
     # Measurements in a narrow range meet by chance. Numbers that never do were given out.
     coincidences = sum(
@@ -182,16 +179,19 @@ def is_repeated(parts: Collection[ColumnSummary]) -> bool:
     return sum(part.values for part in parts) < 0.95 * sum(part.filled for part in parts)
 
 
-def about_repeated_id(name: str) -> str:
-    return (
+def propose_person(repeated_ids: Collection[str]) -> list[str]:
+    """Return a warning for each id that may name a person. Beside `pat_nr`, a street is no candidate."""
+    likely_ids = [name for name in repeated_ids if columns.may_be_person(name.casefold())]
+    return [
         f"{name} looks like an id that repeats. If it names a person, set `person: {name}` in training.yaml. "
         "Otherwise a person is in the training and in the evaluation, and the figures are too good."
-    )
+        for name in likely_ids or repeated_ids
+    ]
 
 
 def _about_id(agreement: Agreement, name: str, parts: _Parts, settings: Settings) -> str:
     if is_repeated(parts.values()) and not settings.person:
-        agreement.warnings.append(about_repeated_id(name))
+        agreement.warnings.extend(propose_person([name]))
     key = "numbers" if any(part.numbers for part in parts.values()) else "categories"
     return f"it looks like an id or a row number; to use it, list it in {key} in training.yaml"
 

@@ -18,18 +18,28 @@ OWN_SHARE: Final = 0.8
 _LEAST_PERSONS: Final = 10
 """A column with a vague name and fewer values is no guess for the person: `subject` may be that of an exam.
 """
+_NUMBER: Final = r"[\W_]?(id|no|nr|num|number|nummer|code|key|name)"
 _CLEAR_NAME: Final = re.compile(
-    r"((patient|person|proband)(en)?|pat|subject|subj|participant|customer|employee|user|record)[\W_]?"
-    r"(id|no|nr|num|number|nummer|code|key|name)|usubjid|mrn|ssn|nhs[\W_]?(no|number)|pseudonym"
-    r"|(last|sur|family|full|nach)[\W_]?name"
+    rf"((patient|person|proband)(en)?|pat|subject|subj|participant|customer|employee|user|record){_NUMBER}"
+    r"|usubjid|mrn|ssn|nhs[\W_]?(no|number)|pseudonym|(last|sur|family|full|nach)[\W_]?name"
 )
 _VAGUE_NAME: Final = re.compile(r"patient(in)?|person|subject|participant|(p|study[\W_]?)?id|name")
+_OTHER_ID_NAME: Final = re.compile(
+    rf"(.*[\W_])?(id|uid|uuid|mrn)|(case|passenger|row)({_NUMBER})?|subj|record|customer|user"
+    r"|index|unnamed: 0|column 1"
+)
 _AGE_NAME: Final = re.compile(r"(.*[\W_])?(age|alter|dob|birth.*|geburt.*)([\W_].*)?")
 
 
 def may_be_person(name: str) -> bool:
     """Whether a column's name is one such as `patient_id`."""
     return bool(_CLEAR_NAME.fullmatch(name) or _VAGUE_NAME.fullmatch(name))
+
+
+def may_be_id(name: str) -> bool:
+    """Whether a name is that of an id, also of a visit or a row. A column `name` may have products."""
+    name = re.sub(r"(?<=name)s$", "", name)
+    return name != "name" and (may_be_person(name) or bool(_OTHER_ID_NAME.fullmatch(name)))
 
 
 def choose_person(

@@ -140,6 +140,7 @@ class Partition:
                 f"--partition {self._path}: {problem}; correct it, or name another column with --label"
             )
         self.task, self.coefficients = labels.task, 1
+        repeated_ids = []
         for name in self._layout.header:
             if name in (self.label, self.person, *self.ignored):
                 continue
@@ -151,7 +152,8 @@ class Partition:
             self.ignored.append(name)
             self.notes.append(f"column {name} is listed in ignore: it looks like an id or a row number")
             if not self.person and agreement.is_repeated([summary]):
-                self.notes.append(agreement.about_repeated_id(name))
+                repeated_ids.append(name)
+        self.notes += agreement.propose_person(repeated_ids)
         self.coefficients *= labels.count if self.task == tasks.CLASSIFICATION and labels.count > 2 else 1
 
     def _settle_spellings(self, spellings: dict[str, measures.Spelling]) -> None:

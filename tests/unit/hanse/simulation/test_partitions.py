@@ -1,6 +1,7 @@
 """`hanse new --partition` and its function."""
 
 import json
+import re
 from pathlib import Path
 
 import numpy as np
@@ -175,3 +176,12 @@ def test_an_id_that_repeats_gets_a_remark(capsys: pytest.CaptureFixture[str]) ->
     )
     hanse.new("study", partition="visits.csv")
     assert "set `person: id` in training.yaml" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("name", ["pat_nr", "patientennummer", "usubjid"])
+def test_a_patients_number_is_proposed_as_the_person_and_not_their_street(capsys, name: str) -> None:
+    rows = (f"Ringweg {n % 28},{7000 + n % 30},{n % 7},{n % 2}\n" for n in range(180))
+    Path("visits.csv").write_text(f"street,{name},pulse,ill\n" + "".join(rows))
+    study = hanse.new("study", partition="visits.csv")
+    assert re.findall(r"`person: (\w+)`", capsys.readouterr().err) == [name]
+    assert scenario.read(study).training.spec.app.run_config["ignore"] == f"street, {name}"
