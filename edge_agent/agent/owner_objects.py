@@ -184,7 +184,10 @@ def policy_status(
     status = _status(policy, [enforced, *conditions.common(progress, reason, message)], now)
     names = sorted({request.terms.training[:317] for request in waiting})
     status["awaitingApproval"] = names[: policies.MOST_WAITING]
-    status["requests"] = waiting[: approvals.MOST_REQUESTS]
+    status["requests"] = requests = list(waiting[: approvals.MOST_REQUESTS])
+    long_places = [place for place, request in enumerate(requests) if request.whole_run_config]
+    for place in long_places[approvals.MOST_WHOLE_RUN_CONFIGS :]:
+        requests[place] = requests[place].model_copy(update={"whole_run_config": None})
     return policies.EdgePolicyStatus.model_validate(status)
 
 

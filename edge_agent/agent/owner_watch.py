@@ -317,7 +317,10 @@ class Owner:
         if status == resource.status:
             return True
         try:
-            await self._api.replace_status(resource.kind, resource.name, self._namespace, status.manifest())
+            # An older CRD drops the fields that it lacks. If it refused them, the owner would see no request.
+            await self._api.replace_status(
+                resource.kind, resource.name, self._namespace, status.manifest(), is_strict=False
+            )
         except errors.NotFound:
             pass  # the resource was deleted meanwhile
         except errors.KubernetesError as error:

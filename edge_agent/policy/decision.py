@@ -88,6 +88,10 @@ class Request:
     creator: str = ""
 
     @property
+    def sorted_run_config(self) -> str:
+        return json.dumps(json.loads(self.run_config), sort_keys=True)
+
+    @property
     def terms(self) -> approvals.Terms:
         """What an approval of this request covers. An upgrade of the edge's own image does not change it."""
         values = {part.term: getattr(self, part.term) for part in behaviour.PARTS} | {
@@ -97,8 +101,9 @@ class Request:
             "privacy": json.dumps(self.privacy, sort_keys=True),
         }
         values |= {name: approvals.bounded(text) for name, text in values.items() if isinstance(text, str)}
-        run_config = json.dumps(json.loads(self.run_config), sort_keys=True)
-        values["run_config"] = approvals.bounded(run_config, approvals.MAXIMUM_RUN_CONFIG_CHARACTERS)
+        values["run_config"] = approvals.bounded(
+            self.sorted_run_config, approvals.MAXIMUM_RUN_CONFIG_CHARACTERS
+        )
         return approvals.Terms(use=self.use, **values)
 
 

@@ -61,8 +61,11 @@ def build_approval_request(
     verified = signatures.verify(request.app_digest, request.signatures or (), keys)
     rejections_first = sorted(verified, key=lambda signature: signature.approves)
     automatic = decision.without_approval(request, policies, now)
+    terms, run_config = request.terms, request.sorted_run_config
+    has_room = len(run_config) <= approvals.MAXIMUM_WHOLE_RUN_CONFIG_CHARACTERS
     return approvals.ApprovalRequest(
-        terms=request.terms,
+        terms=terms,
+        whole_run_config=run_config if has_room and approvals.is_cut(terms.run_config) else None,
         rule=rule,
         answer=_shorten(answer),
         mirror=mirror,

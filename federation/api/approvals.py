@@ -32,6 +32,10 @@ MAXIMUM_ANNOTATION_BYTES = 192 * 1024
 """All annotations of an object may have 256 KiB together."""
 MAXIMUM_REASON_CHARACTERS = 300
 MAXIMUM_RUN_CONFIG_CHARACTERS = 4000
+"""In the terms. With another number, the stored approvals of longer run configs would match nothing."""
+MAXIMUM_WHOLE_RUN_CONFIG_CHARACTERS = 32_000
+MOST_WHOLE_RUN_CONFIGS = 4
+"""In one status. Kubernetes stores at most 1.5 MiB of a policy."""
 MAXIMUM_TEXT_CHARACTERS = 400
 MOST_REQUESTS = 30
 MOST_SENTENCES = 16
@@ -145,6 +149,15 @@ class ApprovalRequest(Model):
     automatic_rule: Annotated[
         _Text, Doc("is a rule that allows it at another time without an approval.", _AGENT)
     ] = ""
+    whole_run_config: Annotated[
+        Annotated[str, Field(max_length=MAXIMUM_WHOLE_RUN_CONFIG_CHARACTERS)] | None,
+        Doc("is the whole text, if terms.runConfig is cut and the status has room.", _AGENT),
+    ] = None
+
+    @property
+    def shown_terms(self) -> Terms:
+        """The terms as a review shows them. A verdict has `terms`, whose hash covers the same run config."""
+        return self.terms.model_copy(update={"run_config": self.whole_run_config or self.terms.run_config})
 
 
 class Result(StrEnum):

@@ -326,11 +326,18 @@ class Client:
         patch: Mapping[str, Any] | Sequence[Mapping[str, Any]],
         *,
         subresource: str = "",
+        is_strict: bool = True,
     ) -> Object:
-        """Patch an object. A mapping is a merge patch, a sequence a JSON patch."""
+        """Patch an object. A mapping is a merge patch, a sequence a JSON patch.
+
+        is_strict: False lets the API server drop the fields that its schema lacks.
+        """
         resource_type = await self.kind(kind)
         body = dict(patch) if isinstance(patch, Mapping) else list(patch)
-        query = [("fieldManager", self.field_manager), *_STRICT]
+        query = [
+            ("fieldManager", self.field_manager),
+            ("fieldValidation", "Strict" if is_strict else "Ignore"),
+        ]
         return await self._call(
             "PATCH", resource_type.path(namespace, name, subresource), query, body=body, verb="patch",
             action=_action("patch", resource_type, namespace, name),
@@ -344,6 +351,8 @@ class Client:
         namespace: str,
         status: Mapping[str, Any],
         resource_version: str | None = None,
+        *,
+        is_strict: bool = True,
     ) -> Object:
         """Replace the whole status, if the stored version is still the given one. None: any version.
 
@@ -352,7 +361,7 @@ class Client:
         patch: list[Mapping[str, Any]] = [{"op": "add", "path": "/status", "value": dict(status)}]
         if resource_version is not None:
             patch.append({"op": "add", "path": "/metadata/resourceVersion", "value": resource_version})
-        return await self.patch(kind, name, namespace, patch, subresource="status")
+        return await self.patch(kind, name, namespace, patch, subresource="status", is_strict=is_strict)
 
     async def delete(
         self,

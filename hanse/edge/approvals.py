@@ -25,6 +25,12 @@ from hanse.session.errors import Refused
 
 MAXIMUM_VALID_SECONDS = 3650 * 86_400
 
+_HIDDEN_SETTINGS = (
+    "the run config is too long to show, so it can hide settings. A review shows "
+    f"{approvals.MAXIMUM_WHOLE_RUN_CONFIG_CHARACTERS:,} characters, for {approvals.MOST_WHOLE_RUN_CONFIGS} "
+    "long requests at a time, if the edge has this version. Ask for a shorter one, or decide on others first"
+)
+
 _Verdicts = Sequence[approvals.Verdict]
 
 
@@ -54,11 +60,16 @@ class Review:
     template: known_templates.Match | None = None
     unusual_lines: tuple[str, ...] = ()
 
+    @property
+    def hides_settings(self) -> bool:
+        return self.request is not None and approvals.is_cut(self.request.shown_terms.run_config)
+
     def answer(self) -> list[str]:
         """Return the plain sentences with which a review begins."""
         if self.request is None:
             return []
-        answer = [*self.request.answer, *(self.app.describe_start() if self.app else ())]
+        answer = [f"Warning: {_HIDDEN_SETTINGS}."] * self.hides_settings
+        answer += [*self.request.answer, *(self.app.describe_start() if self.app else ())]
         if self.template is not None and self.app is not None:
             has_other_code = bool(self.request.terms.image or self.app.packages())
             answer += self.template.describe(has_other_code=has_other_code, request=self.request)
@@ -74,7 +85,7 @@ class Review:
 
     def parts(self) -> list[tuple[behaviour.Part, str]]:
         """Return what an approval would cover."""
-        return [] if self.request is None else behaviour.list_shown_parts(self.request.terms)
+        return [] if self.request is None else behaviour.list_shown_parts(self.request.shown_terms)
 
     def changed_terms(self) -> dict[str, tuple[Any, Any]]:
         """Return the approved and the asked value of each term that has changed, by its name in JSON."""
@@ -204,7 +215,7 @@ async def _with_apps(edge: access.Edge, review: Review, policy: client.Object) -
             "does not expire; `hanse join --apply` upgrades the agent"
         )
         return dataclasses.replace(review, gaps=(gap,))
-    request, terms = review.request, review.request.terms
+    request, terms = review.request, review.request.shown_terms
     app, gap = await _app(edge, terms.app_digest)
     gaps, before, difference = [gap] if gap else [], None, None
     if app is not None and review.last_approved is not None:
@@ -302,6 +313,10 @@ async def approve(
 
     valid_seconds: after this time the training waits again; None: never.
     """
+    for review in asked:
+        # Owners judge a template by its settings. An older agent, which reports no check, cannot show more.
+        if review.hides_settings and review.template and review.request and review.request.check:
+            raise Refused(f"nothing was approved, because {_HIDDEN_SETTINGS}")
     expires = None
     if valid_seconds is not None:
         _demand_requests(asked, "approvals that expire")

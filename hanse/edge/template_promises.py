@@ -102,7 +102,7 @@ def describe(
         return [*(text.format(n=Limits().minimum_persons) for text in _SENDS[template]), _TOGETHER]
     try:
         node_config = {} if request is None or request.check is None else _to_node_config(request.check)
-        run_config = _read_run_config(files, "{}" if request is None else request.terms.run_config)
+        run_config = _read_run_config(files, "{}" if request is None else request.shown_terms.run_config)
         settings = table_settings.Settings.of(run_config, node_config)
         plan = _describe_plan(plans.parse(run_config)) if template == "study" else []
     except (ValueError, errors.AppError):
@@ -142,7 +142,7 @@ def _to_node_config(check: approvals.CheckSettings) -> dict[str, object]:
 
 
 def _read_run_config(files: Mapping[str, bytes], overrides: str) -> Mapping[str, Any]:
-    """The request has only the beginning of a long run config, which then is no JSON."""
+    """The request has only the beginning of a very long run config, which then is no JSON."""
     project = config.parse_project(files[bundle.PROJECT_FILE], pathlib.Path(bundle.PROJECT_FILE))
     defaults = project["tool"]["flwr"]["app"].get("config", {})
     return config.merge(defaults if isinstance(defaults, dict) else {}, dict(json.loads(overrides)))
@@ -157,7 +157,7 @@ def _describe_use(template: str, run_config: Mapping[str, Any], settings: table_
     if template == "study":
         plan = plans.parse(run_config)
         columns = [name for name in dict.fromkeys([*plan.columns, settings.person]) if name]
-        text = f"It reads the columns {_list(columns)}. The outcome is {plan.main.outcome.label}."
+        text = f"It reads the columns {', '.join(columns)}. The outcome is {plan.main.outcome.label}."
         denied = [name for name in plan.columns if not limits.permits(name) and name != plans.SITE]
     else:
         label = (

@@ -102,6 +102,7 @@ def review(asked: approvals.Review) -> dict[str, Any]:
         "request": asked.request.terms.id,
         "policy": asked.policy,
         **asked.request.manifest(),
+        "terms": asked.request.shown_terms.manifest(),
         "files": None if app is None else [_file(path, app, before) for path in app.files],
         "packages": None if app is None else app.packages(),
         "parts": {

@@ -157,8 +157,7 @@ class AgentsHub(hanse_pb2_grpc.EnrollmentServicer, hanse_pb2_grpc.ControlService
             app=hanse_pb2.AppSource(bundle=True),
             aggregator_address="127.0.0.1:9",
             aggregator_server_name="hospitals.cardiology.aggregator.hanse.local",
-            run_config_json='{"lr": 0.5}',
-            **fields,
+            **{"run_config_json": '{"lr": 0.5}'} | fields,
         )
 
 

@@ -991,6 +991,11 @@ spec:
                         most 400 characters. Set by the edge agent.
                       maxLength: 400
                       type: string
+                    wholeRunConfig:
+                      description: wholeRunConfig is the whole text, if terms.runConfig is cut and the status has
+                        room. At most 32000 characters. Set by the edge agent.
+                      maxLength: 32000
+                      type: string
                   required:
                   - terms
                   - rule

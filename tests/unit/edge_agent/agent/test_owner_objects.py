@@ -265,6 +265,14 @@ def test_a_policys_status_lists_what_waits_for_approval() -> None:
     assert owner_objects.policy_status(policy, NOW).manifest()["requests"] == [], "unlike an older agent's"
 
 
+def test_long_run_configs_do_not_make_a_policys_status_too_large_to_store() -> None:
+    (policy,) = owner_objects.read([], [a_policy(approval="Manual")]).policies
+    terms, text = approvals.Terms(training="lab/a", dataset="heart"), "x" * 32_000
+    waiting = [approvals.ApprovalRequest(terms=terms, rule="r", whole_run_config=text)] * 30
+    status = owner_objects.policy_status(policy, NOW, waiting)
+    assert [request.whole_run_config for request in status.requests] == [text] * 4 + [None] * 26
+
+
 def test_a_policys_status_names_the_rule_that_cannot_be_enforced() -> None:
     """The schema lets a zone through that does not exist."""
     (good,) = owner_objects.read([], [a_policy()]).policies

@@ -46,7 +46,7 @@ class Api:
         return {"kind": kind, "metadata": {"name": name}}
 
     async def replace_status(
-        self, kind: str, name: str, namespace: str, status: Mapping[str, Any], version: str | None = None
+        self, kind: str, name: str, namespace: str, status: Mapping[str, Any], **_: Any
     ) -> dict[str, Any]:
         self._arrive()
         self.dataset["status"] = dict(status)

@@ -1,5 +1,7 @@
 """A review recognises what `hanse new` has written, and shows what an author has changed."""
 
+import dataclasses
+import datetime as dt
 import json
 import shutil
 from pathlib import Path
@@ -7,14 +9,16 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
+from edge_agent.policy import reviews
 from federation.api import approvals
 from federation.apps import bundle, comparison
 from hanse.cli import root
 from hanse.edge import app_reviews, known_templates
 from hanse.edge import approvals as reviewing
 from hanse.session import bundled
+from hanse.session.errors import Refused
 from hanse.simulation import templates
-from tests.fakes import earlier_releases
+from tests.fakes import earlier_releases, trainers
 
 
 def new_app(directory: Path, *options: str) -> dict[str, bytes]:
@@ -130,6 +134,32 @@ def test_the_review_says_what_this_training_does_here(
     text = review(new_app(tmp_path, template), run_config, check)
     assert said in text
     assert unsaid not in text
+
+
+def review_study(directory: Path, **settings: str) -> reviewing.Review:
+    asked = dataclasses.replace(trainers.REQUEST, run_config=json.dumps(STUDY | settings))
+    request = reviews.build_approval_request(asked, "r", [], dt.datetime.now(dt.UTC))
+    app = app_reviews.App(b"", new_app(directory, "study"))
+    return reviewing.Review("a/b", "p", request, app, template=known_templates.closest(app))
+
+
+def test_a_long_plan_gets_its_review_to_the_last_setting(tmp_path: Path) -> None:
+    terms = " + ".join(f"baseline_value_{number}" for number in range(35))
+    models = "; ".join(f"m{number}: died ~ {terms} if age > {number}" for number in range(10))
+
+    asked = review_study(tmp_path, models=models, values="age: 93=3000", group="hiv")
+
+    assert approvals.is_cut(asked.request.terms.run_config), "stored approvals have this form"
+    for text in ("The model m9 is", "rewrites cells with values", "age, hiv. The outcome"):
+        assert text in " ".join(asked.answer())
+    assert any("93=3000" in value for _, value in asked.parts())
+
+
+async def test_a_template_whose_settings_are_hidden_by_padding_is_not_approved(tmp_path: Path) -> None:
+    asked = review_study(tmp_path, labels=" " * 40_000, values="age: 93=3000")
+    assert asked.answer()[0].startswith("Warning: the run config is too long to show")
+    with pytest.raises(Refused, match="nothing was approved"):
+        await reviewing.approve(None, [asked])
 
 
 def test_the_owners_list_binds_only_unchanged_templates(tmp_path: Path) -> None:
