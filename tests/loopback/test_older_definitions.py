@@ -19,15 +19,14 @@ hub, cluster, agent = kubernetes_edge.hub, kubernetes_edge.cluster, kubernetes_e
 def control_plane() -> Iterator[controlplane.ControlPlane]:
     if lacking := controlplane.missing():
         pytest.skip(lacking)
-    plane = controlplane.start(crds=False)
+    plane = controlplane.start(crds=False, users={"nobody": []})
     yield plane
     plane.stop()
 
 
 @pytest.fixture(autouse=True)
 async def _older_definitions(api, tmp_path: Path) -> None:
-    (tmp_path / "old").mkdir()
-    old = earlier_releases.checkout(earlier_releases.WITH_STUDIES, tmp_path / "old", "crds")
+    old = earlier_releases.checkout(earlier_releases.WITH_STUDIES, tmp_path, "crds")
     await controlplane.define(api, [yaml.safe_load(path.read_text()) for path in old.glob("crds/hanse.*")])
 
 

@@ -184,4 +184,4 @@ def test_a_patients_number_is_proposed_as_the_person_and_not_their_street(capsys
     Path("visits.csv").write_text(f"street,{name},pulse,ill\n" + "".join(rows))
     study = hanse.new("study", partition="visits.csv")
     assert re.findall(r"`person: (\w+)`", capsys.readouterr().err) == [name]
-    assert scenario.read(study).training.spec.app.run_config["ignore"] == f"street, {name}"
+    assert scenario.read(study).training.spec.app.run_config["ignore"] == f"street,{name}"
