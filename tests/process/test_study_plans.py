@@ -384,6 +384,26 @@ def test_the_curves_are_within_their_printed_bounds(study) -> None:
     assert 100 * max(errors) <= sum(map(float, re.findall(r"([\d.]+) points", result["study.docx"]))) < 10
 
 
+def test_the_printed_bounds_follow_the_owners_limit(study) -> None:
+    table, rows = without_ids(patients(900)), np.arange(900)
+    table["age"] = np.where((rows < 90) & (rows % 3 == 0), 25, table["age"])
+    config = {"formula": "Surv(days, died) ~ age", "family": "cox", "include": "age >= 30"}
+
+    result = study(tables(table), {"minimum-persons": 60}, **config)
+
+    assert rows_of(result["flow.csv"])["do not meet age >= 30"] == ["900", "0"]  # of 30
+    assert "can be off by up to 59 persons" in result["method.txt"]
+    days, died = (table[name][table["age"] >= 30] for name in ("days", "died"))
+    exact = np.append(1, np.cumprod(1 - (died[np.argsort(days)] == 2) / np.arange(870, 0, -1)))
+    remaining = int(re.search(r"while (\d+) patients remain", result["study.docx"])[1])
+    errors = [
+        abs(float(row["survival"]) - exact[(days <= float(row["time"])).sum()])
+        for row in records(result, "survival.csv")
+        if int(row["at_risk"]) >= remaining
+    ]
+    assert 100 * max(errors) <= sum(map(float, re.findall(r"([\d.]+) points", result["study.docx"])))
+
+
 def test_table_one_has_the_plans_spelling_and_no_misleading_difference(study) -> None:
     table, rows = without_ids(patients(900)), np.arange(900)
     table["copd"] = np.where(rows % 3 == 0, rows < 9, rows % 4 == 0).astype(int)

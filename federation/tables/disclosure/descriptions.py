@@ -106,19 +106,21 @@ def count_numbers(
 
 def count_survival(
     check: Check, intervals: Indices, size: int, events: Flags, groups: Indices, count: int
-) -> Indices | None:
-    """Return groups x (events, censored) x intervals; None to withhold them and the log-rank test."""
-    counts = np.zeros((count, 2, size), np.intp)
+) -> tuple[Indices, Indices] | None:
+    """Return groups x (events, censored) x intervals; None to withhold them and the log-rank test.
+
+    The second array has no intervals. It bounds the rows that joined intervals have moved past any one time.
+    """
+    counts, moved = np.zeros((count, 2, size), np.intp), np.zeros((count, 2), np.intp)
     for group, side in np.ndindex(count, 2):
         rows = (groups == group) & (events != side)
-        persons = check.table.persons[rows]
-        if check.is_pooled:
-            counts[group, side] = np.bincount(intervals[rows], minlength=size)
-        elif persons.are_few:
+        persons, exact = check.table.persons[rows], np.bincount(intervals[rows], minlength=size)
+        if persons.are_few and not check.is_pooled:
             return None
-        else:
-            counts[group, side] = persons.count_in_bins(intervals[rows], size)
-    return counts
+        counts[group, side] = exact if check.is_pooled else persons.count_in_intervals(intervals[rows], size)
+        moved[group, side] = np.abs(np.cumsum(counts[group, side] - exact)).max()
+    # A lower number would be a small count.
+    return counts, np.where(moved, np.maximum(moved, check.table.persons.minimum - 1), 0)
 
 
 def _pad(is_hidden: Flags, places: Indices, persons: Persons) -> Flags:

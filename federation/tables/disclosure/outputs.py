@@ -73,7 +73,7 @@ def coarsen_curves(counts: Indices) -> Indices | None:
     for place in np.ndindex(*counts.shape[:2]):
         intervals = np.repeat(np.arange(counts.shape[2]), counts[place])
         persons = Persons.one_per_row(len(intervals), MINIMUM_PERSONS)
-        joined[place] = persons.count_in_bins(intervals, counts.shape[2])
+        joined[place] = persons.count_in_intervals(intervals, counts.shape[2])
     return joined
 
 

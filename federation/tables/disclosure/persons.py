@@ -74,6 +74,18 @@ class Persons:
         joined = self.join_bins(places, size)
         return np.bincount(joined[joined >= 0], minlength=size)
 
+    def count_in_intervals(self, places: Indices, size: int) -> Indices:
+        """As `count_in_bins`, but a few late rows do not pull a full interval away from its time.
+
+        Law: if each row is a person, fewer rows than the minimum move past any one time.
+        """
+        joined, counts = self.join_bins(places, size), np.zeros(size, np.intp)
+        for mean in np.unique(joined[joined >= 0]):
+            run = np.sort(places[joined == mean])
+            earliest, latest = sorted((run[-self.minimum], run[self.minimum - 1]))
+            counts[np.clip(mean, earliest, latest)] = len(run)
+        return counts
+
     def join_bins(self, places: Indices, size: int) -> Indices:
         """Return each row's bin, after neighbouring bins are joined until each has enough persons.
 

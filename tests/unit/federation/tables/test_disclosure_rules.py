@@ -304,3 +304,10 @@ def test_a_subgroup_may_not_lack_a_few_of_a_levels_events(seed: int) -> None:
     subgroup = sets.of_model(matrix[is_chosen, :0], outcome[is_chosen], is_chosen)
 
     assert sets.find_exposed(subgroup).any() == (lacking.min() < 5)
+
+
+@hypothesis.given(st.lists(st.integers(0, 30), min_size=12, max_size=60), st.integers(1, 12))
+def test_joined_intervals_move_fewer_persons_than_the_limit(times: list[int], limit: int) -> None:
+    counts = Persons.one_per_row(len(times), limit).count_in_intervals(np.array(times), 31)
+    assert counts[counts > 0].min() >= limit
+    assert np.abs(np.cumsum(counts - np.bincount(times, minlength=31))).max() < limit

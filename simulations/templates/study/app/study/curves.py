@@ -11,6 +11,9 @@ from federation.tables.disclosure import limits, outputs
 from . import fitting
 from .findings import Findings
 from .numerals import format_p
+from .rounds import Sums
+
+_LEAST_REMAINING = 20
 
 
 @dataclasses.dataclass(frozen=True)
@@ -19,6 +22,7 @@ class Curves:
 
     rounding: the most by which the grid makes a curve too high.
     joining: about the most by which the events that count in a neighbouring interval shift it.
+    remaining: both hold while so many rows of a group are at risk.
     """
 
     groups: Sequence[str]
@@ -30,6 +34,7 @@ class Curves:
     upper: Floats
     rounding: float
     joining: float
+    remaining: int
 
     def to_rows(self) -> Iterator[list[object]]:
         yield ["group", "time", "at_risk", "events", "survival", "lower", "upper"]
@@ -64,13 +69,22 @@ def estimate(findings: Findings, warnings: list[str]) -> Curves | None:
         margins, is_inside = 1.959964 * np.sqrt(variances) / np.log(survival), (survival > 0) & (survival < 1)
         lower, upper = (np.where(is_inside, survival ** np.exp(sign * margins), survival) for sign in (-1, 1))
     groups = findings.groups if len(counts) == len(findings.groups) else ["all"]
-    has_many = at_risk - censored >= 4 * limits.MINIMUM_PERSONS
-    drops = -np.diff(survival, prepend=1) / np.maximum(events, 1)  # of one event
-    moved = len(findings.sites.names) * (limits.MINIMUM_PERSONS - 1)
-    errors = (min(float(np.max(own * has_many)), 1) for own in (survival - lowest, moved * drops))
-    return Curves(
-        groups, findings.description.times, at_risk, events, survival.astype(float), lower, upper, *errors
-    )
+    moved = _count_moved(findings.description.curves, counts)
+    remaining = _LEAST_REMAINING + int(moved.sum(axis=1).max())
+    has_many = at_risk - censored >= remaining
+    drops = np.hstack([np.ones((len(counts), 1)), survival[:, :-1]]) / np.maximum(at_risk, 1)  # of one event
+    shifts = moved.max(axis=1, keepdims=True) * drops
+    rounding, joining = (min(float(np.max(own * has_many)), 1) for own in (survival - lowest, shifts))
+    times, survival = findings.description.times, survival.astype(float)
+    return Curves(groups, times, at_risk, events, survival, lower, upper, rounding, joining, remaining)
+
+
+def _count_moved(sums: Sums, counts: Indices) -> Indices:
+    """Return groups x (events, censored): the most rows that sites and hub have moved past any one time."""
+    sent, moved = sums["survival"], sums["moved"]
+    if len(counts) < len(sent):
+        sent, moved = sent.sum(axis=0, keepdims=True), moved.sum(axis=0, keepdims=True)
+    return np.asarray(moved + np.abs(np.cumsum(counts - sent, axis=2)).max(axis=2))
 
 
 def describe(findings: Findings, curves: Curves) -> str:
@@ -79,10 +93,10 @@ def describe(findings: Findings, curves: Curves) -> str:
     note = f"These curves are without {withholding}. " * bool(withholding)
     note += (
         "They have the analysed rows, so rows with a gap are left out. Times are rounded up to a grid, which "
-        f"raises a curve by at most {np.ceil(1000 * curves.rounding) / 10:g} points while 20 patients "
-        "remain. Too few patients in one interval count in a neighbouring one. With the default limit, that "
-        f"shifts it by up to about {np.ceil(100 * curves.joining):g} points more. Both figures hold at the "
-        "times of the grid. The bands are 95 % intervals."
+        f"raises a curve by at most {np.ceil(1000 * curves.rounding) / 10:g} points. Too few patients in one "
+        "interval count in a neighbouring one, which shifts it by up to about "
+        f"{np.ceil(100 * curves.joining):g} points more. Both figures hold at the times of the grid, while "
+        f"{curves.remaining} patients remain. The bands are 95 % intervals."
     )
     if len(curves.groups) > 1:
         excess, *rows = findings.description.curves["log-rank"]

@@ -83,7 +83,7 @@ def describe(
     curves = yield Request(
         "survival",
         {"times": times},
-        {"survival": (count, 2, len(times) + 1)},
+        {"survival": (count, 2, len(times) + 1), "moved": (count, 2)},
         {"log-rank": (count + 1, count)},
     )
     return Description(variables[:-1], first["left-out"], times, curves)

@@ -8,7 +8,7 @@ import scipy
 
 from federation.api import sentences
 from federation.system.version import VERSION
-from federation.tables.disclosure import limits, outputs
+from federation.tables.disclosure import outputs
 
 from .findings import KINDS, Findings, FittedModel
 
@@ -36,10 +36,10 @@ def _describe_event(findings: Findings, own: FittedModel) -> str:
 
 
 def describe_carried(findings: Findings) -> list[str]:
-    most = findings.kinds["has-carried"] * (limits.MINIMUM_PERSONS - 1)
+    (most,) = findings.kinds["most-carried"]
     return [
-        "Where a criterion excludes too few persons at a site, they count in the next step. With the default "
-        f"limit, a step of the flow chart can be off by up to {most} persons. The analysed rows are exact."
+        "Where a criterion excludes too few persons at a site, they count in the next step. "
+        f"A step of the flow chart can be off by up to {most} persons. The analysed rows are exact."
     ] * bool(most)
 
 
@@ -77,8 +77,8 @@ def describe(findings: Findings) -> str:
         for reason, _, count in steps
         if count or plan.criteria
     ]
-    if findings.kinds["has-carried"]:  # the gaps of each variable would show these few
-        parts += describe_carried(findings)
+    if carried := describe_carried(findings):  # the gaps of each variable would show these few
+        parts += carried
     elif len(gaps := _list_gaps(findings)) > 1:
         counts = [f"{name} ({'few' if outputs.is_small(count) else count})" for name, count in gaps.items()]
         parts.append(f"Values were missing in {', '.join(counts)}.")

@@ -87,6 +87,7 @@ def _ask_for_kinds(sites: Sites, plan: plans.Plan, replacements: int) -> Sums:
         "texts": (len(plan.factors),),
         "gaps": (len(plan.main.factors),),
         "flow": (len(plan.criteria) + 2,),
+        "most-carried": (1,),
         "codings": (len(plan.columns), len(steps.CODINGS)),
         "sought": (len(plan.sought) + 1,),
         "gap-words": (len(plan.columns),),

@@ -14,7 +14,7 @@ from . import families
 from .site import Site
 
 CODINGS = ({"0", "1"}, {"1", "2"})
-FLAGS = ("has-group", "is-empty", "has-carried", "has-visits", "has-persons", "has-low-limit")
+FLAGS = ("has-group", "is-empty", "has-visits", "has-persons", "has-low-limit")
 UNUSED_FILES = ("without the outcome", "that Hanse cannot read", "that are taken for copies")
 
 Question = Mapping[str, Any]
@@ -41,6 +41,7 @@ def describe_kinds(site: Site, question: Question) -> Sums:
         "texts": [site.has_texts(factor) for factor in plan.factors],
         "gaps": [(table[factor.column].is_gap & cohort.stages[-1]).sum() for factor in plan.main.factors],
         "flow": [len(table), *exclusions],
+        "most-carried": [has_carried * (table.persons.minimum - 1)],
         "codings": [[coding in own for coding in CODINGS] for own in values],
         "sought": [*(pair in cohort.matched for pair in plan.sought), False],  # no array is empty
         "gap-words": [bool(table.find_doubtful_gaps(name)) for name in plan.columns],
@@ -49,7 +50,6 @@ def describe_kinds(site: Site, question: Question) -> Sums:
         "flags": [
             plan.group in table.columns,
             not len(site.table),
-            has_carried,
             has_visits,
             table.persons.count < len(table),
             table.persons.minimum < limits.MINIMUM_PERSONS,
@@ -157,7 +157,8 @@ def count_survival(site: Site, question: Question) -> Sums:
         return {"withheld": [1]}
     is_grouped = groups < count
     return {
-        "survival": counts,
+        "survival": counts[0],
+        "moved": counts[1],
         "log-rank": families.sum_log_rank(
             rows.time[is_grouped], events[is_grouped], groups[is_grouped], count
         ),
