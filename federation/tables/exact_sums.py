@@ -37,11 +37,13 @@ class Sites:
     """The edges that were there at the start. Each answer is a sum over all of them, and over no others.
 
     names: by node. metrics: by name, the single numbers that each has sent with its last reply.
+    own_reals: by name, the floats of its last reply; empty under masks.
     """
 
     def __init__(self, grid: Grid, most_rounds: int) -> None:
         self.names, self.rounds = dict(sorted(survey.edge_names(grid).items())), 0
         self.metrics: dict[str, dict[str, Any]] = {}
+        self.own_reals: dict[str, dict[str, Any]] = {}
         self._grid, self._most_rounds = grid, most_rounds
 
     def ask(self, question: Mapping[str, Any], counts: Shapes, reals: Shapes) -> dict[str, Any]:
@@ -69,6 +71,12 @@ class Sites:
                 "a gate has changed the sums, and a study needs exact ones; it cannot use a private data "
                 "set, nor a release that clips, rounds or withholds arrays"
             )
+        by_site = {site: survey.total([reply]) for site, reply in sorted(answered.items())}
+        self.own_reals = {
+            site: {name: own[name] @ _UNITS for name in reals}
+            for site, own in by_site.items()
+            if own[_CHECK][0] == _MARK  # under masks, a single reply has made-up values
+        }
         return {name: values @ _UNITS if name in reals else values for name, values in total.items()}
 
 

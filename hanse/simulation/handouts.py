@@ -34,11 +34,15 @@ _LIMITS = {
     owner_settings.PERSONS_PER_TERM: Limits.persons_per_term,
 }
 _NOTES = {
-    "study": "under a release, the sites send no own estimates, and the hub cannot compare their units",
+    "study": "under a release, the hub cannot compare the sites' units",
     "sklearn": "under a release, the edges take gradient steps in place of Newton's method; the model is "
     "then near the simulation's only if the edges are alike",
     "xgboost": "trees grow, which no release allows; the rule limits the bytes of a day instead",
 }
+_MASKED_STUDY = (
+    "masks hide each site's own estimates, so the report has no forest plot by site; to get it, write the "
+    "handout without --masks, and without secureAggregation in training.yaml"
+)
 _STEPS = """\
 # For the owner of {cluster}: the data set and the rule that the training {training} needs.
 # Read both below, and change what you like. They allow nothing without your approval.
@@ -112,6 +116,7 @@ def write(
     (target / "training.yaml").write_text(yaml_text.dump([training]), "utf-8")
     for name, text in texts.items():
         (target / OWNERS / f"{name}.yaml").write_text(text, "utf-8")
+    notes += [_MASKED_STUDY] * (masks and template == "study")
     for note in filter(None, [*notes, _NOTES.get(template)]):
         session.note(note)
     return by_cluster

@@ -415,6 +415,7 @@ def test_masks_a_release_and_a_restart_change_no_estimate(study, trial: Path, tm
     for words in (("simulate", "trial", "--pool"), ("handout", "trial", "--masks")):
         ended = command(tmp_path, *words)
         assert ended.returncode == 0, ended.stdout + ended.stderr
+    assert "no forest plot by site" in ended.stderr
     handout = handouts.accept(trial)
     assert "purpose: A study of how died is associated with age" in (handout / "training.yaml").read_text()
 
@@ -434,12 +435,25 @@ def test_masks_a_release_and_a_restart_change_no_estimate(study, trial: Path, tm
     for text in (
         "This is the logistic regression",
         "Odds ratios",
+        "no forest plot by site, because masks",
         "Table 1",
         "image/svg+xml",
         digest,
         "Save study.docx",
     ):
         assert text in page
+
+
+def test_the_release_of_a_handout_keeps_the_forest_plot_by_site(trial: Path, tmp_path: Path) -> None:
+    command(tmp_path, "simulate", "trial", "--pool", "--keep", "plain")
+    command(tmp_path, "handout", "trial", "--run", "plain")
+
+    ended = command(tmp_path, "simulate", str(handouts.accept(trial)), "--pool", "--keep", "run")
+
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+    plain, released = (tmp_path / run / "files/site-estimates.csv" for run in ("plain", "run"))
+    assert released.read_text() == plain.read_text()
+    assert released.with_name("sites.svg").exists()
 
 
 def test_a_private_data_set_is_refused(trial: Path, tmp_path: Path) -> None:

@@ -1,7 +1,6 @@
-"""Runs beside each site's data. Only what the three handlers return leaves the site; `steps` has the sums."""
+"""Runs beside each site's data. Only what the two handlers return leaves the site; `steps` has the sums."""
 
 import contextlib
-import json
 from collections.abc import Iterator
 from functools import cache
 
@@ -9,12 +8,11 @@ import numpy as np
 from flwr.app import ConfigRecord, Context, Message, MetricRecord, RecordDict
 from flwr.clientapp import ClientApp
 
-from federation.apps.errors import NoResult
 from federation.tables import exact_sums, plans, settings, summaries
 from federation.tables.disclosure import errors
 from federation.tables.disclosure.studies import REASONS, Refusal
 
-from . import fitting, refusals, steps
+from . import refusals, steps
 from .site import Site, read_table
 
 app = ClientApp(mods=[errors.redact])
@@ -56,31 +54,13 @@ def summarize(message: Message, context: Context) -> Message:
         for site in _open_site(context, exact_sums.question_in(message)):
             for name in site.table.columns.keys() & {*site.plan.columns} - {plans.SITE}:
                 texts[name] = summaries.COLUMN_JSON.dump_json(site.check.summarize(name)).decode()
-    return _answer(message, dict(sorted(texts.items())))
-
-
-@app.query("estimate")
-def estimate(message: Message, context: Context) -> Message:
-    """Send the first model's estimates from this site's rows alone. Masks and a release withhold this."""
-    question, texts = exact_sums.question_in(message), {}
-    for site in _open_site(context, question):
-        texts["json"] = "{}"
-        with contextlib.suppress(NoResult, Refusal):
-            if rows := site.accept(question["agreed"]).models[0]:
-                texts["json"] = json.dumps(fitting.fit_one_site(site.plan.main.family, rows))
-    return _answer(message, texts)
+    answer, metrics = ConfigRecord(dict(sorted(texts.items()))), {"num-examples": 1, "hanse.refused": 0}
+    return Message(RecordDict({"answer": answer, "metrics": MetricRecord({**metrics})}), reply_to=message)
 
 
 def _count_rows(site: Site) -> dict[str, int]:
     everybody, rows = len(site.cohort.table), len(site.table)
     return {"num-examples": everybody, "hanse.rows": rows, "hanse.gaps": everybody - rows}
-
-
-def _answer(message: Message, texts: dict[str, str]) -> Message:
-    content = RecordDict(
-        {"answer": ConfigRecord({**texts}), "metrics": MetricRecord({"num-examples": 1, "hanse.refused": 0})}
-    )
-    return Message(content, reply_to=message)
 
 
 def _open_site(context: Context, question: steps.Question) -> Iterator[Site]:

@@ -96,11 +96,7 @@ class BySite:
 def compare_sites(findings: Findings) -> Iterator[BySite]:
     """Yield each term of the first model that two or more sites have estimated."""
     for place, coefficient in enumerate(findings.models[0].coefficients):
-        pairs = {
-            site: own[str(place)]
-            for site, own in findings.own_estimates.items()
-            if own.get(str(place), [0, 0])[1] > 0
-        }
+        pairs = {site: own[place] for site, own in findings.own_estimates.items() if own[place][1] > 0}
         if coefficient.term and len(pairs) > 1:
             pooled = pooling.pool(*np.transpose(list(pairs.values())))
             yield BySite(

@@ -52,7 +52,7 @@ class FittedModel:
 class Findings:
     """Holds all from which the tables and figures are made.
 
-    kinds: the sum of `steps.describe_kinds`. own_estimates: by site, those of `fitting.fit_one_site`.
+    kinds: the sum of `steps.describe_kinds`. own_estimates: by site, `steps.fit_alone`; empty under masks.
     """
 
     config: Mapping[str, Any]
@@ -62,7 +62,7 @@ class Findings:
     groups: Sequence[str]
     models: Sequence[FittedModel]
     description: descriptions.Description
-    own_estimates: Mapping[str, Mapping[str, Sequence[float]]]
+    own_estimates: Mapping[str, Sequence[Sequence[float]]]
 
     def to_title(self, factor: Factor) -> str:
         """Return a factor's name for readers: the plan's label, or `stage` for `C(stage)`."""

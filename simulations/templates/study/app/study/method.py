@@ -10,6 +10,7 @@ from federation.api import sentences
 from federation.system.version import VERSION
 from federation.tables.disclosure import outputs
 
+from . import effects
 from .findings import KINDS, Findings, FittedModel
 
 
@@ -118,7 +119,7 @@ def describe(findings: Findings) -> str:
     parts += [
         "The sites' own estimates were pooled by inverse variances, with fixed and with random effects "
         "(REML). I² and Cochran's Q describe their heterogeneity."
-    ] * (len(findings.own_estimates) > 1)
+    ] * any(effects.compare_sites(findings))
     parts.append(
         f"The software was Hanse {VERSION} with Python {platform.python_version()}, NumPy {np.__version__}, "
         f"SciPy {scipy.__version__} and formulaic {formulaic.__version__}."

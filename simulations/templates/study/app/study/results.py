@@ -9,6 +9,11 @@ from .numerals import format_number, format_p
 
 _HEAD = ["term", "estimate", "standard_error", "lower", "upper", "p"]
 _SHOWN_EFFECTS = 5
+_TOO_FEW = "no two sites could estimate a term from their own rows."
+_MASKED = (
+    "masks hide each site's own estimates. To get it, run the study without secureAggregation in the "
+    "training and in the owners' rules, as `hanse handout` without --masks writes them."
+)
 
 
 def write(findings: Findings, warnings: list[str]) -> None:
@@ -128,8 +133,10 @@ def _add_sites(paper: Manuscript, findings: Findings) -> None:
         for name, own in findings.sites.metrics.items()
     ]
     note = "A row is left out by a criterion or a gap. A dash is a count that stays at its site."
-    paper.add_table("sites.csv", "Rows of each site", [["site", "in the model", "left out"], *counts], note)
     if not (terms := list(effects.compare_sites(findings))):
+        note += f" There is no forest plot by site, because {_TOO_FEW if findings.own_estimates else _MASKED}"
+    paper.add_table("sites.csv", "Rows of each site", [["site", "in the model", "left out"], *counts], note)
+    if not terms:
         return
     family = findings.plan.main.family
     rows = [

@@ -77,12 +77,17 @@ class Sites:
                     del requests[key]
         return results
 
+    def ask_for_estimates(self, size: int) -> dict[str, list[list[float]]]:
+        """Return each site's `steps.fit_alone`; nothing under masks. size: the number of coefficients."""
+        if not self._sums.own_reals:
+            return {}
+        self.ask(Request("estimates", {}, reals={"estimates": (size, 2)}))
+        return {name: self._sums.own_reals[name]["estimates"].tolist() for name in self.names}
+
     def ask_each(self, action: str) -> dict[str, Mapping[str, Any]]:
         """Return the answers that the owners' rules let leave unmasked, by site."""
         names = self._sums.names
-        content = RecordDict(
-            {"config": ConfigRecord({"question": json.dumps({"sites": names, "agreed": self.agreed})})}
-        )
+        content = RecordDict({"config": ConfigRecord({"question": json.dumps({"sites": names})})})
         replies = self._grid.send_and_receive([Message(content, node, action) for node in names])
         answers = (
             (reply, reply.has_content() and reply.content.config_records.get("answer")) for reply in replies

@@ -53,7 +53,7 @@ def main(grid: Grid, context: Context) -> None:
     )
     models = [done[key] for key in tasks if done[key]]
     # 4. Each site alone, and the results.
-    own = {site: json.loads(answer["json"]) for site, answer in sites.ask_each("query.estimate").items()}
+    own = sites.ask_for_estimates(len(models[0].coefficients))
     findings = Findings(config, plan, sites, kinds, groups, models, done["/description"], own)
     results.write(
         findings, [*dict.fromkeys(warnings), *cautions.list_warnings(findings, own_settings, uncompared)]

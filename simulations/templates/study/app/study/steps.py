@@ -1,5 +1,6 @@
 """The sums that a site sends for each step of a study. Each function gets the hub's question."""
 
+import contextlib
 import functools
 import json
 from collections.abc import Mapping
@@ -7,10 +8,11 @@ from typing import Any
 
 import numpy as np
 
+from federation.apps.errors import NoResult
 from federation.tables import cells, exact_sums, reading, table_files
 from federation.tables.disclosure import descriptions, limits, studies
 
-from . import families
+from . import families, fitting
 from .site import Site
 
 CODINGS = ({"0", "1"}, {"1", "2"})
@@ -92,6 +94,18 @@ def sum_fit(site: Site, question: Question) -> Sums:
     )
 
 
+def fit_alone(site: Site, question: Question) -> Sums:
+    """Send the first model's estimates and standard errors from this site's rows alone; zeros for none."""
+    rows = site.accept(question["agreed"]).models[0]
+    if rows is None or site.check.is_pooled:
+        return {}
+    estimates = np.zeros((rows.matrix.shape[1], 2))
+    with contextlib.suppress(NoResult, np.linalg.LinAlgError):
+        for place, pair in fitting.fit_one_site(site.plan.main.family, rows).items():
+            estimates[place] = pair if np.isfinite(pair).all() else 0
+    return {"estimates": estimates}
+
+
 def sum_variables(site: Site, question: Question) -> Sums:
     """Send the scales of the variables, and how the outcome differs in the rows that have gaps."""
     cohort, outcome = site.cohort, site.plan.main.outcome
@@ -170,6 +184,7 @@ STEPS = {
     "levels": list_levels,
     "moments": sum_moments,
     "fit": sum_fit,
+    "estimates": fit_alone,
     "variables": sum_variables,
     "table-one": count_table_one,
     "survival": count_survival,
