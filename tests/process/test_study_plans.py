@@ -94,7 +94,7 @@ def test_a_plan_gives_each_models_fit_in_the_rounds_of_one(study) -> None:
     assert "{" not in result["method.txt"]
     for text in ("stay was derived as left - came", "do not meet age >= 35", "in the rows with age < 60"):
         assert text in result["method.txt"]
-    for text in (result["method.txt"], "Age band: [50,70)", "Table 1", "3 pictures"):
+    for text in (result["method.txt"], "Age band: [50,70)", "Table 1", "Table 3. All models", "3 pictures"):
         assert text in result["study.docx"]
 
 
@@ -357,7 +357,8 @@ def test_the_manuscript_follows_strobe(study) -> None:
     for text in ("Values were missing in x (36), age (30).", "log-rank test", "Proportional hazards"):
         assert text in result["method.txt"]
     assert re.fullmatch(r"\d\.\d{3} \(\d\.\d{3}\)", rows_of(result["table-1.csv"])["x: mean (SD)"][0])
-    titles = ["Who is included", "Table 1", "Hazard ratios", "Do the sites agree?", "Method"]
+    titles = ["Figure 1. Who is included", "Table 1", "Table 2. Hazard ratios", "Figure 2. Forest plot"]
+    titles += ["Table 5. Do the sites agree?", "Method"]
     assert [line for line in result["study.docx"].splitlines() if line in titles] == titles
     assert json.loads(result["data-use.json"])["exhibits"][0]["title"] == "Hazard ratios"
 

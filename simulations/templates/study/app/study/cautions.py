@@ -119,13 +119,11 @@ def _about_models(findings: Findings) -> Iterator[str]:
                 f"of the {rows:,} analysed rows, because the others have a gap. To compare models on the "
                 "same rows, exclude these, as in `include: !is.na(bmi)`."
             )
-        if own.family == "cox" and not own.place:
-            each, joint = fitting.proportional_hazards(own.fit.last_sums)
-            if (p := fitting.to_chi_squared_p(joint, len(each))) < HAZARDS_P:
-                yield (
-                    f"The hazards of the model main are not proportional (p {format_p(p)}). Report the "
-                    "ratios as averages over the follow-up; proportional-hazards.csv names the terms."
-                )
+        if own.family == "cox" and not own.place and (p := own.fit.hazard_tests[-1][1]) < HAZARDS_P:
+            yield (
+                f"The hazards of the model main are not proportional (p {format_p(p)}). Report the "
+                "ratios as averages over the follow-up; proportional-hazards.csv names the terms."
+            )
         if own.family == "poisson" and math.isinf(own.fit.degrees) and "products" not in own.fit.last_sums:
             pearson, degrees = own.fit.last_sums["pearson"][0], own.rows - len(own.coefficients)
             if pearson > MOST_DISPERSION * degrees and fitting.to_chi_squared_p(pearson, degrees) < 0.001:

@@ -8,7 +8,7 @@ from scipy import special
 
 from federation.tables.disclosure import outputs
 
-from . import designs, fitting, pooling
+from . import designs, pooling
 from .findings import RATIOS, Findings, FittedModel
 from .numerals import count_decimals, format_number, format_p, format_with_interval
 
@@ -119,13 +119,10 @@ def to_site_rows(findings: Findings, terms: Sequence[BySite]) -> Iterator[list[s
 
 def to_hazard_rows(findings: Findings) -> Iterator[list[str]]:
     own = findings.models[0]
-    each, joint = fitting.proportional_hazards(own.fit.last_sums)
+    names = [*map(findings.name_coefficient, own.coefficients), "all terms"]
     yield ["term", "chi-squared", "p"]
-    for name, value, degrees in [
-        *zip(map(findings.name_coefficient, own.coefficients), each, [1] * len(each), strict=True),
-        ("all terms", joint, len(each)),
-    ]:
-        yield [name, format_number(value), format_p(fitting.to_chi_squared_p(value, degrees))]
+    for name, (statistic, p) in zip(names, own.fit.hazard_tests, strict=True):
+        yield [name, format_number(statistic), format_p(p)]
 
 
 def to_model_rows(findings: Findings) -> Iterator[list[str]]:

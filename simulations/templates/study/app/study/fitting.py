@@ -1,6 +1,7 @@
 """Fits a model from sums, with Newton's method. The sums may be those of all sites, or of one."""
 
 import dataclasses
+import functools
 import math
 from collections.abc import Generator, Mapping, Sequence
 from typing import Any
@@ -52,6 +53,15 @@ class Fit:
         return statistic / len(places), float(
             special.fdtrc(len(places), self.degrees, statistic / len(places))
         )
+
+    @functools.cached_property
+    def hazard_tests(self) -> list[tuple[float, float]]:
+        """Of a Cox model: chi-squared and p for each coefficient's trend in time, and last for all."""
+        trend, (mixed, squared) = self.last_sums["trend"], self.last_sums["trends"]
+        variance = squared - mixed @ np.linalg.solve(self.last_sums["curvature"], mixed)
+        tests = [(statistic, 1) for statistic in trend**2 / np.maximum(np.diag(variance), 1e-300)]
+        tests.append((trend @ np.linalg.pinv(variance) @ trend, len(trend)))
+        return [(statistic, to_chi_squared_p(statistic, degrees)) for statistic, degrees in tests]
 
     @property
     def limits(self) -> tuple[Floats, Floats]:
@@ -155,14 +165,6 @@ def fit_one_site(family: str, rows: families.Rows) -> dict[int, list[float]]:
     return {
         place: [own.estimates[at], own.errors[at]] for at, place in enumerate(places) if is_determined[place]
     }
-
-
-def proportional_hazards(sums: Sums) -> tuple[Floats, float]:
-    """Return chi-squared for each coefficient's trend in time, and for all together."""
-    mixed, squared = sums["trends"]
-    variance = squared - mixed @ np.linalg.solve(sums["curvature"], mixed)
-    each = sums["trend"] ** 2 / np.maximum(np.diag(variance), 1e-300)
-    return each, sums["trend"] @ np.linalg.pinv(variance) @ sums["trend"]
 
 
 def _check_rank(matrix: Floats, names: Sequence[str], rows: int, family: str) -> None:

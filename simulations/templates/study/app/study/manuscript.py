@@ -1,6 +1,7 @@
 """Writes each exhibit as a file for the report, and all of them into one Word document."""
 
 import io
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
@@ -24,6 +25,7 @@ class Manuscript:
 
     def __init__(self, title: str) -> None:
         self.exhibits: list[dict[str, str]] = []
+        self._numbers = Counter[str]()
         self._document = docx.Document()
         self._document.core_properties.author = self._document.core_properties.comments = ""
         for section in self._document.sections:
@@ -40,7 +42,7 @@ class Manuscript:
 
     def add_table(self, file: str, title: str, lines: Iterable[Sequence[str]], note: str) -> None:
         usage.write_table(file, rows := list(lines))
-        self._begin(file, title, note)
+        self._begin(file, title, note, "Table")
         shown = rows[: _MAXIMUM_ROWS + 1]
         if len(rows[0]) > max(len(rows), _MAXIMUM_COLUMNS):  # such as one column for each site
             shown = list(zip(*rows, strict=True))
@@ -57,7 +59,7 @@ class Manuscript:
 
     def add_figure(self, file: str, title: str, figure: Figure, note: str = "") -> None:
         Path(file).write_bytes(figures.render(figure, "svg"))
-        self._begin(file, title, note)
+        self._begin(file, title, note, "Figure")
         self._document.add_picture(io.BytesIO(figures.render(figure, "png")), shared.Inches(figures.WIDTH))
         self._add_note(note)
 
@@ -67,9 +69,13 @@ class Manuscript:
             {"file": FILE, "title": "Manuscript", "note": "It has the tables, the figures and the method."}
         )
 
-    def _begin(self, file: str, title: str, note: str) -> None:
+    def _begin(self, file: str, title: str, note: str, kind: str = "") -> None:
+        """Only the document numbers its tables and figures, because the report has another order."""
         self.exhibits.append({"file": file, "title": title, "note": note})
-        self._document.add_heading(_clean(title), 2)
+        self._numbers[kind] += 1
+        number = f"{kind} {self._numbers[kind]}"
+        heading = self._document.add_heading(f"{number}. " if kind and title != number else "", 2)
+        heading.add_run(_clean(title))
 
     def _add_note(self, note: str) -> None:
         self._document.add_paragraph().add_run(_clean(note)).font.size = shared.Pt(8.5)
