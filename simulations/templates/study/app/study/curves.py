@@ -75,8 +75,8 @@ def estimate(findings: Findings, warnings: list[str]) -> Curves | None:
     drops = np.hstack([np.ones((len(counts), 1)), survival[:, :-1]]) / np.maximum(at_risk, 1)  # of one event
     shifts = moved.max(axis=1, keepdims=True) * drops
     rounding, joining = (min(float(np.max(own * has_many)), 1) for own in (survival - lowest, shifts))
-    times, survival = findings.description.times, survival.astype(float)
-    return Curves(groups, times, at_risk, events, survival, lower, upper, rounding, joining, remaining)
+    times, shares = findings.description.times, survival.astype(float)
+    return Curves(groups, times, at_risk, events, shares, lower, upper, rounding, joining, remaining)
 
 
 def _count_moved(sums: Sums, counts: Indices) -> Indices:

@@ -79,12 +79,13 @@ class Site:
 
         agreed: JSON with the `designs.Levels` of each model, and the groups.
         """
-        accepted = self._judge(*json.loads(agreed), self.check)
+        by_model, group_names = json.loads(agreed)
+        accepted = self._judge(by_model, group_names, self.check)
         if all(accepted.models) or not self.check.is_pooled:
             return accepted
         alone = studies.Check(self.cohort.table, self._rows, self.cohort.origins, may_pool=False)
         try:
-            return self._judge(*json.loads(agreed), alone)
+            return self._judge(by_model, group_names, alone)
         except Refusal as refusal:
             raise Refusal("unmasked", refusal.args[1]) from None
 
