@@ -55,7 +55,7 @@ def agree(by_edge: Mapping[str, Summary], settings: Settings) -> Agreement:
         parts = {edge: summary.columns.get(name, ColumnSummary()) for edge, summary in by_edge.items()}
         agreement.remarks[name] = _add_column(agreement, name, parts, settings)
     ids = {name for summary in by_edge.values() for name in summary.repeated_ids}
-    agreement.warnings += propose_person(sorted(ids))
+    agreement.warnings += map(about_repeated_id, sorted(ids))
     if all(summary.matched is not None for summary in by_edge.values()):
         agreement.warnings += settings.warn_of_unmatched(
             {place for own in by_edge.values() for place in own.matched or ()}
@@ -179,19 +179,16 @@ def is_repeated(parts: Collection[ColumnSummary]) -> bool:
     return sum(part.values for part in parts) < 0.95 * sum(part.filled for part in parts)
 
 
-def propose_person(repeated_ids: Collection[str]) -> list[str]:
-    """Return a warning for each id that may name a person. Beside `pat_nr`, a street is no candidate."""
-    likely_ids = [name for name in repeated_ids if columns.may_be_person(name.casefold())]
-    return [
+def about_repeated_id(name: str) -> str:
+    return (
         f"{name} looks like an id that repeats. If it names a person, set `person: {name}` in training.yaml. "
         "Otherwise a person is in the training and in the evaluation, and the figures are too good."
-        for name in likely_ids or repeated_ids
-    ]
+    )
 
 
 def _about_id(agreement: Agreement, name: str, parts: _Parts, settings: Settings) -> str:
     if is_repeated(parts.values()) and not settings.person:
-        agreement.warnings.extend(propose_person([name]))
+        agreement.warnings.append(about_repeated_id(name))
     key = "numbers" if any(part.numbers for part in parts.values()) else "categories"
     return f"it looks like an id or a row number; to use it, list it in {key} in training.yaml"
 

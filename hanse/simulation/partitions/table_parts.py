@@ -33,6 +33,7 @@ from federation.tables import (
     table_formats,
     tasks,
 )
+from federation.tables.disclosure import columns as person_columns
 from hanse.session.errors import SimulationError
 from hanse.session.reporter import Reporter
 from hanse.simulation.partitions import schemes
@@ -153,7 +154,8 @@ class Partition:
             self.notes.append(f"column {name} is listed in ignore: it looks like an id or a row number")
             if not self.person and agreement.is_repeated([summary]):
                 repeated_ids.append(name)
-        self.notes += agreement.propose_person(repeated_ids)
+        persons = [name for name in repeated_ids if person_columns.may_be_person(name.casefold())]
+        self.notes += map(agreement.about_repeated_id, persons or repeated_ids)
         self.coefficients *= labels.count if self.task == tasks.CLASSIFICATION and labels.count > 2 else 1
 
     def _settle_spellings(self, spellings: dict[str, measures.Spelling]) -> None:
