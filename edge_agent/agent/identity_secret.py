@@ -12,6 +12,7 @@ import pathlib
 from edge_agent.agent import credentials, kube_objects
 from federation.kube import client, errors
 from federation.runtime import processes
+from federation.system import strict_paths
 from federation.telemetry import logs
 from federation.trust import credentials as trust
 from federation.trust import directory
@@ -85,7 +86,7 @@ class IdentitySecret:
         contents = {}
         for name in credentials.IDENTITY_FILES:
             path = self._directory / name
-            if path.is_file():
+            if strict_paths.is_file(path):
                 contents[name] = path.read_bytes()
         return contents
 

@@ -56,7 +56,7 @@ from flwr.app import Array, RecordDict
 from edge_agent.client import encrypted_files, numbered_files
 from edge_agent.client.numbered_files import name_of, number_of
 from federation.flower import messages as flower_messages
-from federation.system import durable, failpoints, operating_system
+from federation.system import durable, failpoints, operating_system, strict_paths
 from federation.telemetry import logs
 from federation.wire import codec, outbox
 from federation.wire import hanse_pb2 as pb
@@ -155,7 +155,7 @@ class SavedState:
 
     def exists(self) -> bool:
         """Whether a process has opened this directory before."""
-        return self._directory.exists()
+        return strict_paths.exists(self._directory)
 
     def open(self) -> RecordDict:
         """Read the files of an earlier process. Return the app's state, which is empty if there is none.

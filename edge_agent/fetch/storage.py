@@ -15,6 +15,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from federation.models import object_stores
+from federation.system import strict_paths
 from federation.wire import proxies
 
 PIECE_BYTES = 8 * 1024 * 1024
@@ -208,7 +209,9 @@ class Bucket:
 
 def _keys(directory: pathlib.Path) -> dict[str, str]:
     files = {name: directory / name for name in object_stores.KNOWN}
-    keys = object_stores.texts({name: file.read_bytes() for name, file in files.items() if file.is_file()})
+    keys = object_stores.texts(
+        {name: file.read_bytes() for name, file in files.items() if strict_paths.is_file(file)}
+    )
     # The endpoint from the owner's manifest is used, because the pod's NetworkPolicy allows only that.
     return {
         name: text

@@ -26,7 +26,7 @@ from edge_agent.gate import config as configs
 from federation.api.cluster_reasons import ClusterReason
 from federation.attestation import snp
 from federation.audit import writer
-from federation.system import durable
+from federation.system import durable, strict_paths
 from federation.telemetry import logs
 from federation.trust import credentials
 from federation.wire import denials
@@ -41,7 +41,7 @@ _UTC_NOW = functools.partial(dt.datetime.now, dt.UTC)
 
 def create_handler(outlet: sessions.Outlet) -> sessions.RouteHandler:
     if outlet.route.release is None:
-        if not routes.locate_last_filtered(outlet.state_directory, outlet.route.name).exists():
+        if not strict_paths.exists(routes.locate_last_filtered(outlet.state_directory, outlet.route.name)):
             return streaming.Streaming(outlet)
         from edge_agent.gate.filtering import removed_release
 

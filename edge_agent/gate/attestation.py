@@ -24,7 +24,7 @@ from federation.api.cluster_reasons import ClusterReason
 from federation.attestation import evidence, guest_policy, snp
 from federation.audit import events, writer
 from federation.masks import keys
-from federation.system import durable
+from federation.system import durable, strict_paths
 from federation.wire import denials, exchange_call
 from federation.wire import hanse_pb2 as pb
 
@@ -137,7 +137,7 @@ class Verifier:
 
 
 def _require_first_aggregator(path: pathlib.Path, key_sha256: str) -> None:
-    if not path.exists():
+    if not strict_paths.exists(path):
         durable.make_directory(path.parent, 0o700)
         with durable.replacing(path, synced=True) as partial:
             partial.write_bytes(key_sha256.encode())

@@ -18,6 +18,7 @@ import pydantic
 
 from edge_agent.parts import parquet_parts, person_lines, persons, table_parts, text_parts
 from federation.api import dataset_privacy, sentences
+from federation.system import strict_paths
 from federation.tables import table_files
 
 MAXIMUM_TEXT_CHARACTERS = 900
@@ -189,9 +190,9 @@ def _files(directory: Path, root: Path, above: tuple[Path, ...] = ()) -> Iterato
             continue
         if not path.exists() or not path.resolve().is_relative_to(root) or path.resolve() in above:
             raise persons.NotDivisible(f"the link {path} leads to no file of the volume; remove it")
-        if path.is_dir():
+        if strict_paths.is_dir(path):
             yield from _files(path, root, above)
-        elif path.is_file():
+        elif strict_paths.is_file(path):
             yield path
 
 

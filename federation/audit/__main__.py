@@ -11,10 +11,11 @@ import pathlib
 import sys
 
 from federation.audit import files
+from federation.system import strict_paths
 
 if __name__ == "__main__":
     directory = pathlib.Path(sys.argv[1], "state", files.DIRECTORY)
     head = files.head_in(directory)
     sys.stdout.buffer.write(json.dumps(head and dataclasses.asdict(head)).encode() + b"\n")
-    segments = files.segments(directory) if directory.exists() else []
+    segments = files.segments(directory) if strict_paths.exists(directory) else []
     sys.stdout.buffer.writelines(files.lines_after(segments, int(sys.argv[2]) if sys.argv[2:] else 0))

@@ -21,6 +21,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 
 from federation.audit import events
+from federation.system import strict_paths
 
 DIRECTORY = "audit"
 PRIVATE_KEY = "audit.key"
@@ -128,7 +129,7 @@ class Tail:
 
     def read(self) -> Iterator[tuple[events.Entry, bytes]]:
         """Yield the complete lines that are new. Raises: OSError."""
-        paths = segments(self._directory) if self._directory.is_dir() else []
+        paths = segments(self._directory) if strict_paths.is_dir(self._directory) else []
         if not paths or (end := (paths[-1], paths[-1].stat().st_size)) == self._end:
             return
         for line in lines_after(paths, self.sequence):

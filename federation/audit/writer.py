@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from federation.audit import events, files, handovers
-from federation.system import durable
+from federation.system import durable, strict_paths
 
 MAXIMUM_BYTES = 256 * 1024 * 1024
 _SEGMENTS = 16
@@ -182,9 +182,9 @@ class AuditLog:
         durable.sync(self._key_path.parent)
 
     def _load_key(self) -> ed25519.Ed25519PrivateKey:
-        if self._next_key_path.exists():
+        if strict_paths.exists(self._next_key_path):
             self._settle_handover()
-        if not self._key_path.exists():
+        if not strict_paths.exists(self._key_path):
             _store(self._key_path, ed25519.Ed25519PrivateKey.generate().private_bytes_raw(), 0o600)
         try:
             key = ed25519.Ed25519PrivateKey.from_private_bytes(self._key_path.read_bytes())
@@ -192,7 +192,7 @@ class AuditLog:
             raise AuditError(f"the audit log's key {self._key_path} is damaged; restore it") from error
         public_key = _public_pem(key)
         public_path = self._directory / files.PUBLIC_KEY
-        if not public_path.exists():
+        if not strict_paths.exists(public_path):
             _store(public_path, public_key, 0o644)
         elif public_path.read_bytes() != public_key:
             raise AuditError(

@@ -13,7 +13,7 @@ import pydantic
 from federation.api import meta, policy, sentences
 from federation.audit import files
 from federation.kube import client, containers, errors
-from federation.system import scratch
+from federation.system import scratch, strict_paths
 from hanse.edge import machines, uploads
 from hanse.results import outcomes, run_finder
 from hanse.session import kube_api
@@ -101,7 +101,7 @@ def of_machine(machine: machines.Machine) -> Source:
         machine.at.audit,
         machine.situation().audit_head,
     )
-    source = in_directory(title, directory) if directory.is_dir() else Source(title, [])
+    source = in_directory(title, directory) if strict_paths.is_dir(directory) else Source(title, [])
     return dataclasses.replace(source, published_head=published_head)
 
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from federation.api import manifests, meta, yaml_text
 from federation.api.gate_terms import KNOWN_MEMBERS
+from federation.system import strict_paths
 from hanse.edge import applying, machine_access, machines
 from hanse.session import kube_api
 from hanse.session.errors import Refused
@@ -22,7 +23,7 @@ def add(session: Session, namespace: str, entries: Sequence[str]) -> dict[str, s
     declared = machine_access.OnMachine(session, machine).resources()
     maps = {item.name: item.data for item in declared if isinstance(item, manifests.ConfigMap)}
     is_kustomized = any(file.with_name(listing).exists() for listing in manifests.KUSTOMIZATION_NAMES)
-    if not file.exists() and (is_kustomized or KNOWN_MEMBERS in maps):
+    if not strict_paths.exists(file) and (is_kustomized or KNOWN_MEMBERS in maps):
         raise Refused(f"your own files in {file.parent} decide; add the keys to {KNOWN_MEMBERS} there")
     keys = _merge(session, maps.get(KNOWN_MEMBERS, {}), entries)
     machine_access.write_for_agent(file, yaml_text.dump([_to_manifest(namespace, keys)]))

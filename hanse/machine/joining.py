@@ -17,7 +17,7 @@ from pathlib import Path
 from edge_agent.agent import config as configs
 from edge_agent.agent.machine import places, situation
 from federation.runtime.sandboxes import bubblewrap, cgroups
-from federation.system import interpreter, version
+from federation.system import interpreter, strict_paths, version
 from federation.wire import proxies
 from hanse.edge import edge_manifests, installed, joining, machine_access, machines, name_check
 from hanse.machine import apparmor, command_link, service
@@ -95,7 +95,7 @@ def plan(request: joining.Request, *, in_foreground: bool) -> Plan:
     earlier = machines.in_directory(directory)
     if earlier is not None and in_foreground and situation.is_running(earlier.at):
         raise Refused(f"the agent of {directory} runs already; end it first, with Ctrl-C")
-    if earlier is None and (directory / places.CONFIG_NAME).exists():
+    if earlier is None and strict_paths.exists(directory / places.CONFIG_NAME):
         raise Refused(f"{directory / places.CONFIG_NAME} is not that of a machine's agent; move it away")
     kept = {} if earlier is None else earlier.config.model_dump(mode="json", exclude_unset=True)
     installation = installed.Installed(kept, has_joined=earlier is not None and earlier.has_joined)

@@ -11,6 +11,7 @@ from pathlib import Path
 from edge_agent.agent.machine import situation
 from edge_agent.gate import routes
 from federation.runtime import processes
+from federation.system import strict_paths
 from hanse.edge import leave_notice, machine_access, machines
 from hanse.machine import apparmor, command_link, service
 from hanse.session.errors import Failed
@@ -51,7 +52,7 @@ def plan(machine: machines.Machine, *, purge: bool) -> Plan:
     owned = [at.resources, at.decisions]
 
     def existing(*candidates: Path) -> tuple[Path, ...]:
-        return tuple(filter(Path.exists, candidates))
+        return tuple(filter(strict_paths.exists, candidates))
 
     kept = (paths.gate_state, at.witnessed_budgets, *([] if purge else owned))
     return Plan(machine, existing(*made), existing(*owned) if purge else (), existing(*kept))

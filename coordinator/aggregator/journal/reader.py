@@ -22,6 +22,7 @@ from pathlib import Path
 import pydantic
 
 from coordinator.aggregator.journal import entries, schema, segments
+from federation.system import strict_paths
 
 ATTEMPTS = 20
 """How many copies are tried. SQLite's log restarts every few megabytes, and a copy must not span that."""
@@ -107,7 +108,7 @@ def read_locked(directory: Path) -> Contents:
 
 
 def _committed(directory: Path) -> int:
-    if not (directory / schema.COMMITTED).is_file():  # older releases do not write it
+    if not strict_paths.is_file(directory / schema.COMMITTED):  # older releases do not write it
         return 0
     with (directory / schema.COMMITTED).open("rb") as file:
         return int.from_bytes(file.read(8))

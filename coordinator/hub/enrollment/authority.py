@@ -15,6 +15,7 @@ from cryptography import x509
 
 from coordinator.hub import config
 from coordinator.hub.enrollment import ca_rotation, certificate_authority
+from federation.system import strict_paths
 from federation.trust import certificates, directory, keys
 from federation.trust import identity as identities
 from federation.wire import denials
@@ -126,7 +127,7 @@ def load_or_create(
     path: pathlib.Path, trust_domain: str, now: datetime
 ) -> certificate_authority.CertificateAuthority:
     """Return the CA in a directory. Raises: AuthorityUnusable, CredentialsUnusable, OSError."""
-    if not (path / directory.KEY_NAME).exists():
+    if not strict_paths.exists(path / directory.KEY_NAME):
         directory.write(path, new_ca(trust_domain, now))
     material = directory.read(path)
     certificate = certificates.load(material.chain_pem)[0]

@@ -13,6 +13,7 @@ from typing import Any
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.machine import places
 from federation.runtime.sandboxes import bubblewrap
+from federation.system import strict_paths
 
 _OF_THE_SYSTEM = ("/proc", "/sys", "/dev/pts", "/etc/passwd", "/run/systemd", "/run/user")
 
@@ -73,7 +74,7 @@ def for_the_hub(offer: offers.Offer) -> str:
 
 def of_place(directory: pathlib.Path, at: places.Places) -> str:
     try:
-        if not directory.is_dir():
+        if not strict_paths.is_dir(directory):
             return f"{directory} is no directory; correct its hostPath"
     except PermissionError:
         return _unreadable(directory)

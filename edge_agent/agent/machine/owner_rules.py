@@ -15,6 +15,7 @@ import pydantic
 from edge_agent.agent import owner_files
 from edge_agent.agent.machine import data_checks, places
 from federation.api import dataset, errors, manifests, meta, policy, validation
+from federation.system import strict_paths
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -81,12 +82,12 @@ def load(at: places.Places) -> list[Resource]:
 
 def _empty_manifests(directory: pathlib.Path) -> list[pathlib.Path]:
     """Return those with nothing but comments. Only a kustomization can list the files of subdirectories."""
-    is_kustomized = any((directory / name).exists() for name in manifests.KUSTOMIZATION_NAMES)
+    is_kustomized = any(strict_paths.exists(directory / name) for name in manifests.KUSTOMIZATION_NAMES)
     return sorted(
         file
         for file in directory.glob("**/*" if is_kustomized else "*")
         if (file.name.endswith(manifests.EXTENSIONS) or file.name in manifests.KUSTOMIZATION_NAMES)
-        and file.is_file()
+        and strict_paths.is_file(file)
         and file.stat().st_size <= manifests.MAXIMUM_FILE_BYTES
         and not _COMMENT.sub(b"", file.read_bytes()).strip(_BLANKS)
     )

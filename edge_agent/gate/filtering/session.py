@@ -41,7 +41,7 @@ from edge_agent.gate.filters import chain, replies
 from federation.api import release as api
 from federation.api.cluster_reasons import ClusterReason
 from federation.audit import events, writer
-from federation.system import durable, tasks
+from federation.system import durable, strict_paths, tasks
 from federation.telemetry import logs
 from federation.wire import codec, outbox
 from federation.wire import hanse_pb2 as pb
@@ -213,7 +213,7 @@ class Filtering:
         """Read a message. Store its reply if that needs no copy, and otherwise count it."""
         message = message_files.read(self._spool.message_path(entry))
         try:
-            if self._spool.reply_path(entry).exists():
+            if strict_paths.exists(self._spool.reply_path(entry)):
                 if entry.terms != self._terms:
                     raise replies.Refused(
                         "the edge's owner changed the rule while the reply waited", replies.Cause.RULE_CHANGED
@@ -235,7 +235,7 @@ class Filtering:
 
     async def _answer(self, entry: spools.Entry, message: codec.OutgoingMessage, began_at: float) -> None:
         try:
-            if not self._spool.reply_path(entry).exists():
+            if not strict_paths.exists(self._spool.reply_path(entry)):
                 await self._take_turn(entry, message, began_at)
             if entry.message_id in self._withdrawn_in_turn:
                 return await self._remove(entry.message_id)

@@ -21,7 +21,7 @@ import pydantic
 from edge_agent.gate.filtering import findings as finding_types
 from edge_agent.gate.filtering import reading
 from edge_agent.gate.filters import replies
-from federation.system import durable
+from federation.system import durable, strict_paths
 from federation.telemetry import logs
 from federation.wire import digests
 from federation.wire import hanse_pb2 as pb
@@ -104,7 +104,7 @@ class Spool:
 
     @property
     def has_begun(self) -> bool:
-        return self._path.exists()
+        return strict_paths.exists(self._path)
 
     @property
     def has_seen_a_message(self) -> bool:
@@ -206,7 +206,8 @@ class Spool:
 
     def awaits(self, message_id: str, copy: int) -> bool:
         entry = self.entries.get(message_id)
-        return not (entry is None or self.reply_path(entry).exists() or self.copy_path(entry, copy).exists())
+        replies = () if entry is None else (self.reply_path(entry), self.copy_path(entry, copy))
+        return entry is not None and not any(map(strict_paths.exists, replies))
 
     def mark(self, message_id: str, **fields: object) -> None:
         """Change fields of an `Entry`, if its message is still open."""

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 import pydantic
 
 from edge_agent.policy.privacy import budget
-from federation.system import durable
+from federation.system import durable, strict_paths
 
 
 class BudgetLost(Exception):
@@ -34,7 +34,7 @@ class BudgetFile:
     def read(self, protection: budget.Protection) -> budget.Ledger:
         """Return all charges, and check that none has been lost. Raises: BudgetLost."""
         try:
-            has_existed = self._parsed is not None or self._mark.exists()
+            has_existed = self._parsed is not None or strict_paths.exists(self._mark)
             try:
                 content = self.path.read_bytes()
             except FileNotFoundError:

@@ -131,3 +131,9 @@ def test_a_data_set_that_would_show_private_data_or_results_is_unavailable(
     assert [offer.name for offer in declared if offer.unavailable] == refused
     assert "secret" not in (declared[0].unavailable or "")
     assert ("data set secret" in data_checks.of_neighbours(declared[0], declared)) == bool(refused)
+
+
+def test_a_manifest_that_cannot_be_examined_does_not_count_as_absent(at: places.Places) -> None:
+    (at.resources / "deny.yaml").symlink_to("x" * 300)  # unlike a missing permission, this also stops root
+    with pytest.raises(owner_rules.Unusable, match="cannot be read"):
+        owner_rules.load(at)
