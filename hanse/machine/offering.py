@@ -10,6 +10,7 @@ from edge_agent.agent import owner_files
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.machine import data_checks
 from federation.api import dataset, manifests, policy, yaml_text
+from federation.system import strict_paths
 from hanse.edge import machine_access, machines, proposals
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -27,7 +28,7 @@ def offer(session: Session, machine: machines.Machine, proposal: proposals.Propo
     declared = machine_access.OnMachine(session, machine).resources()
     names = {item.name for item in declared if not isinstance(item, manifests.ConfigMap)}
     names |= {item.spec.name for item in declared if isinstance(item, dataset.EdgeDataset)}
-    if file.exists() or name in names:
+    if strict_paths.exists(file) or name in names:
         raise Refused(
             f"{at.resources} declares {name} already; edit or remove it there, or choose another name"
         )
@@ -48,12 +49,17 @@ def offer(session: Session, machine: machines.Machine, proposal: proposals.Propo
 def propose(name: str, directory: Path, node_config: Mapping[str, Any]) -> proposals.Proposal:
     """Return a data set with a rule that only asks, or raise Refused.
 
-    Hanse's examples and templates read the key `data`: the only file, or else the directory.
+    Hanse's examples and templates read the key `data`: the only file, or else the directory. The default
+    is left out if the owner names a path, because templates read all paths of a node config.
     """
     entries = [path for path in directory.iterdir() if not path.name.startswith(".")]
     if not (entries or node_config):
         raise Refused(f"{directory} is empty; put the data there first")
     is_one_file = len(entries) == 1 and entries[0].is_file()
     data = f"{dataset.MOUNT_PATH_TEXT}/{entries[0].name}" if is_one_file else dataset.MOUNT_PATH_TEXT
+    names_a_path = any(
+        dataset.MOUNT_PATH_TEXT in text or text.startswith("/") for text in map(str, node_config.values())
+    )
+    default = {} if names_a_path else {"data": data}
     rule = {"name": "ask-me", "effect": "Allow", "datasets": [name], "approval": "Manual"}
-    return proposals.Proposal(name, {"nodeConfig": node_config or {"data": data}}, rule)
+    return proposals.Proposal(name, {"nodeConfig": {**default, **node_config}}, rule)

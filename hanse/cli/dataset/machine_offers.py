@@ -29,7 +29,8 @@ def offer(
             "--node-config",
             metavar="KEY=VALUE",
             help="What the app finds in context.node_config; can be repeated. $(MOUNT_PATH) stands for the "
-            "directory (default: data, with the path of its only file or else of the directory).",
+            "directory (default, unless a value names a path: data, with the path of its only file or else "
+            "of the directory).",
         ),
     ] = None,
     examples: Annotated[
