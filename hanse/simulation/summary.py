@@ -239,11 +239,23 @@ def _next(
     again = " ".join([_tool("hanse"), "simulate", shlex.quote(str(directory)), *options])
     if outcome.clusters and not drilled:
         as_many = "" if edges is None else f" --edges {edges}"
-        drill = f"{outcome.clusters[-1]['name']}@{max(1, min(_DRILL_ROUND, outcome.rounds))}"
-        commands.append(f"{again}{as_many} --drill {drill}    # kill an edge")
+        target, effect = outcome.clusters[-1]["name"], "kill an edge"
+        if _needs_every_edge(outcome):
+            target, effect = "aggregator", "kill the aggregator, which restarts"
+        drill = f"{target}@{max(1, min(_DRILL_ROUND, outcome.rounds))}"
+        commands.append(f"{again}{as_many} --drill {drill}    # {effect}")
     elif 0 < 2 * len(outcome.clusters) <= scenario.MAXIMUM_EDGES:
         commands.append(f"{again} --edges {2 * len(outcome.clusters)}    # twice as many edges")
     yield from zip(("next", "or", "or", "or"), commands, strict=False)
+
+
+def _needs_every_edge(outcome: outcomes.Outcome) -> bool:
+    """Whether the quorum fails without one of the edges that took part."""
+    spec = _training(outcome).get("spec", {})
+    minimum = int(spec.get("clusters", {}).get("minimum", 0))
+    fraction = float(spec.get("round", {}).get("minimumFraction", 0))
+    count = sum(cluster["state"] == "Completed" for cluster in outcome.clusters)
+    return count - 1 < max(minimum, count * fraction)
 
 
 def _can_be_served(run: Path) -> bool:

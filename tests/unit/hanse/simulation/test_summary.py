@@ -1,10 +1,12 @@
 """The summary at the end of a simulation, and its curves."""
 
+import json
 from pathlib import Path
 
 import pytest
 from rich.console import Console
 
+from hanse.results import live_status
 from hanse.simulation import summary
 from tests.fakes.ended_runs import outcome
 
@@ -40,6 +42,19 @@ def test_summary(capsys: pytest.CaptureFixture[str]) -> None:
     after_a_drill = capsys.readouterr().out
     assert "--drill" not in after_a_drill
     assert "next         " in after_a_drill
+
+
+@pytest.mark.parametrize(
+    ("minimum", "fraction", "target"), [(2, "0", "c"), (3, "0", "aggregator"), (2, "0.9", "aggregator")]
+)
+def test_the_suggested_drill_keeps_the_quorum(
+    minimum: int, fraction: str, target: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    spec = {"clusters": {"minimum": minimum}, "round": {"minimumFraction": fraction}}
+    (tmp_path / live_status.FILE).write_text(json.dumps({"training": {"spec": spec}, "clusters": []}))
+    clusters = [{"name": name, "state": "Completed"} for name in "abc"]
+    summary.show(Console(width=120), outcome(results=str(tmp_path), clusters=clusters), Path("here"))
+    assert f"--drill {target}@2" in capsys.readouterr().out
 
 
 def test_the_clients_evaluation_is_shown_beside_the_servers(capsys: pytest.CaptureFixture[str]) -> None:
