@@ -26,6 +26,8 @@ _ROUNDS = re.compile(r"((num|n|nb|total)-?)?((server|fl)-)?rounds")
 _DATA = re.compile(r"data(set)?(-(dir|path|root|folder))?")
 _SETUP = ("logging", "warnings", "sys", "os")
 """Calls of these modules at the top of a file do not make it a script."""
+_GUESSES: dict[str, config.Value] = {"int": 2, "float": 0.1}
+"""For a number without a default. An override must be of its default's kind, so a text would not do."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -36,6 +38,7 @@ class _Input:
     form: str
     is_required: bool
     example: config.Value | None = None
+    type_name: str = ""
 
     @property
     def key(self) -> str:
@@ -89,8 +92,10 @@ def propose(script: Source, sources: Sequence[Source], *, is_client: bool) -> Pr
             name = "data"
         elif needed.is_required or (not is_client and _is_setting(needed)):
             name = "num-server-rounds" if _ROUNDS.fullmatch(needed.key) else needed.key
-            proposal.run_config[name] = "" if needed.example is None else needed.example
-            proposal.unknown += [name] if needed.example is None else []
+            guess = _GUESSES.get(needed.type_name, "")
+            proposal.run_config[name] = guess if needed.example is None else needed.example
+            if needed.example is None:
+                proposal.unknown.append(f"{name} (now {guess})" if guess else name)
         else:
             continue
         (variables if needed.form.endswith("={}") else arguments).append(needed.form.format(f"{{{name}}}"))
@@ -122,7 +127,8 @@ def _find_inputs(script: Source) -> list[_Input]:
 def _find_arguments(script: Source) -> Iterator[_Input]:
     for call in script.find_calls(r".*\.add_argument"):
         names = [name for name in map(read_literal, call.args) if isinstance(name, str)]
-        options = {name: read_literal(value) for name, value in read_keywords(call).items()}
+        keywords = read_keywords(call)
+        options = {name: read_literal(value) for name, value in keywords.items()}
         if not names or "action" in options:
             continue
         name, choices = max(names, key=len), options.get("choices")
@@ -132,26 +138,29 @@ def _find_arguments(script: Source) -> Iterator[_Input]:
         is_option = name.startswith("-")
         is_required = bool(options.get("required")) if is_option else options.get("nargs") not in ("?", "*")
         example = example if isinstance(example, int | float | str) else None
-        yield _Input(name, f"{name} {{}}" if is_option else "{}", is_required, example)
+        type_name = script.resolve(keywords["type"]) if "type" in keywords else ""
+        yield _Input(name, f"{name} {{}}" if is_option else "{}", is_required, example, type_name)
 
 
 def _find_others(script: Source) -> Iterator[_Input]:
     """Yield the environment variables, and the items of `sys.argv`."""
-    numbers = [argument for call in script.find_calls("int|float") for argument in call.args]
+    numbers = {node: kind for kind in _GUESSES for call in script.find_calls(kind) for node in call.args}
     for call in script.find_calls(r"os\.(getenv|environ\.get)"):
         name, default, *_ = (*map(read_literal, call.args), None, None)
         if isinstance(name, str) and name.isidentifier():
             is_required = call in numbers and not (call.args[1:] or call.keywords)  # int(None) fails
-            yield _Input(name, f"{name}={{}}", is_required, example=_read_integer(default))
-    positions = 0
+            yield _Input(name, f"{name}={{}}", is_required, _read_integer(default), numbers.get(call, ""))
+    positions: dict[int, str] = {}
     for node in script.nodes:
         if isinstance(node, ast.Subscript) and isinstance(node.ctx, ast.Load):
             container, key = script.resolve(node.value), read_literal(node.slice)
             if container == "os.environ" and isinstance(key, str) and key.isidentifier():
-                yield _Input(key, f"{key}={{}}", is_required=True)
+                yield _Input(key, f"{key}={{}}", is_required=True, type_name=numbers.get(node, ""))
             elif container == "sys.argv" and isinstance(key, int):
-                positions = max(positions, min(key, 20))
-    yield from (_Input(f"argument-{number + 1}", "{}", is_required=True) for number in range(positions))
+                positions[key] = numbers.get(node) or positions.get(key, "")
+    last = min(max(positions, default=0), 20)
+    for number in range(1, last + 1):
+        yield _Input(f"argument-{number}", "{}", is_required=True, type_name=positions.get(number, ""))
 
 
 def _read_integer(value: object) -> int | None:

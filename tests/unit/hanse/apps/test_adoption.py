@@ -55,6 +55,15 @@ def test_arguments_and_variables_are_filled_by_their_names(tmp_path: Path) -> No
     assert (tmp_path / "mine/app/server.py").read_text() == server + SERVER
 
 
+def test_a_required_number_without_a_default_stays_a_number(tmp_path: Path) -> None:
+    server = "p.add_argument('--rounds', type=int, required=True)\np.add_argument('rate', type=float)\n"
+    client = "import os, sys\nint(os.environ['EPOCHS'])\nint(os.getenv('BATCH'))\nfloat(sys.argv[2])\n"
+    app, _, notes = create(tmp_path, {"server.py": server + SERVER, "client.py": client + CLIENT})
+    assert app.defaults == {"num-server-rounds": 2, "rate": 0.1, "epochs": 2, "batch": 2, "argument-2": 0.1}
+    assert config.merge(app.defaults, {"rate": 0.5})["rate"] == 0.5
+    assert "rate (now 0.1) a value" in notes
+
+
 def test_the_projects_data_leave_the_app_and_reach_the_simulated_edges(tmp_path: Path) -> None:
     client = f"open(f'./tables/site{{n}}.csv')\nopen('out/x', 'w')\n{CLIENT}"
     files = {"server.py": SERVER, "client.py": client, "tables/site0.csv": "1", "out/.keep": ""}
