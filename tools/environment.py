@@ -22,10 +22,10 @@ if sys.version_info < (3, 11):  # noqa: UP036 - that is the point of it
         "make PYTHON=python3.12".format(sys.executable, *sys.version_info[:2])
     )
 
-if sys.version_info >= (3, 14):
+if sys.version_info >= (3, 15):
     sys.exit(
-        "What Hanse needs is not there for Python 3.14 yet, and {} is Python {}.{}. Name one of 3.11 "
-        "to 3.13, for example: make PYTHON=python3.13".format(sys.executable, *sys.version_info[:2])
+        "What Hanse needs is not there for Python 3.15 yet, and {} is Python {}.{}. Name one of 3.11 "
+        "to 3.14, for example: make PYTHON=python3.14".format(sys.executable, *sys.version_info[:2])
     )
 
 ROOT = Path(__file__).resolve().parents[1]

@@ -35,7 +35,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.12", "3.13"]
+        python: ["3.11", "3.12", "3.13", "3.14"]
     runs-on: ubuntu-24.04
     # Tests fetch Debian's packages.
     container: {image: "python:${{ matrix.python }}-bookworm", options: --init --privileged}

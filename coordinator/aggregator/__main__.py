@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 
 from federation.apps import environment
-from federation.system import allocator, lifeline, open_files
+from federation.system import allocator, interpreter, lifeline, open_files
 from federation.telemetry import logs
 from federation.trust import tls
 from federation.wire import proxies
@@ -23,6 +23,8 @@ def main() -> None:
     arguments = parser.parse_args()
     if arguments.attested is None:  # a confidential guest runs no code that its host names
         environment.activate_or_exit()
+    else:
+        interpreter.fork_by_default()
     lifeline.hold()
     lifeline.exit_on_sigterm()  # everything important is in the journal
     allocator.return_large_blocks()

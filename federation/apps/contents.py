@@ -24,7 +24,7 @@ from federation.api import app_packages
 from federation.apps import errors
 from federation.apps import lock as locks
 
-IMAGE_PYTHONS = ("3.11", "3.12", "3.13")
+IMAGE_PYTHONS = ("3.11", "3.12", "3.13", "3.14")
 """The builders make images with these. Released images have the first."""
 IMAGE_PYTHON = IMAGE_PYTHONS[0]
 IMAGE_GLIBC_MINOR = 36

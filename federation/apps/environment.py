@@ -19,6 +19,7 @@ import site
 import sys
 
 from federation.apps import errors, layout
+from federation.system import interpreter
 
 VARIABLE = layout.ENVIRONMENT_VARIABLE
 OFFLINE_VARIABLE = "HF_HUB_OFFLINE"
@@ -45,6 +46,7 @@ def activate() -> None:
 
     Raises: UnfitLock if the directory is missing, or was built for another Python.
     """
+    interpreter.fork_by_default()
     directory = current()
     if directory is None:
         return

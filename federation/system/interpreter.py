@@ -35,6 +35,18 @@ def import_path(environment: Mapping[str, str] = os.environ) -> dict[str, str]:
     return {"PYTHONPATH": os.pathsep.join(dict.fromkeys(map(str, places)))}
 
 
+def fork_by_default() -> None:
+    """Let an app's workers start on Linux as they did before Python 3.14, so that all edges behave alike.
+
+    The new default pickles a DataLoader's data set, and runs a script's top level again in the workers.
+    """
+    if sys.version_info >= (3, 14) and sys.platform == "linux":
+        import multiprocessing
+
+        # After `set_start_method`, the app's own call of that function would fail.
+        multiprocessing.context._default_context._default_context = multiprocessing.get_context("fork")
+
+
 def _is_installed() -> bool:
     """Whether this copy of Hanse is in site-packages, or an editable installation leads to it."""
     specs = [

@@ -157,8 +157,9 @@ def _about_versions(resolution: _Resolution, earlier: locks.Lock | None) -> Iter
     def about(name: str) -> str:
         newer = [f"{name}>{Version(versions[name]).public}"]
         # A newer version may only need a newer Python. The last question shows whether the app allows one.
-        newest = dataclasses.replace(source, python=contents.IMAGE_PYTHONS[-1])
-        for asked, is_alone in ((source, True), (newest, True), (source, False)):
+        later = contents.IMAGE_PYTHONS[contents.IMAGE_PYTHONS.index(source.python) :]
+        questions = [(dataclasses.replace(source, python=python), True) for python in later]
+        for asked, is_alone in (*questions, (source, False)):
             try:
                 asked.resolve(machine, also=newer, is_alone=is_alone, preferred=versions.items())
                 return ""

@@ -83,7 +83,10 @@ def _why_unable(edge_cluster: client.Object, training: packing.Candidate) -> str
     python = python_of(edge_cluster) or lock.python
     if lock.packages and not contents.runs_on(lock, contents.Target.of_image(processor, python)):
         if python not in lock.pythons:
-            return f"its images have Python {python}, and the app is locked for {' and '.join(lock.pythons)}"
+            return (
+                f"it has Python {python}, and the app is locked for {' and '.join(lock.pythons)}; "
+                "`hanse app lock` says why, or adds it"
+            )
         machines = lock.edition(python, has_gpu=True).machines
         return f"the app's packages are locked for {' and '.join(machines)} only"
     return ""

@@ -13,7 +13,7 @@
 #   docker buildx imagetools inspect python:3.11-slim-bookworm --format '{{.Manifest.Digest}}'
 #   docker build --build-arg BASE=python:3.11-slim-bookworm@sha256:… --sbom=true …
 #
-# For apps whose packages need a newer Python: --build-arg PYTHON=3.12, or 3.13.
+# For apps whose packages need a newer Python: --build-arg PYTHON=3.12, 3.13 or 3.14.
 ARG PYTHON=3.11
 ARG BASE=python:${PYTHON}-slim-bookworm
 

@@ -130,7 +130,8 @@ def run_scripts(spec: dict[str, Any]) -> None:
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     replace_start_functions(spec, port)
-    server, *clients = (multiprocessing.Process(target=run_script, args=[each]) for each in spec["commands"])
+    forking = multiprocessing.get_context("fork")
+    server, *clients = (forking.Process(target=run_script, args=[each]) for each in spec["commands"])
     server.start()
     while clients and server.is_alive():
         with socket.socket() as probe:

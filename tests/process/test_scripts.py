@@ -239,3 +239,16 @@ def test_a_machine_reviews_scripts_and_runs_them_behind_a_release(
         site.until(lambda: hub.status()["phase"] in ("Completed", "Failed"))
         assert hub.status()["phase"] == "Completed", hub.status()["conditions"]
         assert load_file(hub.model())["0"] == pytest.approx(compute_model(1), abs=1e-12)
+
+
+@pytest.mark.linux
+@pytest.mark.parametrize("options", [(), ("--pool",)])
+def test_a_scripts_workers_are_forked_with_every_python(
+    options: tuple[str, ...], tmp_path: Path, start: Starter
+) -> None:
+    further = (
+        "import multiprocessing; worker = multiprocessing.Process(target=lambda: None); "
+        "worker.start(); worker.join(); assert worker.exitcode == 0"
+    )
+    run = start("simulate", create_with_data(tmp_path, edges=2, further=further), *options, "-o", "json")
+    assert run.wait() == 0, run.diagnostics()

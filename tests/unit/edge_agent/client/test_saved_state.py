@@ -178,7 +178,8 @@ def test_a_quick_answer_is_not_tidied_away_as_it_is_written(
             looks.set()
             assert has_written.wait()
 
-    system_calls.before(monkeypatch, "listdir", delay_first_look)
+    for call in ("listdir", "scandir"):  # which one pathlib uses depends on the Python
+        system_calls.before(monkeypatch, call, delay_first_look)
     opened.keep.answered("t-2-5", EMPTY, reply("t-2-5"))
     assert looks.wait()
     opened.keep.answered("t-3-5", counted(1), reply("t-3-5"))

@@ -108,6 +108,23 @@ def test_a_lock_of_an_older_release_runs_on_a_later_python_if_its_wheels_do(
     assert taken(older, "3.13") == {"curves 1.0"}
 
 
+def test_a_lock_without_python_3_14_serves_the_others_until_it_is_written_again(
+    tmp_path: Path, session: Session, notes: Notes, index: package_index.Index
+) -> None:
+    for python in ("cp311", "cp312", "cp313"):
+        index.add("fast", tag=f"{python}-{python}-manylinux_2_34_x86_64")
+    app = write_app(tmp_path, "fast")
+    lock = locking.write(session, app)
+    assert lock.pythons == ("3.11", "3.12", "3.13")
+    assert "not locked for images with Python 3.14: the allowed versions of fast" in notes.text
+    with pytest.raises(errors.UnfitLock, match=r"not for Python 3\.14 .*`hanse app lock`"):
+        taken(lock, "3.14")
+
+    index.add("fast", tag="cp314-cp314-manylinux_2_34_x86_64")
+    assert locking.check(app) == lock
+    assert taken(locking.write(session, app), "3.14") == {"fast 1.0"}
+
+
 def test_an_old_version_and_a_pre_release_are_named(
     tmp_path: Path, session: Session, notes: Notes, index: package_index.Index
 ) -> None:

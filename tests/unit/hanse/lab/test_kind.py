@@ -494,7 +494,7 @@ def test_a_machine_without_debian_builds_the_images_with_docker(world: World, tm
     assert world.calls("docker save")[0].endswith(f" {names['coordinator']} {names['client']}")
 
 
-@pytest.mark.parametrize("python", ["3.10.6-1~22.04", "3.14.2-1"])
+@pytest.mark.parametrize("python", ["3.10.6-1~22.04", "3.15.2-1"])
 def test_docker_builds_the_images_where_the_packages_have_another_python(
     python: str, world: World, tmp_path: Path
 ) -> None:
@@ -506,7 +506,7 @@ def test_docker_builds_the_images_where_the_packages_have_another_python(
     images.ready(["client"], lambda _: None, variables=variables)
     assert len(world.calls("docker build")) == 1
     (world.directory / "bin" / "docker").unlink()
-    with pytest.raises(images.ImagesMissing, match=rf"have Python {python[:4]}, not 3\.11 to 3\.13"):
+    with pytest.raises(images.ImagesMissing, match=rf"have Python {python[:4]}, not 3\.11 to 3\.14"):
         images.ready(["client"], lambda _: None, variables=variables)
 
 
