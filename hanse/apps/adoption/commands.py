@@ -94,8 +94,7 @@ def propose(script: Source, sources: Sequence[Source], *, is_client: bool) -> Pr
             name = "num-server-rounds" if _ROUNDS.fullmatch(needed.key) else needed.key
             guess = _GUESSES.get(needed.type_name, "")
             proposal.run_config[name] = guess if needed.example is None else needed.example
-            if needed.example is None:
-                proposal.unknown.append(f"{name} (now {guess})" if guess else name)
+            proposal.unknown += [name] if needed.example is None else []
         else:
             continue
         (variables if needed.form.endswith("={}") else arguments).append(needed.form.format(f"{{{name}}}"))

@@ -61,7 +61,7 @@ def test_a_required_number_without_a_default_stays_a_number(tmp_path: Path) -> N
     app, _, notes = create(tmp_path, {"server.py": server + SERVER, "client.py": client + CLIENT})
     assert app.defaults == {"num-server-rounds": 2, "rate": 0.1, "epochs": 2, "batch": 2, "argument-2": 0.1}
     assert config.merge(app.defaults, {"rate": 0.5})["rate"] == 0.5
-    assert "rate (now 0.1) a value" in notes
+    assert "rate a value" in notes
 
 
 def test_the_projects_data_leave_the_app_and_reach_the_simulated_edges(tmp_path: Path) -> None:
