@@ -20,6 +20,7 @@ FILE = "requirements.txt"
 _PACKAGES_OF_MODULES = {
     "cv2": "opencv-python-headless",
     "dotenv": "python-dotenv",
+    "github": "pygithub",
     "hydra": "hydra-core",
     "imblearn": "imbalanced-learn",
     "PIL": "pillow",

@@ -218,3 +218,8 @@ def test_what_is_no_single_app_is_refused(tmp_path: Path, files: dict[str, str |
     with pytest.raises(Refused, match=words):
         create(tmp_path, files)
     assert not (tmp_path / "mine").exists()
+
+
+def test_the_module_github_comes_from_pygithub(tmp_path: Path) -> None:
+    _, _, notes = create(tmp_path, {"server.py": f"from github import Github\n{SERVER}", "client.py": CLIENT})
+    assert "before the first run: flwr, pygithub" in notes
