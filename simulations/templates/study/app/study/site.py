@@ -12,7 +12,7 @@ import numpy.typing as npt
 
 from federation.tables import cohorts, plans, reading
 from federation.tables.cells import Indices
-from federation.tables.disclosure import descriptions, studies
+from federation.tables.disclosure import studies, study_plans
 from federation.tables.disclosure.studies import Refusal
 from federation.tables.formulas import Factor, Formula
 from federation.tables.settings import Settings
@@ -20,19 +20,6 @@ from federation.tables.settings import Settings
 from . import designs, families
 
 MAXIMUM_COEFFICIENTS = 500
-
-
-@dataclasses.dataclass(frozen=True)
-class Accepted:
-    """Holds what a site may send sums of.
-
-    models: the rows of each; None for one that the site withholds. groups: of Table 1, for each row.
-    check: for Table 1 and the curves.
-    """
-
-    models: list[families.Rows | None]
-    groups: Indices
-    check: studies.Check
 
 
 class Site:
@@ -48,8 +35,9 @@ class Site:
         if settings.person and settings.person not in table.columns:
             raise ValueError(f"no table has the column {settings.person}; correct person in training.yaml")
         self.cohort = cohorts.Cohort(table, plan, name)
-        self._rows = np.flatnonzero(self.cohort.analysed)
-        self.check = studies.Check(self.cohort.table, self._rows, self.cohort.origins)
+        self.check = studies.Check(
+            self.cohort.table, np.flatnonzero(self.cohort.analysed), self.cohort.origins
+        )
         self.table = self.check.table
 
     def has_texts(self, factor: Factor) -> bool:
@@ -74,60 +62,22 @@ class Site:
         return np.where(places < 0, len(levels), places)
 
     @functools.lru_cache(maxsize=1)  # noqa: B019 - there is one site
-    def accept(self, agreed: str) -> Accepted:
+    def accept(self, agreed: str) -> study_plans.Accepted[families.Rows]:
         """Judge the whole plan. Raise Refusal if the first model fails; withhold any other that does.
 
         agreed: JSON with the `designs.Levels` of each model, and the groups.
         """
         by_model, group_names = json.loads(agreed)
-        accepted = self._judge(by_model, group_names, self.check)
-        if all(accepted.models) or not self.check.is_pooled:
-            return accepted
-        alone = studies.Check(self.cohort.table, self._rows, self.cohort.origins, may_pool=False)
-        try:
-            return self._judge(by_model, group_names, alone)
-        except Refusal as refusal:
-            raise Refusal("unmasked", refusal.args[1]) from None
-
-    def _judge(
-        self, by_model: Sequence[designs.Levels], group_names: Sequence[str], first_check: studies.Check
-    ) -> Accepted:
-        sets = studies.RowSets(self.table.persons)
-        first = self._design(self.plan.main, by_model[0], first_check)
-        sets.add(sets.of_model(first.matrix, first.outcome, np.ones(len(self.table), np.bool_)))
-        groups = descriptions.conceal_groups(
-            first_check, self.find_groups(group_names), len(group_names), sets
-        )
-        sets.add(groups[:, None] == np.arange(len(group_names)))
-        outcomes = [model.formula.outcome for model in self.plan.models]
-        for outcome, levels in dict(zip(outcomes, by_model, strict=True)).items():
-            if outcome.is_category:
-                sets.add_outcome(self.table[outcome.column].indices_in(levels.get(outcome.label, ())))
-        models: list[families.Rows | None] = [first]
-        for model, levels in zip(self.plan.models[1:], by_model[1:], strict=True):
-            is_chosen = self.cohort.find_rows_of(model)
-            # No site withholds a model that has the rows of the first, and some of its terms.
-            is_nested = (
-                not model.subset
-                and {*designs.list_terms(model.formula)} <= {*designs.list_terms(self.plan.main)}
-                and {*model.formula.factors} <= {*self.plan.main.factors}
+        candidates = [
+            study_plans.Candidate(
+                model,
+                levels,
+                {*designs.list_terms(model.formula)},
+                functools.partial(self._design, model.formula, levels),
             )
-            check = studies.Check(
-                self.cohort.table, self._rows[is_chosen], self.cohort.origins, may_pool=is_nested
-            )
-            try:
-                rows = self._design(model.formula, levels, check)
-                own_sets = sets.of_model(rows.matrix, rows.outcome, is_chosen)
-                if not check.is_pooled and sets.find_exposed(own_sets).any():
-                    raise Refusal("few", model.name)
-            except Refusal as refusal:
-                if refusal.args[0] in ("infinite", "negative"):  # a fault of the plan
-                    raise
-                models.append(None)
-            else:
-                sets.add(own_sets)
-                models.append(rows)
-        return Accepted(models, groups, first_check)
+            for model, levels in zip(self.plan.models, by_model, strict=True)
+        ]
+        return study_plans.judge(self.cohort, candidates, self.find_groups(group_names), len(group_names))
 
     def _design(self, formula: Formula, levels: designs.Levels, check: studies.Check) -> families.Rows:
         """Return the rows of the check as numbers, if it lets their sums leave. Raises: Refusal."""
