@@ -5,7 +5,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
 .PHONY: help simulate test test-all test-fast test-torch lint generate docs pictures flower-examples promises bench chaos fuzz lock clean
-.PHONY: test-conformance test-machine test-kubernetes lanes real-tables
+.PHONY: test-slow test-conformance test-machine test-kubernetes lanes real-tables
 .PHONY: dist dist-notes dist-wheel dist-site dist-manifests dist-charts dist-images test-dist push-images push-charts sign
 
 # Python keeps what it has compiled, whatever the shell says: a process that finds nothing compiled takes three times as
@@ -18,7 +18,7 @@ BIN := .venv/bin
 PYTEST := $(BIN)/python -m pytest
 ENVIRONMENT := $(PYTHON) tools/environment.py
 # The lanes that one call of make names run at the same time, because the tests on clusters mostly wait.
-LANES := $(filter test test-conformance test-machine test-kubernetes,$(MAKECMDGOALS))
+LANES := $(filter test test-slow test-conformance test-machine test-kubernetes,$(MAKECMDGOALS))
 # 0 leaves the clusters out of test-kubernetes and test-all. Their tests on API servers still run.
 CLUSTERS ?=
 # One part of test-all, such as labs; tools/run_tests.py lists them.
@@ -38,6 +38,8 @@ simulate:  ## run the example, four hospitals, on this machine (ARGS='--edges 6'
 	@$(BIN)/hanse simulate simulations/hospitals $(ARGS)
 
 test: lanes  ## run most tests; it needs no cluster, no root and no compiler
+
+test-slow: lanes  ## run the tests marked slow, such as whole trainings with faults
 
 test-conformance: lanes  ## compare Hanse with Flower, scikit-learn and statsmodels, and test the template study
 
@@ -63,7 +65,7 @@ test-all:  ## run every test, on two versions of Kubernetes and with torch
 test-fast:  ## run the unit, contract, golden and loopback tests, without the slow ones
 	@$(ENVIRONMENT) .venv base dev
 	$(PYTEST) -n auto --dist loadfile -m "not torch and not process and not slow and not controlplane and not machine and not full" $(ARGS) $(FAST)
-	@echo "Skipped: the tests that start processes or take long. To include them: make test"
+	@echo "Skipped: the tests that start processes or take long. To include them: make test test-slow"
 
 test-torch:  ## run the tests that need torch, in a separate environment (about 6 GB)
 	@$(ENVIRONMENT) .venv-torch torch lora xgboost

@@ -1,7 +1,7 @@
 """Run the tests in parts that share the processors, and say in one line each what was left out and why.
 
-A lane is a target of make: `test` is the same for every user, `test-conformance` compares Hanse with other
-libraries, `test-machine` needs root, and `test-kubernetes` has real API servers and clusters.
+A lane is a target of make: `test` and `test-slow` need only Python, `test-conformance` compares Hanse with
+other libraries, `test-machine` needs root, and `test-kubernetes` has real API servers and clusters.
 
 Up to three parts run at once, because two of them mostly wait: the tests without Kubernetes, those on API
 servers, and those on clusters. The last two begin when the programs of a cluster are in the cache. The output
@@ -27,8 +27,8 @@ from pathlib import Path
 from typing import IO
 
 ROOT = Path(__file__).resolve().parents[1]
-LANES = ("test", "test-conformance", "test-machine", "test-kubernetes")
-TEST, CONFORMANCE, MACHINE, KUBERNETES = LANES
+LANES = ("test", "test-slow", "test-conformance", "test-machine", "test-kubernetes")
+TEST, SLOW, CONFORMANCE, MACHINE, KUBERNETES = LANES
 SHOW_SECONDS = 1.0
 ALWAYS = ("--durations=10", "--durations-min=10", "--maxfail=10")
 """Each part names the tests that took longest. A fault that makes many tests wait for ever ends it soon."""
@@ -111,7 +111,9 @@ def lane_of(marks: Collection[str]) -> str:
         return KUBERNETES
     if "machine" in marks:
         return MACHINE
-    return CONFORMANCE if "conformance" in marks else TEST
+    if "conformance" in marks:
+        return CONFORMANCE
+    return SLOW if "slow" in marks else TEST
 
 
 def plan(
@@ -134,7 +136,9 @@ def plan(
         )
     )
     left_out = []
-    local = ["not (conformance or machine)"] if TEST in lanes else []
+    local = ["not (slow or conformance or machine)"] if TEST in lanes else []
+    if SLOW in lanes:
+        local.append("(slow and not (conformance or machine))")
     if CONFORMANCE in lanes:
         local.append("(conformance and not machine)")
     if MACHINE in lanes and findings.no_root:
@@ -211,7 +215,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     in_ci = os.environ.get("CI") in {"true", "1"}
     minors = tuple(releases.KUBERNETES) if options.everything else (programs.quickest_minor(),)
     os.environ[MINOR_VARIABLE] = minors[0]
-    findings = Findings() if set(options.lanes) <= {TEST, CONFORMANCE} else inspect_machine(minors)
+    findings = Findings() if set(options.lanes) <= {TEST, SLOW, CONFORMANCE} else inspect_machine(minors)
     todo = plan(findings, options.lanes, everything=options.everything, clusters=options.clusters)
     if options.part:
         todo = select_part(todo, options.part)

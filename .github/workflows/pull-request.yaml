@@ -49,7 +49,7 @@ jobs:
       - uses: azure/setup-kubectl@776406bce94f63e41d621b960d78ee25c8b76ede # v4.0.1
         with: {version: v1.34.3}
       - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
-      - run: make test test-conformance
+      - run: make test test-slow test-conformance
 
   kubernetes:
     runs-on: ubuntu-24.04

@@ -35,7 +35,7 @@ jobs:
       - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
       - run: make lint
         if: matrix.python == '3.11'
-      - run: make test test-conformance
+      - run: make test test-slow test-conformance
 
   kubernetes:
     runs-on: ubuntu-24.04

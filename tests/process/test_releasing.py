@@ -53,7 +53,7 @@ def test_nothing_is_published_before_the_tests_have_passed() -> None:
     jobs = fast_yaml.load(WORKFLOW.read_text())["jobs"]
     assert [name for name, job in jobs.items() if "permissions" in job] == ["publish"]
     commands = [step.get("run", "") for name in jobs["publish"]["needs"] for step in jobs[name]["steps"]]
-    lanes = ("lint", "test test-conformance", "test-machine", "test-kubernetes", "test-dist")
+    lanes = ("lint", "test test-slow test-conformance", "test-machine", "test-kubernetes", "test-dist")
     assert {f"make {targets}" for targets in lanes} <= set(commands)
     assert not re.search(r"\bCI(=false|:)|CLUSTERS", WORKFLOW.read_text()), "it could pass without a pod"
     assert tuple(jobs["python"]["strategy"]["matrix"]["python"]) == contents.IMAGE_PYTHONS

@@ -17,7 +17,7 @@ NO_ROOT = {"no_lab": "a bare lab needs root", "no_root": "run make as root on Li
 NOTHING = {"no_api_server": NO_SERVER, "lacking": ("etcd", "kubelet")}
 """Found on a machine with an empty cache."""
 WITHOUT, SERVERS, LABS, FEDERATION = tool.WITHOUT_CLUSTERS, tool.API_SERVERS, tool.LABS, tool.FEDERATIONS
-MARKS = ("conformance", "controlplane", "machine", "full", "torch")
+MARKS = ("slow", "conformance", "controlplane", "machine", "full", "torch")
 
 
 def parts_of(plan: tool.Plan) -> tuple[tool.Part, ...]:
