@@ -124,7 +124,8 @@ def test_the_files_train_on_two_clusters_and_a_machine(operator: Shell, dist: Pa
         guest.run(f"sudo sh /srv/site.run {invitation}")
         node_config = f"--node-config 'data=$(MOUNT_PATH)/{MACHINE}.csv'"
         guest.run(f"sudo hanse datasets offer heart-disease /srv/heart {node_config}")
-        operator.type("kubectl create namespace cardiology; hanse apply example --no-watch --yes")
+        operator.type("kubectl create namespace cardiology")
+        operator.type("hanse apply example --set spec.round.deadlineSeconds=900 --no-watch --yes")
         labs.wait_for(lambda: list(guest.path("/var/lib/hanse/reviews").glob("*.fab")), "the review")
         guest.run(f"sudo hanse approve {TRAINING} --yes")
         assert "Completed: All 20 rounds are done." in operator.type(f"hanse watch {TRAINING}")
