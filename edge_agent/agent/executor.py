@@ -570,6 +570,9 @@ class Agent:
                 _log.info("client before this one is gone", uid=uid, name=event.name)
             elif self._table.runs_copies(uid) and event.message:  # the data could not be divided
                 self._not_started(uid, _reason(event.reason), event.message)
+            elif event.failed_check and event.reason == reasons.ClusterReason.GPU_NOT_USABLE:
+                # The app had no part in these words, so a release need not conceal them.
+                self._not_started(uid, reasons.ClusterReason.GPU_NOT_USABLE, event.message)
             else:
                 await self._ended(uid, event)
 

@@ -367,7 +367,7 @@ class Jobs:
             if entry.ended is None or (pod is not None and state.reason != pod_states.REMOVED):
                 entry.ended = state
             ran = state.exit_code is not None or state.signal is not None
-            if ran and state.reason != pod_states.CONTAINER_NOT_CREATED:
+            if ran and state.reason != pod_states.CONTAINER_NOT_CREATED and not state.failed_check:
                 self._report_started(entry)
             self._finishing_task(entry, 0)
 
@@ -465,6 +465,7 @@ class Jobs:
                 ended.message,
                 ended.termination_message,
                 ended.disrupted and not entry.stopping,
+                failed_check=ended.failed_check,
             )
         )
 

@@ -104,6 +104,7 @@ class Ended:
     termination_message: the program's termination message.
     restarted: kubelet has already restarted the container after the end that counts.
     disrupted: the cluster or a user ended it, without a fault of the program.
+    failed_check: see `port.Exited`.
     """
 
     exit_code: int | None
@@ -114,6 +115,7 @@ class Ended:
     termination_message: str = ""
     restarted: bool = False
     disrupted: bool = False
+    failed_check: bool = False
 
 
 State = Accepted | Waiting | Running | Ended
@@ -169,7 +171,9 @@ def _read_pod(pod: Object, events: Sequence[Object]) -> State:
     if phase in ("Succeeded", "Failed") or "terminated" in state:
         ended = _ended(pod, state.get("terminated"), disruption)
         return dataclasses.replace(
-            ended, termination_message=_termination_message(state.get("terminated") or {})
+            ended,
+            termination_message=_termination_message(state.get("terminated") or {}),
+            failed_check=container.get("name") == CHECK and not _has_begun(status),
         )
     if disruption.get("reason") in ("DeletionByTaintManager", "DeletionByPodGC") and _deleted(pod):
         reason, why = _DISRUPTIONS[disruption["reason"]]
@@ -177,6 +181,13 @@ def _read_pod(pod: Object, events: Sequence[Object]) -> State:
     if "running" in state:
         return Running(str(pod["metadata"]["name"]))
     return _waiting(pod, state.get("waiting") or {}, events)
+
+
+def _has_begun(status: Object) -> bool:
+    """Whether the workload's container has ever run. After a node's reboot, init containers can run again."""
+    container = main(status.get("containerStatuses") or ())
+    has_history = bool(container.get("restartCount") or container.get("lastState"))
+    return has_history or "waiting" not in (container.get("state") or {})
 
 
 def _unfinished_preparation(status: Object) -> Object | None:

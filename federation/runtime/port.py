@@ -321,6 +321,7 @@ class Exited:
     termination_message: the workload's complete termination message; at most 4096 bytes.
     disrupted: whether the cluster or a user ended it (a drained node, a deleted pod), without `stop` and
         without a fault of the workload.
+    failed_check: the pod ended in its `check`, and the workload's own program has never run in it.
     """
 
     name: str
@@ -331,6 +332,7 @@ class Exited:
     message: str = ""
     termination_message: str = ""
     disrupted: bool = False
+    failed_check: bool = False
 
     @property
     def succeeded(self) -> bool:

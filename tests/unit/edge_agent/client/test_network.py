@@ -198,6 +198,30 @@ def test_the_same_container_names_a_driver_that_does_not_load(
     assert "GpuNotUsable" in (tmp_path / "words").read_text()
 
 
+_FAILED = {"terminated": {"exitCode": 1, "message": port.termination_message("GpuNotUsable", "no driver")}}
+_WAITING = {"waiting": {"reason": "PodInitializing"}}
+
+
+@pytest.mark.parametrize(
+    ("check", "client", "failed_check"),
+    [
+        (_FAILED, {"state": _WAITING}, True),
+        ({"terminated": {"exitCode": 0}}, {"state": _FAILED}, False),
+        (_FAILED, {"state": _WAITING, "lastState": _FAILED}, False),
+        (_FAILED, {"state": _FAILED}, False),
+    ],
+)
+def test_an_app_that_has_run_cannot_pass_for_the_check(check: dict, client: dict, failed_check: bool) -> None:
+    workload = client_pods.make(allowed=decision.Allowed("rule", release=release.Release()))
+    status = {
+        "phase": "Failed",
+        "initContainerStatuses": [{"name": pod_states.CHECK, "state": check}],
+        "containerStatuses": [{"name": pod_states.CONTAINER, **client}],
+    }
+    state = pod_states.read(pods.job(workload), pods.pod(workload) | {"status": status})
+    assert (state.reason, state.failed_check) == ("GpuNotUsable", failed_check)
+
+
 def packed(tmp_path: pathlib.Path) -> bytes:
     source = tmp_path / "source"
     source.mkdir()
