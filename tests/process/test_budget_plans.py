@@ -55,6 +55,7 @@ def study(tmp_path: Path) -> Path:
     return tmp_path / "study"
 
 
+@pytest.mark.slow
 def test_a_plan_has_the_selected_clusters_and_the_hubs_data(study: Path) -> None:
     cluster = {"apiVersion": "hanse.dev/v1alpha1", "kind": "EdgeCluster", "spec": {"labels": {"ward": "a"}}}
     (study / "clusters.yaml").write_text(

@@ -56,6 +56,7 @@ def variables(tmp_path: Path) -> Iterator[dict[str, str]]:
 
 
 @pytest.mark.promise("An app's dependencies and declared files need no installation to simulate and serve it")
+@pytest.mark.slow
 def test_simulate_locks_by_itself_and_serve_needs_no_index(
     tmp_path: Path, variables: dict[str, str], start: conftest.Starter
 ) -> None:

@@ -363,6 +363,7 @@ class AnyHub(stateful.RuleBasedStateMachine):
 
 
 @pytest.mark.promise("Noise, budget, timing and audit log hold against all that a hub may do")
+@pytest.mark.slow
 def test_the_laws_hold_whatever_the_hub_does(tmp_path: pathlib.Path) -> None:
     AnyHub.directory = tmp_path
     phases = (hypothesis.Phase.reuse, hypothesis.Phase.generate)  # to shrink a failure takes minutes

@@ -188,6 +188,7 @@ def test_a_source_package_is_built_and_another_machine_builds_the_same_wheel(
         ({"more": {"backend.py": "raise SystemExit('no compiler')"}}, r"cannot be built \(no compiler\)"),
     ],
 )
+@pytest.mark.slow
 def test_other_source_packages_are_refused(
     tmp_path: Path, session: Session, index: package_index.Index, options: dict[str, Any], want: str
 ) -> None:

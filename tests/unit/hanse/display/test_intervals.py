@@ -71,6 +71,7 @@ def samples(draw: np.random.Generator, metric: str, *shape: Any, edges: int = 3)
 @pytest.mark.parametrize("visits", [1, 4])
 @pytest.mark.parametrize("kind", ERRORS)
 @pytest.mark.parametrize("metric", ["accuracy", "mae", "rmse"])
+@pytest.mark.slow
 def test_intervals_and_paired_differences_cover_the_truth(metric: str, kind: str, visits: int) -> None:
     draw = np.random.default_rng(1)
     truth, other = (
