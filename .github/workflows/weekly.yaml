@@ -29,8 +29,8 @@ jobs:
           - real-tables
           - flower-examples
     runs-on: ${{ vars.WEEKLY_RUNNER || 'ubuntu-24.04' }}
-    # Tests fetch Debian's packages. Labs and small disks need the privileges.
-    container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr"]}
+    # Tests fetch Debian's packages. Labs and small disks need the privileges. Docker in a test cannot keep its layers on an overlay.
+    container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr", /tmp]}
     timeout-minutes: 360
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
@@ -43,7 +43,7 @@ jobs:
         if: runner.environment == 'github-hosted'
         run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
       # Newer installers of cosign need envsubst.
-      - run: apt-get update && apt-get install -y gettext-base lsof r-cran-survival r-cran-metafor && git config --global --add safe.directory "$PWD"
+      - run: apt-get update && apt-get install -y gettext-base iproute2 lsof r-cran-survival r-cran-metafor && git config --global --add safe.directory "$PWD"
       - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
         with: {version: v4.2.0}
       - uses: azure/setup-kubectl@776406bce94f63e41d621b960d78ee25c8b76ede # v4.0.1
