@@ -54,9 +54,9 @@ def create_handler(outlet: sessions.Outlet) -> sessions.RouteHandler:
     if (terms := outlet.route.privacy) is not None:
         private = privacy.PrivacyStep(outlet.route, terms, outlet.state_directory)
         route_steps = steps.Steps(
-            filters=private.filters,
+            load_filters=private.load_filters,
             combine=private.combine,
-            needed_noise=private.needed_noise,
+            compute_needed_noise=private.compute_needed_noise,
             waits_for_client=False,
         )
         copies = terms.copies

@@ -85,7 +85,7 @@ class StreamAudit:
         self.lines = 0
         """How many lines were written. The caller syncs the log."""
 
-    def arrives(self, frame: pb.AggregatorFrame | frames.Chunk) -> bool:
+    def note_incoming(self, frame: pb.AggregatorFrame | frames.Chunk) -> bool:
         """Note id and round of the hub's messages. Return whether this frame begins one."""
         rounds = self._note.rounds
         if isinstance(frame, frames.Chunk):
@@ -108,7 +108,7 @@ class StreamAudit:
             self._unconfirmed.discard(message_id)
         return True
 
-    def leave(self, together: Sequence[pb.ClientFrame | frames.Chunk]) -> None:
+    def audit_outgoing(self, together: Sequence[pb.ClientFrame | frames.Chunk]) -> None:
         """Audit frames that are about to leave. Raises also: codec.WireError if they are out of order."""
         for frame, following in itertools.zip_longest(together, together[1:]):
             if isinstance(frame, frames.Chunk):
@@ -154,7 +154,7 @@ class StreamAudit:
         if kind == "hello":
             self._hello = content
 
-    def stopped(self, size_bytes: int, reason: str, message: str) -> None:
+    def audit_stop(self, size_bytes: int, reason: str, message: str) -> None:
         self._write(
             dataclasses.replace(
                 self._line, kind=events.Kind.STOPPED, size_bytes=size_bytes, reason=reason, message=message

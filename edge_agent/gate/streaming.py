@@ -70,7 +70,7 @@ class Streaming:
     async def _pass_down(self, aggregator: grpc.aio.StreamStreamCall, client: sessions.ClientCall) -> None:
         while (message := await aggregator.read()) is not grpc.aio.EOF:
             for frame in frames.aggregator_frames(message):
-                if self._audit.arrives(frame):
+                if self._audit.note_incoming(frame):
                     self._granted_lines += LINES_PER_MESSAGE
             await client.write(message)
 
@@ -83,7 +83,7 @@ class Streaming:
             try:
                 message = await self._account_for(message)
             except (protobuf_message.DecodeError, codec.WireError) as error:
-                self._audit.stopped(len(message), denials.Reason.BAD_MESSAGE, "its frames are not valid")
+                self._audit.audit_stop(len(message), denials.Reason.BAD_MESSAGE, "its frames are not valid")
                 raise denials.Denied(denials.Reason.BAD_MESSAGE, detail=str(error)) from error
             if is_first:
                 self._outlet.holds.clear(ClusterReason.STORAGE_FULL)
@@ -104,11 +104,11 @@ class Streaming:
             self._audit.interrupt()  # if the client has given up the rest of the previous reply
             self._refund()
         day = await self._outlet.egress.spend(
-            due_bytes, lambda hold: self._audit.stopped(due_bytes, hold.reason, hold.message)
+            due_bytes, lambda hold: self._audit.audit_stop(due_bytes, hold.reason, hold.message)
         )
         if announced_bytes:
             self._prepaid_bytes, self._prepaid_day = announced_bytes, day
-        self._audit.leave(together)
+        self._audit.audit_outgoing(together)
         await self._sync()
         self._prepaid_bytes -= chunk_bytes
         if self._prepaid_bytes and not self._audit.unsent_bytes:

@@ -663,7 +663,7 @@ def _find_package_problem(packages: app_packages.Summary, rule: rules.Rule) -> s
     return ""
 
 
-def _run_config(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+def _check_run_config(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     if rule.run_config is None or request.use is Use.SERVICE:  # its evaluation was checked
         return None
     problem = run_configs.find_problem(rule.run_config, json.loads(request.run_config))
@@ -860,7 +860,7 @@ _CHECKS: tuple[_Check, ...] = (
     _check_app,
     _check_strategy,
     _check_packages,
-    _run_config,
+    _check_run_config,
     _check_privacy,
     _check_limits,
     _check_examples,

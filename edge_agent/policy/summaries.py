@@ -58,7 +58,7 @@ def _list_published_rules(
 def _read_requirements(rule: rules.Rule, *, is_detailed: bool) -> cluster.Requirements:
     """Without details, it has only what follows from the rule's sentence."""
 
-    def shown(patterns: tuple[str, ...] | None) -> tuple[str, ...] | None:
+    def publish_patterns(patterns: tuple[str, ...] | None) -> tuple[str, ...] | None:
         fits = len(patterns or ()) <= cluster.MAXIMUM_PATTERNS and all(len(p) <= 256 for p in patterns or ())
         return patterns if is_detailed and fits else None
 
@@ -67,11 +67,11 @@ def _read_requirements(rule: rules.Rule, *, is_detailed: bool) -> cluster.Requir
     return cluster.Requirements(
         signature=rule.signers is not None,
         own_image=rule.needs_own_image,
-        images=shown(rule.images),
-        package_names=shown(names),
+        images=publish_patterns(rule.images),
+        package_names=publish_patterns(names),
         package_bytes=0 if rule.relies_on_images else size and min(size, 2**53),
-        hides_images=shown(rule.images) != rule.images,
-        hides_packages=(shown(names), size) != (names, rule.package_bytes),
+        hides_images=publish_patterns(rule.images) != rule.images,
+        hides_packages=(publish_patterns(names), size) != (names, rule.package_bytes),
     )
 
 

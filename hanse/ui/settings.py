@@ -10,7 +10,7 @@ _NOT_SETTINGS: Final = ("app.source", "suspend", "stop")
 """Fields of a spec that do not change what a training does. The app's digest says which app it is."""
 
 
-def of(spec: Mapping[str, Any], configuration: Mapping[str, Any]) -> dict[str, str]:
+def flatten(spec: Mapping[str, Any], configuration: Mapping[str, Any]) -> dict[str, str]:
     """Return the settings of a training by their path, as text.
 
     configuration: the record in the model card or the report, which also has the app's own defaults. See

@@ -62,7 +62,7 @@ class Entry:
     @functools.cached_property
     def settings(self) -> dict[str, str]:
         configuration = self.record.report.get("configuration") or self.card.get("configuration") or {}
-        return settings.of(self.training.spec, configuration)
+        return settings.flatten(self.training.spec, configuration)
 
     @property
     def file_name(self) -> str:

@@ -91,7 +91,7 @@ class Admission:
 
     def _reserved(self, ledger: budget.Ledger, protection: budget.Protection, keys: Iterable[str]) -> float:
         """Return what these trainings will still spend. Those that have begun count after a restart too."""
-        marks, reserved = ledger.related(protection.marks), 0.0
+        marks, reserved = ledger.find_related(protection.marks), 0.0
         for key in keys:
             claim = self._admitted.get(key) or ledger.account(key)
             if budget.have_overlap(claim.marks, marks):

@@ -74,7 +74,7 @@ def draft_reply(request: reading.Request, reply: replies.Reply) -> Draft:
         for entry in record.arrays.entries:
             array = released.get((record.name, entry.name))
             contents.append(read_chunks(message.arrays[entry.digest]) if array is None else _serialise(array))
-    metrics = request.released(reply.metrics)
+    metrics = request.select_released(reply.metrics)
     is_private = "privacy" in reply.passed
     header.notices.extend(notices.check_form(request, metrics, is_private=is_private))
     if is_private:

@@ -44,7 +44,7 @@ class Findings(pydantic.BaseModel, frozen=True):
     examples_replaced: bool = False
     renamed_to: str = ""
 
-    def merged(self, other: Findings) -> Findings:
+    def merge(self, other: Findings) -> Findings:
         first = self if self.cause else other
         return Findings(
             cause=first.cause,

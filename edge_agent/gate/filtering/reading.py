@@ -53,7 +53,7 @@ class Request:
     masked_plan: mask_messages.Plan | None = None
     shared_noise: rules.SharedNoise | None = None
 
-    def released(self, metrics: Mapping[str, float]) -> dict[str, float]:
+    def select_released(self, metrics: Mapping[str, float]) -> dict[str, float]:
         names = self.metric_names
         if names and self.has_all_metrics:
             names = tuple(sorted(metrics.keys() - {api.EXAMPLES_METRIC}))
@@ -166,7 +166,7 @@ def read_reply(request: Request, message: codec.OutgoingMessage) -> replies.Repl
             )
         arrays.append(dataclasses.replace(array, values=read))
     numbers = _read_metrics(header, read_legacy_method(request.message.header))
-    metrics = request.released(numbers)
+    metrics = request.select_released(numbers)
     reply = replies.Reply(
         tuple(arrays),
         metrics,

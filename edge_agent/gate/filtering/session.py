@@ -152,7 +152,7 @@ class Filtering:
             began_at = asyncio.get_running_loop().time()
             settled = tasks.together(self._has_client.wait(), self._copies[0].until_given_up())
             await tasks.at_most(self._release.reply_deadline_seconds, settled)
-            await waiting.until_tick(began_at, self._release.reply_interval_seconds)
+            await waiting.await_tick(began_at, self._release.reply_interval_seconds)
             await waiting.run_in_thread(self._spool.begin)
 
     def _end_clients(self, goodbye: pb.Goodbye) -> None:
@@ -177,7 +177,7 @@ class Filtering:
                 if (
                     entry and entry.count and not (entry.is_audited or entry.is_cleared)
                 ):  # the app may have run
-                    self._audit_unsent(entry, entry.findings.merged(findings.WITHDRAWN))
+                    self._audit_unsent(entry, entry.findings.merge(findings.WITHDRAWN))
                 self._spool.close(message_id)
 
         await waiting.run_in_thread(close)
@@ -269,9 +269,9 @@ class Filtering:
             try:
                 reply, of_copy = await self._ask(entry, request, deadline, copy)
             except asyncio.CancelledError:  # its turn is over
-                of_copies = of_copies.merged(findings.LATE_COPY)
+                of_copies = of_copies.merge(findings.LATE_COPY)
                 raise
-            of_copies = of_copies.merged(of_copy)
+            of_copies = of_copies.merge(of_copy)
             if self._is_private and of_copies.cause:
                 self._unaudited_stops[entry.message_id] = of_copies
             return reply
@@ -289,7 +289,7 @@ class Filtering:
 
     @functools.cached_property
     def _filters(self) -> Sequence[chain.Link]:
-        return self._steps.filters(self._release)
+        return self._steps.load_filters(self._release)
 
     def _read_request(self, entry: spools.Entry, message: codec.OutgoingMessage) -> reading.Request:
         """Return what the reply to a message may contain, if the release allows a further one.
@@ -357,7 +357,7 @@ class Filtering:
         filtered = chain.apply(self._filters, unfiltered)
         examples = None if self._is_private else request.examples
         of_values = findings.examine_reply(message.header, unfiltered, filtered, examples)
-        return filtered, of_values.merged(findings.examine_record_names(request, message.header))
+        return filtered, of_values.merge(findings.examine_record_names(request, message.header))
 
     def _store(self, entry: spools.Entry, draft: drafts.Draft, for_audit: findings.Findings) -> None:
         path = self._spool.reply_path(entry)
@@ -383,7 +383,7 @@ class Filtering:
         )
         of_gate = findings.examine_error(error)
         # The app's failure is the cause of the gate's. On a private data set, any number of copies may fail.
-        for_audit = of_gate.merged(of_copies) if self._is_private else of_copies.merged(of_gate)
+        for_audit = of_gate.merge(of_copies) if self._is_private else of_copies.merge(of_gate)
         self._store(entry, drafts.draft_error(message.header, error), for_audit)
 
     # -- step 4 ----------------------------------------------------------------------------------------------
@@ -409,7 +409,7 @@ class Filtering:
         if event.kind is events.Kind.STOPPED:
             await waiting.run_in_thread(audit, is_cleared=False)
         if entry.count:
-            await waiting.until_tick(began_at, self._release.reply_interval_seconds)
+            await waiting.await_tick(began_at, self._release.reply_interval_seconds)
 
         def audit_hold(hold: holds.Hold) -> None:
             stop_event = dataclasses.replace(

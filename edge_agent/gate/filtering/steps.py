@@ -35,20 +35,20 @@ class Steps:
 
     answer: returns the gate's own reply to a message, which no copy gets and which leaves at once; otherwise
         None. It sees each message first, also while the steps below work on an earlier one.
-    filters: returns the filters for the reply of each copy.
+    load_filters: returns the filters for the reply of each copy.
     prepare: checks or changes a request before any copy gets it.
     combine: asks copies, for one message at a time. It is cancelled if the hub withdraws the message.
     encode: turns the combined reply into the message that leaves.
-    needed_noise: what `combine` would add to the next update, if masks may share that.
+    compute_needed_noise: what `combine` would add to the next update, if masks may share that.
     greet: adds to the gate's hello.
     waits_for_client: the gate first connects to the hub when a client is ready, on the time grid.
     """
 
     answer: Callable[[codec.OutgoingMessage], drafts.Draft | None] = lambda message: None
-    filters: Callable[[release.Release], Sequence[chain.Link]] = chain.load
+    load_filters: Callable[[release.Release], Sequence[chain.Link]] = chain.load
     prepare: Callable[[reading.Request], reading.Request] = lambda request: request
     combine: Callable[[reading.Request, Ask], Awaitable[replies.Reply]] = ask_only_copy
     encode: Callable[[reading.Request, replies.Reply], drafts.Draft] = drafts.draft_reply
-    needed_noise: Callable[[], mask_messages.Noise | None] = lambda: None
+    compute_needed_noise: Callable[[], mask_messages.Noise | None] = lambda: None
     greet: Callable[[pb.ClientHello], None] = lambda hello: None
     waits_for_client: bool = True

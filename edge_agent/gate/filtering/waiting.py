@@ -31,7 +31,7 @@ def find_next_tick(began_at: float, now: float, interval_seconds: float) -> floa
     return began_at + ((now - began_at) // interval_seconds + 1) * interval_seconds
 
 
-async def until_tick(began_at: float, interval_seconds: float) -> None:
+async def await_tick(began_at: float, interval_seconds: float) -> None:
     """Wait for `find_next_tick` on the event loop's clock."""
     now = asyncio.get_running_loop().time()
     await asyncio.sleep(find_next_tick(began_at, now, interval_seconds) - now)

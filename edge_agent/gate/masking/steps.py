@@ -34,7 +34,7 @@ class Masking:
         self._path = routes.locate_state(state_directory, route.name) / "masks.json"
         self._lock = threading.Lock()
         self._ability = _describe_ability(route)
-        self._needed_noise = inner.needed_noise
+        self._compute_needed_noise = inner.compute_needed_noise
         self.steps = dataclasses.replace(
             inner,
             answer=lambda message: self._answer(message.header) or inner.answer(message),
@@ -88,7 +88,7 @@ class Masking:
                     answer = gate.introduce()
                 case messages.Invitation():
                     secret = secrets.token_bytes(keys.SECRET_BYTES)
-                    answer = gate.offer(step, message.group_id, secret, self._needed_noise())
+                    answer = gate.offer(step, message.group_id, secret, self._compute_needed_noise())
                 case messages.Arrivals():
                     answer = gate.confirm(step)
                 case messages.Unmask():
@@ -110,7 +110,7 @@ class Masking:
         with self._open_member() as gate:
             request = self._add_plan(request, messages.plan_in(header))
             accepted = gate.accept(messages.parse(messages.View, view), messages.question_of(header))
-        shared, needed = accepted.shared_noise(gate.index), self._needed_noise()
+        shared, needed = accepted.shared_noise(gate.index), self._compute_needed_noise()
         if shared is not None and (needed is None or needed.step != shared.offered.step):
             raise replies.Refused("the owner has changed the privacy settings since the round began")
         for_app = pb.MessageHeader()

@@ -34,7 +34,7 @@ def add_noise(total: grid.Integers, sigma: float, secret: bytes, message_digest:
     seed = secret
     for ingredient in (message_digest, sigma.hex().encode(), total.astype("<i8").tobytes()):
         seed = hmac.digest(seed, ingredient, "sha256")
-    return total + grid.noise(seed, total.size, sigma)
+    return total + grid.draw_noise(seed, total.size, sigma)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -61,10 +61,10 @@ class Changes:
     def size(self) -> int:
         return sum(array.size for array in self.unchanged.arrays)
 
-    def contribution(self, reply: replies.Reply) -> grid.Integers:
+    def compute_contribution(self, reply: replies.Reply) -> grid.Integers:
         with np.errstate(all="ignore"):
             change = np.concatenate(list(reply.changes()))
-            return grid.clipped(np.where(self._may_change(), change, 0), self.clip_norm)
+            return grid.clip(np.where(self._may_change(), change, 0), self.clip_norm)
 
     def reply(self, noisy: grid.Integers, divisor: int) -> replies.Reply:
         ends = np.cumsum([array.size for array in self.unchanged.arrays])
@@ -106,12 +106,12 @@ class Metrics:
     def size(self) -> int:
         return len(self.ranges)
 
-    def contribution(self, reply: replies.Reply) -> grid.Integers:
+    def compute_contribution(self, reply: replies.Reply) -> grid.Integers:
         positions = [
             np.interp(reply.metrics.get(metric.name, math.nan), _read_bounds(metric), (-1, 1))
             for metric in self.ranges
         ]
-        return grid.clipped(np.nan_to_num(np.array(positions)), math.sqrt(self.size))
+        return grid.clip(np.nan_to_num(np.array(positions)), math.sqrt(self.size))
 
     def reply(self, noisy: grid.Integers, divisor: int) -> replies.Reply:
         positions = noisy * (math.sqrt(self.size) / self.reach / grid.STEPS / divisor)

@@ -39,7 +39,7 @@ _SPENT = (
 
 
 class PrivacyStep:
-    """`filters`, `combine` and `needed_noise` are those of `steps.Steps`."""
+    """`load_filters`, `combine` and `compute_needed_noise` are those of `steps.Steps`."""
 
     def __init__(self, route: routes.Route, terms: budget.Terms, state_directory: pathlib.Path) -> None:
         self._route, self._terms = route, terms
@@ -52,7 +52,7 @@ class PrivacyStep:
         self._spent = 0.0
         """The most that the budget file has shown."""
 
-    def filters(self, rule: release.Release) -> Sequence[chain.Link]:
+    def load_filters(self, rule: release.Release) -> Sequence[chain.Link]:
         """A trainer's sum gets its noise unfiltered. Raises: replies.Refused."""
         return () if self._terms.has_trainer else chain.load(rule)
 
@@ -71,7 +71,7 @@ class PrivacyStep:
         names = ("trainer", "privacy") if self._terms.has_trainer else ("privacy",)
         return dataclasses.replace(reply, passed=(*reply.passed, *names))
 
-    def needed_noise(self) -> mask_messages.Noise | None:
+    def compute_needed_noise(self) -> mask_messages.Noise | None:
         """Return the noise of the next update; None if masks cannot share it. Raises: replies.Refused."""
         rule, masks = self._route.release, self._route.masks
         # Strangers may add no noise. Rounding is private only after all noise was added.
@@ -115,13 +115,13 @@ class PrivacyStep:
         if request.shared_noise is not None:
             sigma = request.shared_noise.own_sigma(sigma)
         schedule = turns.Turns(self._terms, self._directory)
-        total = await schedule.total(question, ask)
+        total = await schedule.compute_total(question, ask)
         try:
             noisy = await waiting.run_in_thread(self._store, digest, total, sigma)
         except Exception:
-            await schedule.until_reply_time()
+            await schedule.await_reply_time()
             raise
-        await schedule.until_reply_time()
+        await schedule.await_reply_time()
         return noisy
 
     def _compute_digest(self, request: reading.Request) -> str:
@@ -174,7 +174,9 @@ class PrivacyStep:
     def _compute_cost(self, ledger: budget.Ledger, kind: budget.Kind, rule: release.Release) -> float:
         is_once = kind == "metrics" and rule.metrics is not release.MetricRounds.EACH_ROUND
         allowance = self._terms.allowance * compute_share(kind, rule)
-        return ledger.account(self._key).next_cost(kind, allowance, 1 if is_once else self._route.rounds)
+        return ledger.account(self._key).compute_next_cost(
+            kind, allowance, 1 if is_once else self._route.rounds
+        )
 
     def _check(self, ledger: budget.Ledger, cost: float) -> None:
         terms = self._terms

@@ -42,7 +42,7 @@ def check(request: reading.Request) -> None:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Changes(mechanism.Changes):
-    def contribution(self, reply: replies.Reply) -> grid.Integers:
+    def compute_contribution(self, reply: replies.Reply) -> grid.Integers:
         return _read_sums(reply, np.concatenate([array.values(0, array.size) for array in reply.arrays]))
 
 
@@ -54,7 +54,7 @@ class Metrics(mechanism.Metrics):
     def reach(self) -> float:
         return math.sqrt(self.size)
 
-    def contribution(self, reply: replies.Reply) -> grid.Integers:
+    def compute_contribution(self, reply: replies.Reply) -> grid.Integers:
         return _read_sums(reply, np.array([reply.metrics.get(metric.name, 0.0) for metric in self.ranges]))
 
 

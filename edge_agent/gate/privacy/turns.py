@@ -34,7 +34,7 @@ class Turns:
         self._clock = asyncio.get_running_loop().time
         self._ends_at = self._clock()
 
-    async def total(self, question: mechanism.Question, ask: steps.Ask) -> grid.Integers:
+    async def compute_total(self, question: mechanism.Question, ask: steps.Ask) -> grid.Integers:
         """Return the sum of the copies' contributions. Nothing that a copy does raises an error."""
         total, answered = np.zeros(question.size, np.int64), 0
 
@@ -43,7 +43,7 @@ class Turns:
             try:
                 if (reply := await ask(copy)) is None:
                     raise replies.Stopped("its reply was stopped")
-                contribution = await asyncio.to_thread(question.contribution, reply)
+                contribution = await asyncio.to_thread(question.compute_contribution, reply)
             except Exception as error:
                 self._warn(copy, str(error) if isinstance(error, replies.Stopped) else type(error).__name__)
             else:
@@ -79,6 +79,6 @@ class Turns:
     def _warn(self, copy: int, cause: str) -> None:
         _log.warning("copy counts as no change", name=f"{self._directory.name}-{copy}", error=cause)
 
-    async def until_reply_time(self) -> None:
+    async def await_reply_time(self) -> None:
         if self._is_fixed:
             await asyncio.sleep(self._ends_at + FINISHING_SECONDS - self._clock())

@@ -92,7 +92,7 @@ class Account(_Record):
     def spent(self) -> float:
         return math.fsum(cost for charges in self.charges.values() for cost in charges.values())
 
-    def next_cost(self, kind: Kind, allowance: float, replies: int) -> float:
+    def compute_next_cost(self, kind: Kind, allowance: float, replies: int) -> float:
         """Return an equal share of what is left for `replies` of this kind; 0 if all are sent."""
         charges = self.charges.get(kind, {})
         left = allowance - math.fsum(charges.values())
@@ -108,7 +108,7 @@ class Ledger(_Record):
     def account(self, key: str) -> Account:
         return self.accounts.get(key) or Account()
 
-    def related(self, marks: Iterable[str]) -> set[str]:
+    def find_related(self, marks: Iterable[str]) -> set[str]:
         """Return the marks together with all that their data had before."""
         related = set(marks)
         charged_marks = {account.marks for account in self.accounts.values()}
@@ -118,7 +118,7 @@ class Ledger(_Record):
         return related
 
     def spent(self, protection: Protection) -> float:
-        marks = self.related(protection.marks)
+        marks = self.find_related(protection.marks)
         costs = (account.spent for account in self.accounts.values() if marks.intersection(account.marks))
         return protection.spent_before + math.fsum(costs)
 

@@ -20,7 +20,7 @@ STEPS = 1 << 16
 """The clipping norm in steps of the grid."""
 
 
-def clipped(change: Reals, clip_norm: float) -> Integers:
+def clip(change: Reals, clip_norm: float) -> Integers:
     """Return a flat change in steps of the grid, with an L2 norm of at most STEPS.
 
     A change with a value that is not finite counts as no change.
@@ -37,7 +37,7 @@ def clipped(change: Reals, clip_norm: float) -> Integers:
     return steps
 
 
-def noise(seed: bytes, count: int, sigma: float) -> Integers:
+def draw_noise(seed: bytes, count: int, sigma: float) -> Integers:
     """Return `count` rounded draws from N(0, sigma²), by the Box-Muller transform of SHAKE-256(seed)."""
     words = np.frombuffer(hashlib.shake_256(seed).digest(16 * count), "<u8").reshape(2, count)
     uniform = (words.astype(np.float64) + 0.5) / 2.0**64

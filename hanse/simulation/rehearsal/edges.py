@@ -42,7 +42,7 @@ def noise_shares(all_routes: Iterable[routes.Route], directory: Path) -> int:
     """Return among how many gates masks divide the noise; 1 if they do not. directory: has no budget."""
     steps, demands = set(), []
     for route in all_routes:
-        noise = route.privacy and step.PrivacyStep(route, route.privacy, directory).needed_noise()
+        noise = route.privacy and step.PrivacyStep(route, route.privacy, directory).compute_needed_noise()
         if not noise or route.masks is None:
             return 1
         steps.add(noise.step)
@@ -68,7 +68,7 @@ def private(
     division.divide(order)
     copies = [plain(new_worker(part)) for part in order.targets.values()]
     gate = step.PrivacyStep(route, terms, directory)
-    filters = gate.filters(release)
+    filters = gate.load_filters(release)
 
     def answer(message: codec.OutgoingMessage) -> Message:
         is_last_round = reading.read_round(message.header) == route.rounds
@@ -82,7 +82,7 @@ def private(
             request = reading.read_request(
                 message, release, examples=offer.examples or 1, is_last_round=is_last_round
             )
-            if shares > 1 and reading.is_training(message.header) and (noise := gate.needed_noise()):
+            if shares > 1 and reading.is_training(message.header) and (noise := gate.compute_needed_noise()):
                 shared = rules.SharedNoise(noise, noise.sigma / shares**0.5, b"")
                 request = dataclasses.replace(request, shared_noise=shared, examples=1)
             draft = drafts.draft_reply(request, asyncio.run(gate.combine(request, ask)))

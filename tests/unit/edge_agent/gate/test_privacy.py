@@ -129,10 +129,10 @@ def test_no_change_is_longer_than_the_clipping_norm_after_rounding():
     rng = np.random.default_rng(1)
     for _ in range(300):
         change = rng.normal(size=rng.choice([1, 2, 31, 5000])) * 10.0 ** rng.choice([-320, -2, 0, 200, 307])
-        steps = grid.clipped(change, 0.1)
+        steps = grid.clip(change, 0.1)
         assert int(steps @ steps) <= grid.STEPS**2
-    assert grid.clipped(np.array([0.025, -0.05]), 0.1).tolist() == [grid.STEPS // 4, -grid.STEPS // 2]
-    assert not any(grid.clipped(np.array([1.0, value]), 0.1).any() for value in (math.nan, math.inf))
+    assert grid.clip(np.array([0.025, -0.05]), 0.1).tolist() == [grid.STEPS // 4, -grid.STEPS // 2]
+    assert not any(grid.clip(np.array([1.0, value]), 0.1).any() for value in (math.nan, math.inf))
 
 
 def test_noise_is_gaussian_and_belongs_to_one_secret_message_and_sum():
@@ -165,7 +165,7 @@ def test_the_best_attack_on_neighbouring_data_sets(kind, noise_factor, is_broken
     sigma, right = mechanism.compute_sigma(cost) * noise_factor, 0
     for pull in (-1e30, 1e30):
         reply = question.unchanged.with_changes(lambda zeros, pull=pull: zeros + pull)
-        total = question.contribution(dataclasses.replace(reply, metrics={"accuracy": pull}))
+        total = question.compute_contribution(dataclasses.replace(reply, metrics={"accuracy": pull}))
         right += sum(
             mechanism.add_noise(total, sigma, b"%d" % trial, b"m")[0] * pull > 0 for trial in range(trials)
         )
@@ -203,9 +203,9 @@ async def test_a_copy_changes_neither_the_time_nor_the_other_copies(tmp_path, fa
         return None if behaviour == "fails" else question.unchanged.with_changes(lambda zeros: zeros + change)
 
     schedule = turns.Turns(protection(replyTime="Fixed", turnSeconds=10, copiesAtOnce=3), tmp_path)
-    total = await schedule.total(question, ask)
+    total = await schedule.compute_total(question, ask)
     assert (clock() - began, notes.read(tmp_path, notes.TURN)) == (pytest.approx(20), 0)
-    await schedule.until_reply_time()
+    await schedule.await_reply_time()
     assert clock() - began == pytest.approx(20 + turns.FINISHING_SECONDS)
     assert start_times == {0: (0, 0), 1: (0, 0), 2: (0, 0), 3: (10, 1)}
     assert values(question.reply(total, 4)) == pytest.approx(0.1 if fault in ("none", "slow") else 0.075)
@@ -217,7 +217,7 @@ async def test_a_reply_is_read_beside_the_event_loop(tmp_path):
     async def ask(copy):
         return question.unchanged.with_changes(lambda zeros: threads.add(threading.current_thread()) or zeros)
 
-    await turns.Turns(protection(), tmp_path).total(question, ask)
+    await turns.Turns(protection(), tmp_path).compute_total(question, ask)
     assert threads
     assert threading.current_thread() not in threads
 
@@ -242,7 +242,7 @@ def test_a_counter_beside_the_weights_neither_uses_the_norm_nor_gets_noise(count
     message = filtered_edge.message("m", {"weights": np.zeros(1), **counter})
     request = reading.read_request(message, Release(arrays=("*",)), examples=1, is_last_round=False)
     question = mechanism.Changes(request.unchanged, 0.1)
-    total = question.contribution(request.unchanged.with_changes(lambda zeros: zeros + 100))
+    total = question.compute_contribution(request.unchanged.with_changes(lambda zeros: zeros + 100))
     assert total.tolist() == [grid.STEPS, 0]
     reply = dataclasses.replace(question.reply(total + grid.STEPS, 1), passed=("privacy",))
     assert values(reply) == pytest.approx([0.2, 0])

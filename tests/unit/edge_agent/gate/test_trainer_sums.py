@@ -38,7 +38,7 @@ class Gate:
 
         async def ask(copy):
             taken = reading.read_reply(request, filtered_edge.reply("m", content))
-            return chain.apply(self.step.filters(release), taken)
+            return chain.apply(self.step.load_filters(release), taken)
 
         return await self.step.combine(dataclasses.replace(request, shared_noise=shared), ask)
 

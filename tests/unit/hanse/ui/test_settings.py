@@ -8,8 +8,8 @@ from hanse.ui import settings
 def test_only_differences_are_shown() -> None:
     """A default of the app that one training overrides is a difference; where the app came from is none."""
     spec = {"dataset": "heart", "app": {"source": {"path": "/a"}, "runConfig": {"rate": 0.1}}}
-    first = settings.of(spec, {"runConfig": {"rate": 0.1, "steps": 2}, "appDigest": "sha256:1"})
-    second = settings.of(
+    first = settings.flatten(spec, {"runConfig": {"rate": 0.1, "steps": 2}, "appDigest": "sha256:1"})
+    second = settings.flatten(
         spec | {"app": {"source": {"configMap": {"name": "b"}}}},
         {"runConfig": {"rate": 0.3, "steps": 2}, "appDigest": "sha256:1"},
     )
