@@ -124,4 +124,4 @@ def _measure(run: parts.Run) -> None:
     _tabulate(run, sizes, "MB", MB)
 
 
-PART = parts.Part("kind", "Three clusters with kind", 1200, _measure)
+PART = parts.Part("kind", "Three clusters with kind", 700, _measure)
