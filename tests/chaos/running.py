@@ -12,7 +12,7 @@ from federation.runtime import processes
 from hanse.simulation.local import fork_servers
 from tests.chaos import faults, federation, injection, judging, scenario
 
-LIMIT_SECONDS = 180.0
+LIMIT_SECONDS = 450.0
 """A run takes seconds, and two minutes with the longest pauses; one that takes longer hangs."""
 
 

@@ -68,7 +68,7 @@ def _add_failpoints_to_gate() -> None:
     from federation.wire import frames
 
     session, audit = streaming.Streaming, stream_audit.StreamAudit
-    pass_down, account_for, arrives = session._pass_down, session._account_for, audit.arrives
+    pass_down, account_for, note_incoming = session._pass_down, session._account_for, audit.note_incoming
 
     async def open_session(self, *calls) -> None:
         failpoints.reach("gate.session-open")
@@ -81,12 +81,12 @@ def _add_failpoints_to_gate() -> None:
         return message
 
     def receive_chunk(self, frame) -> bool:
-        is_new = arrives(self, frame)
+        is_new = note_incoming(self, frame)
         if not is_new and isinstance(frame, frames.Chunk):
             failpoints.reach("gate.chunk-arrived")
         return is_new
 
-    session._pass_down, session._account_for, audit.arrives = open_session, audit_chunk, receive_chunk
+    session._pass_down, session._account_for, audit.note_incoming = open_session, audit_chunk, receive_chunk
 
 
 def _runs(module: str) -> bool:
@@ -113,4 +113,7 @@ def _begin() -> None:
         _add_failpoints_to_gate()
 
 
-_begin()
+try:
+    _begin()
+except Exception as error:  # Python would only print it, and the run would pass without its fault
+    raise SystemExit(f"the planned fault cannot be added: {error!r}") from error
