@@ -112,6 +112,8 @@ def test_ten_planted_faults_are_found(own_clusters: Clusters) -> None:
     configure(EDGE, "hanse", "hanse-agent", client_image="localhost/hanse/Client:1")
     after = faults(clusters, through_edge)
 
+    for healthy in (before, by_default):
+        assert "cannot read the tables of tides" in healthy.pop(("edge", "columns"))
     assert before == {}
     assert "only a lab's edges reach" in by_default.pop(("hub", "address"))
     assert by_default == {}
