@@ -13,7 +13,7 @@ from hanse.simulation.local import fork_servers
 from tests.chaos import faults, federation, injection, judging, scenario
 
 LIMIT_SECONDS = 450.0
-"""A run takes seconds, and two minutes with the longest pauses; one that takes longer hangs."""
+"""A run takes seconds, and two minutes with the longest pauses. A busy machine can triple that."""
 
 
 class NoReference(Exception):

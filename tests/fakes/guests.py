@@ -16,6 +16,7 @@ from pathlib import Path
 from hanse.lab import cache
 from tests.fakes import sandbox_host, waiting
 
+_LAST_LINE = "the script has ended"
 SUITE = "bookworm"
 OWNER = "anna"
 """A user who may use sudo."""
@@ -137,8 +138,9 @@ class Guest:
         sandbox_host.install("mke2fs", "e2fsprogs")
         self.path("/root/script").write_text(script)
         self.path("/etc/systemd/system/script.service").write_text(
-            "[Unit]\nAfter=multi-user.target\nSuccessAction=poweroff-force\nFailureAction=poweroff-force\n"
+            "[Unit]\nAfter=multi-user.target\n"
             "[Service]\nExecStart=/bin/bash -e /root/script\nStandardOutput=tty\nTTYPath=/dev/ttyS0\n"
+            f"ExecStopPost=/bin/echo {_LAST_LINE}\n"
         )
         disk = self.root.with_name("disk")
         subprocess.run(
@@ -146,19 +148,33 @@ class Guest:
         )
         kernel = _kernel()
         settings = "root=/dev/nvme0n1 rw rootwait console=ttyS0 quiet panic=-1 systemd.wants=script.service"
-        done = subprocess.run(
-            [
-                *("nice", "qemu-system-x86_64", "-m", "2G", "-nographic", "-no-reboot", "-nic", "none"),
-                *("-cpu", "Nehalem"),  # numpy needs x86-64-v2
-                *("-icount", "shift=1,sleep=off"),  # on a busy machine, systemd's time limits would expire
-                *("-kernel", kernel, "-append", f"{settings} systemd.mask=serial-getty@ttyS0.service"),
-                *("-drive", f"file={disk},format=raw,if=none,id=disk", "-device", "nvme,serial=1,drive=disk"),
-            ],
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-        )
+        command = [
+            *("nice", "qemu-system-x86_64", "-m", "2G", "-nographic", "-no-reboot", "-nic", "none"),
+            *("-cpu", "Nehalem"),  # numpy needs x86-64-v2
+            *("-icount", "shift=1,sleep=off"),  # on a busy machine, systemd's time limits would expire
+            *("-kernel", kernel, "-append", f"{settings} systemd.mask=serial-getty@ttyS0.service"),
+            *("-drive", f"file={disk},format=raw,if=none,id=disk", "-device", "nvme,serial=1,drive=disk"),
+        ]
+        console = _read_console(command)
         disk.unlink()
-        return (done.stdout + done.stderr).decode(errors="replace")
+        return console
+
+
+def _read_console(command: Sequence[str | Path]) -> str:
+    """Run the emulator until the script has ended. A shutdown can hang while it flushes the disk."""
+    console = ""
+    with subprocess.Popen(
+        command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace"
+    ) as emulator:
+        try:
+            for line in emulator.stdout:
+                if _LAST_LINE in line:
+                    break
+                print(line, end="")  # pytest shows it also after a timeout
+                console += line
+        finally:
+            emulator.kill()
+    return console
 
 
 @contextlib.contextmanager

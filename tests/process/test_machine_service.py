@@ -248,7 +248,6 @@ def test_sandboxes_under_the_profile_for_apparmor(place: Path) -> None:
 def check_limits(guest: guests.Guest, preparation: str = "") -> str:
     shutil.copy(Path(__file__).with_name("limits_in_a_service.py"), guest.path("/srv/limits.py"))
     console = guest.run_virtual_machine(preparation + IN_THE_VIRTUAL_MACHINE)
-    print(console)
     assert len(re.findall(r'"sandbox_problem": "", +"limits_problem": ""', console)) == 2
     assert console.count("cgroup: 0::/system.slice/hanse-agent.service/agent") == 2
     outcomes = json.loads(re.search(r"outcomes: (.*)", console)[1])
