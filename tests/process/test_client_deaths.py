@@ -6,6 +6,7 @@ The app is that of tests/process/counting.py. Files decide when to kill, never t
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 from pathlib import Path
@@ -13,6 +14,7 @@ from typing import Any
 
 import pytest
 
+from edge_agent.client import numbered_files
 from tests.process import deaths, running
 from tests.process.counting import ROUNDS, UNDISTURBED, VICTIM, calls, ended_as, scenario
 
@@ -52,7 +54,11 @@ def test_finished_work_is_delivered_and_not_redone(
 def assert_private(state_directory: Path) -> None:
     key = state_directory.parent.parent / "state.key"
     assert running.mode(state_directory) == running.mode(key.parent) == 0o700
-    assert {running.mode(path) for path in (key, *state_directory.iterdir())} == {0o600}
+    modes = set()
+    for path in state_directory.iterdir():
+        with contextlib.suppress(FileNotFoundError):  # the client removes a reply when it is confirmed
+            modes.add(running.mode(path))
+    assert modes == {running.mode(key)} == {0o600}
 
 
 @pytest.mark.promise("Unfinished work of a killed client is repeated from the same state")
@@ -89,8 +95,9 @@ def test_a_damaged_state_is_said_and_not_replaced(start: Any, tmp_path: Path, si
     gate.touch()
     run = start("simulate", scenario(tmp_path, signals), "-o", "json")
     pid, state_directory = at_work(run, signals)
-    for path in state_directory.glob("state-*"):
-        path.write_bytes(path.read_bytes()[:-1])
+    # The client may be removing the state before it.
+    newest = max(state_directory.glob("state-*"), key=lambda path: numbered_files.number_of(path.name))
+    newest.write_bytes(newest.read_bytes()[:-1])
     os.kill(pid, signal.SIGKILL)
 
     assert run.wait() == 1, run.diagnostics()
