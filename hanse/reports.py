@@ -85,7 +85,7 @@ def write(
             rivals = session.run(comparison, run, hub_namespace)
         _note_gaps(session, rivals)
         matrix = model_matrix.Matrix(run, rivals)
-        text, summary = report_page.html(matrix), report_sentence.of(matrix)
+        text, summary = report_page.html(matrix), report_sentence.summarize(matrix)
     try:
         durable.replace(path, text.encode(errors="replace"))
     except OSError as error:

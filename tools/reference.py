@@ -120,7 +120,7 @@ def custom_resources() -> str:
     """Return every field of the custom resources; `kubectl explain` has the same texts, with all bounds."""
     parts = ["# Resources", RESOURCES]
     for kind, resource in resources.KINDS.items():
-        document = schema.of(resource)
+        document = schema.generate(resource)
         spec, status = (_fields(document["properties"][part], "") for part in ("spec", "status"))
         parts += [
             f"## {kind}",

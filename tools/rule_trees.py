@@ -22,5 +22,7 @@ def rules_in(node: object) -> Iterator[str]:
 
 
 if __name__ == "__main__":
-    all_rules = (rule for resource in resources.KINDS.values() for rule in rules_in(schema.of(resource)))
+    all_rules = (
+        rule for resource in resources.KINDS.values() for rule in rules_in(schema.generate(resource))
+    )
     Path(sys.argv[1]).write_text(rule_trees.file_text(all_rules), "utf-8")

@@ -184,13 +184,13 @@ def select_part(whole: Plan, name: str) -> Plan:
 
 def inspect_machine(minors: Sequence[str]) -> Findings:
     """Ask this machine; makes nothing."""
-    from hanse.lab import choose, port, programs
+    from hanse.lab import choose, interface, programs
     from tests.fakes import controlplane
 
     try:
         choose.provider(choose.inspect_machine(), None)
         no_lab = ""
-    except port.LabError as error:
+    except interface.LabError as error:
         no_lab = str(error)
     try:
         lacking = {name for minor in minors for name in programs.lacking(minor)}

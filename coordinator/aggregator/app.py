@@ -47,7 +47,7 @@ from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.flower import averages, host, kept_rounds, node_ids, noise_sources, watch
 from federation.models import divergence, round_history
-from federation.runtime import port
+from federation.runtime import interface
 from federation.system import allocator, durable, failpoints
 from federation.telemetry import logs, trace_ids
 from federation.trust import directory as trust
@@ -153,7 +153,7 @@ class Aggregator:
         # A resumed training has results to lose, and the store may be reachable again when it is needed.
         refused = "" if self._history.resumes else store.refusal()
         if refused:
-            ended = final_report.of(reasons.TrainingReason.STORAGE_UNAVAILABLE, refused)
+            ended = final_report.build(reasons.TrainingReason.STORAGE_UNAVAILABLE, refused)
         else:
             with self._noise.randomness.installed():
                 ended = self._run_server_app()
@@ -274,7 +274,7 @@ class Aggregator:
         if log_file is None or (log_file.exists() and log_file.stat().st_size):
             return
         try:
-            log_file.write_text(port.termination_message(final_report.NOT_NOW, why[:WHY_CHARACTERS]))
+            log_file.write_text(interface.termination_message(final_report.NOT_NOW, why[:WHY_CHARACTERS]))
         except OSError as error:
             log.warning("last words not written", error=str(error))
 
@@ -300,11 +300,11 @@ class Aggregator:
             self._watcher.first_model = self._first_model()
         except (host.AppNotLoadable, app_errors.AppError) as error:
             traceback = self._traceback(error.__cause__) if error.__cause__ else ()
-            return final_report.of(reasons.TrainingReason.APP_NOT_LOADABLE, unloadable(error), traceback)
+            return final_report.build(reasons.TrainingReason.APP_NOT_LOADABLE, unloadable(error), traceback)
         except loading.StrategyInvalid as error:
             return _of_the_strategy(error)
         except first_model.Unusable as error:
-            return final_report.of(reasons.TrainingReason.FIRST_MODEL_UNUSABLE, str(error))
+            return final_report.build(reasons.TrainingReason.FIRST_MODEL_UNUSABLE, str(error))
         try:
             if self._history.resumes:
                 log.info("server app runs again, the journal answers")
@@ -371,11 +371,11 @@ class Aggregator:
         if not self._progress.is_exact:
             model_note += f" {failures.NOT_EXACT}"
         if not self._watcher.ended_early:
-            return final_report.of(reasons.TrainingReason.ALL_ROUNDS_DONE, _all_done(last) + model_note)
+            return final_report.build(reasons.TrainingReason.ALL_ROUNDS_DONE, _all_done(last) + model_note)
         several = choice.without_gain > 1
         which = f"the last {choice.without_gain} rounds were" if several else "it was"
         why = f"The training ended after round {last}, because {which} not better."
-        return final_report.of(reasons.TrainingReason.NO_MORE_GAIN, why + model_note)
+        return final_report.build(reasons.TrainingReason.NO_MORE_GAIN, why + model_note)
 
     def _first_model(self) -> first_model.FirstModel | None:
         """Return the model that replaces the app's first one. Raises: first_model.Unusable."""
@@ -398,7 +398,7 @@ class Aggregator:
     def _ended(self, reason: str, message: str) -> final_report.Finished:
         """Return an end that the rounds have caused. If replies were missing, add the ClientApps' errors."""
         causes = self._progress.app_failures() if reason in failures.MISSING_REPLIES else []
-        return final_report.of(reason, message, tuple(cause.line() for cause in causes[:MAXIMUM_CAUSES]))
+        return final_report.build(reason, message, tuple(cause.line() for cause in causes[:MAXIMUM_CAUSES]))
 
     def _app_failed(self, reason: str, action: str, error: BaseException) -> final_report.Finished:
         traceback = self._traceback(error)
@@ -407,7 +407,7 @@ class Aggregator:
         message = (
             f"The ServerApp {action}{location}; correct the app, then {failures.restart_on_hub(self._name)}"
         )
-        return final_report.of(reason, message, traceback)
+        return final_report.build(reason, message, traceback)
 
     def _traceback(self, error: BaseException) -> tuple[str, ...]:
         return self._app_code().traceback(error)
@@ -526,8 +526,8 @@ def _action(error: BaseException) -> str:
 
 def _of_the_strategy(error: loading.StrategyInvalid) -> final_report.Finished:
     if isinstance(error, loading.StrategyUnknown):
-        return final_report.of(reasons.TrainingReason.STRATEGY_UNKNOWN, str(error))
-    return final_report.of(reasons.TrainingReason.STRATEGY_PARAMETERS_INVALID, str(error))
+        return final_report.build(reasons.TrainingReason.STRATEGY_UNKNOWN, str(error))
+    return final_report.build(reasons.TrainingReason.STRATEGY_PARAMETERS_INVALID, str(error))
 
 
 def unloadable(error: Exception) -> str:

@@ -84,7 +84,7 @@ class Finished:
         return Outcome.COMPLETED if self.succeeded else _REQUESTED.get(self.reason, Outcome.FAILED)
 
 
-def of(reason: str, message: str, log_tail: tuple[str, ...] = ()) -> Finished:
+def build(reason: str, message: str, log_tail: tuple[str, ...] = ()) -> Finished:
     """Return the end for a reason. The location of the model is added later."""
     return Finished(reason in _SUCCESSES, reason, message, log_tail=log_tail)
 

@@ -27,7 +27,7 @@ from coordinator.hub.operator import controller
 from coordinator.hub.sessions import links
 from coordinator.hub.storage import cluster_objects
 from federation.kube import errors, events, object_watch, stores
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.system import tasks
 from federation.telemetry import logs
 

@@ -18,7 +18,7 @@ from coordinator.hub.storage import app_bundles, cluster_objects, round_historie
 from coordinator.hub.trainings import process_launcher
 from federation.api import manifests, meta, training
 from federation.kube import memory, stores
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.runtime import processes
 
 _ROTATED_CA = "ca.json"

@@ -28,7 +28,7 @@ from coordinator.hub.sessions import agents, aggregators, links
 from coordinator.hub.storage import app_bundles, round_histories
 from coordinator.hub.trainings import workloads
 from federation.kube import events, stores
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.runtime import processes
 from federation.system import failpoints, tasks
 from federation.telemetry import logs, metrics

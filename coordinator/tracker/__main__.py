@@ -13,7 +13,7 @@ from federation.api import reasons
 from federation.models import model_store, round_history, stored_models
 from federation.models.runs import Record
 from federation.models.training_view import Training
-from federation.runtime import port
+from federation.runtime import interface
 from federation.system import lifeline
 from federation.telemetry import logs
 
@@ -47,7 +47,7 @@ def main() -> int:
         reason, message = reasons.TrainingReason.TRACKER_UNREACHABLE, f"The training's files: {error}."
     log.info("export ended", reason=reason, message=message)
     if settings.termination_log is not None:
-        settings.termination_log.write_text(port.termination_message(reason, message[:1000]))
+        settings.termination_log.write_text(interface.termination_message(reason, message[:1000]))
     return 0 if reason is reasons.TrainingReason.LOGGED else 1
 
 

@@ -22,7 +22,7 @@ from edge_agent.agent import config as configs
 from edge_agent.agent import credentials, on_processes
 from edge_agent.agent import hub_link as links
 from federation.api import settings_files
-from federation.runtime import port
+from federation.runtime import interface
 from federation.system import hardening, lifeline
 from federation.telemetry import logs
 from federation.trust import identity as identities
@@ -83,7 +83,7 @@ async def run(config: configs.AgentConfig) -> int:
         if config.kubernetes is not None:
             await asyncio.to_thread(_write_termination_message, str(error))
         return EXIT_DENIED
-    except port.RuntimeFailure as error:
+    except interface.RuntimeFailure as error:
         if config.kubernetes is None:
             _log.error("the machine does not let the agent work", error=str(error))
             return EXIT_BACKEND
@@ -96,4 +96,4 @@ async def run(config: configs.AgentConfig) -> int:
 
 def _write_termination_message(text: str) -> None:
     with contextlib.suppress(OSError):
-        pathlib.Path(port.TERMINATION_LOG).write_text(text)
+        pathlib.Path(interface.TERMINATION_LOG).write_text(text)

@@ -22,7 +22,7 @@ from federation.api import app_packages, approvals, dataset_privacy, reasons, se
 from federation.apps import bundle, contents, lock_summary
 from federation.apps import errors as app_errors
 from federation.apps import lock as locks
-from federation.runtime import port
+from federation.runtime import interface
 from federation.wire import assignments
 
 if TYPE_CHECKING:  # a simulation does not need the Kubernetes client
@@ -60,7 +60,7 @@ def announced_lock(archives: app_bundles.Archives, assignment: assignments.Assig
     """Return the app's lock, if it brings what the policy has decided about. Raises: NoEnvironment."""
     try:
         files = bundle.read(archives.read(assignment.app_digest)) if assignment.from_bundle else {}
-        packages = lock_summary.of(locks.of_files(files))
+        packages = lock_summary.summarize(locks.of_files(files))
     except app_errors.AppError as error:
         raise NoEnvironment(str(error)) from error
     if packages != assignment.packages:
@@ -77,7 +77,7 @@ _own_packages = functools.cache(contents.installed)
 class Backend(abc.ABC):
     """Where one agent's clients run and its owner's resources are. A backend overrides what applies to it."""
 
-    runtime: port.Runtime
+    runtime: interface.Runtime
     paths: workloads.AgentPaths
     bundle_store: app_bundles.BundleStore
     default_image = ""
@@ -153,29 +153,29 @@ class Backend(abc.ABC):
     @abc.abstractmethod
     async def workload(
         self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
-    ) -> port.Workload:
+    ) -> interface.Workload:
         """Return the client's workload, after preparing its data, app and credentials.
 
-        Raises: offers.DatasetUnavailable; port.RuntimeFailure (a port.RuntimeUnavailable may be retried);
+        Raises: offers.DatasetUnavailable; interface.RuntimeFailure (RuntimeUnavailable may be retried);
             pydantic.ValidationError; OSError.
         """
 
     @abc.abstractmethod
     async def division_workload(
-        self, client: port.Workload, offer: offers.Offer, order: division.Order
-    ) -> port.Workload:
+        self, client: interface.Workload, offer: offers.Offer, order: division.Order
+    ) -> interface.Workload:
         """Return what must succeed before the copies of a private client start. Raises: as `workload`."""
 
     @abc.abstractmethod
     async def copy_workload(
         self,
-        client: port.Workload,
+        client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
         order: division.Order,
         copy: int,
-    ) -> port.Workload:
-        """Return the client beside one part of the data. Raises: port.RuntimeFailure, OSError."""
+    ) -> interface.Workload:
+        """Return the client beside one part of the data. Raises: interface.RuntimeFailure, OSError."""
 
     def show_budgets(self, statuses: Mapping[str, dataset_privacy.PrivacyStatus]) -> None:
         """Show the owner the budgets of private data sets, by spec.name."""

@@ -30,7 +30,7 @@ from edge_agent.policy import decision, reviews, rules
 from edge_agent.policy.privacy import accountant
 from federation.api import approvals, reasons
 from federation.audit import writer
-from federation.runtime import port
+from federation.runtime import interface
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
 from federation.trust import credentials as trust
@@ -51,7 +51,7 @@ REPORT_AFTER_SECONDS = 30.0
 earlier.
 """
 
-_TEMPORARY_ERRORS = (port.RuntimeUnavailable, port.WorkloadNotStarted)
+_TEMPORARY_ERRORS = (interface.RuntimeUnavailable, interface.WorkloadNotStarted)
 """Errors of the edge, not of the client: the same start may succeed later."""
 
 
@@ -482,11 +482,11 @@ class Agent:
             failpoints.reach("agent.client-starts")
             await self._supervisor.start(workload, order.assignment, offer)
             failpoints.reach("agent.client-started")
-        except port.WorkloadExists:
+        except interface.WorkloadExists:
             # The client belongs to this assignment. Another agent of this cluster, which is about to end,
             # started it.
             _log.info("client runs already", uid=order.uid, name=name)
-        except port.WorkloadImpossible as error:
+        except interface.WorkloadImpossible as error:
             self._cannot_start(order, error)
         except _TEMPORARY_ERRORS:
             raise
@@ -498,7 +498,7 @@ class Agent:
             self._not_started(order.uid, reasons.ClusterReason.APP_NOT_LOADABLE, str(error))
         except offers.DatasetUnavailable as error:
             self._not_started(order.uid, reasons.ClusterReason.DATASET_UNAVAILABLE, str(error))
-        except (port.RuntimeFailure, pydantic.ValidationError, OSError) as error:
+        except (interface.RuntimeFailure, pydantic.ValidationError, OSError) as error:
             self._cannot_start(order, error)
 
     def _cannot_start(self, order: facts.StartClient, error: Exception) -> None:
@@ -559,10 +559,10 @@ class Agent:
             uid = self._uid_of.get(event.name)
             if uid is None:
                 continue
-            if isinstance(event, port.Started):
+            if isinstance(event, interface.Started):
                 _log.info("client started", uid=uid, name=event.name, pid=event.handle)
                 self._enqueue(facts.ClientStarted(uid))
-            elif isinstance(event, port.Waiting):
+            elif isinstance(event, interface.Waiting):
                 _log.info("client waits", uid=uid, name=event.name, reason=event.reason)
                 self._enqueue(facts.ClientWaiting(uid, _reason(event.reason), event.message))
             elif uid in self._starting:
@@ -576,7 +576,7 @@ class Agent:
             else:
                 await self._ended(uid, event)
 
-    async def _ended(self, uid: str, event: port.Exited) -> None:
+    async def _ended(self, uid: str, event: interface.Exited) -> None:
         how = (
             f"ended with exit code {event.exit_code}"
             if event.signal is None
@@ -618,7 +618,7 @@ def _as_given(offer: offers.Offer, allowed: decision.Allowed) -> offers.Offer:
 def _unavailable_service(error: Exception) -> tuple[reasons.ClusterReason, str]:
     if isinstance(error, app_bundles.BundleNotFetched):
         return error.reason, "The missing app"
-    if isinstance(error, port.NameNotResolved):
+    if isinstance(error, interface.NameNotResolved):
         return reasons.ClusterReason.NETWORK_NOT_READY, "The edge's network"
     return reasons.ClusterReason.NOT_ADMITTED, "The edge"
 

@@ -31,9 +31,9 @@ from edge_agent.parts import division
 from edge_agent.policy import decision
 from federation.api import app_packages, approvals, dataset_privacy
 from federation.kube import client, errors
+from federation.runtime import interface
 from federation.runtime import jobs as runtime_jobs
 from federation.runtime import pods as runtime_pods
-from federation.runtime import port
 from federation.telemetry import logs
 from federation.trust import directory
 from federation.wire import addresses, assignments, name_resolution, proxies
@@ -51,7 +51,7 @@ class KubernetesBackend(backends.Backend):
         self,
         api: client.Client,
         *,
-        runtime: port.Runtime,
+        runtime: interface.Runtime,
         owner: owner_watch.Owner,
         paths: workloads.AgentPaths,
         settings: workloads.Settings,
@@ -129,7 +129,11 @@ class KubernetesBackend(backends.Backend):
                     setup = json.loads(annotations[setups.ANNOTATION])
                 else:
                     setup = setups.of_job(job, await self._client_config(name))
-            except (assignments.InvalidAssignment, port.RuntimeUnavailable, json.JSONDecodeError) as error:
+            except (
+                assignments.InvalidAssignment,
+                interface.RuntimeUnavailable,
+                json.JSONDecodeError,
+            ) as error:
                 _log.warning(
                     "client ended that cannot be taken over", name=metadata["name"], error=str(error)
                 )
@@ -162,7 +166,7 @@ class KubernetesBackend(backends.Backend):
             try:
                 identity = await asyncio.to_thread(directory.read, self.paths.client_credentials(assignment))
             except directory.CredentialsUnusable as error:
-                raise port.RuntimeUnavailable(f"the client has no certificate yet: {error}") from error
+                raise interface.RuntimeUnavailable(f"the client has no certificate yet: {error}") from error
             proxy = proxies.choose(self._settings.hub_address, os.environ)
             return package_pods.Prepared(
                 lock, identity.files, await self._exit_addresses(), proxy, await self._mirror_ips()
@@ -172,9 +176,9 @@ class KubernetesBackend(backends.Backend):
 
     async def workload(
         self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
-    ) -> port.Workload:
+    ) -> interface.Workload:
         if not (assignment.image or self.default_image):
-            raise port.RuntimeFailure(
+            raise interface.RuntimeFailure(
                 "the training names no client image, and the edge has no default image; set spec.client.image"
             )
         exit_addresses = await self._exit_addresses()
@@ -200,7 +204,7 @@ class KubernetesBackend(backends.Backend):
         workload = setups.annotate(workload, setups.describe_client(assignment, allowed))
         return environment_mounts.with_environment(workload, key) if key else workload
 
-    async def _on_reserved_nodes(self, client: port.Workload) -> port.Workload:
+    async def _on_reserved_nodes(self, client: interface.Workload) -> interface.Workload:
         """Return the client for the nodes whose quota Kueue has reserved. Raises: RuntimeFailure."""
         if not client.pod.queue_labels:
             return client
@@ -217,21 +221,21 @@ class KubernetesBackend(backends.Backend):
         return dataclasses.replace(client, pod=pod)
 
     async def division_workload(
-        self, client: port.Workload, offer: offers.Offer, order: division.Order
-    ) -> port.Workload:
+        self, client: interface.Workload, offer: offers.Offer, order: division.Order
+    ) -> interface.Workload:
         if not self._settings.agent_image:
-            raise port.RuntimeFailure("the agent does not know its own image; set kubernetes.agentImage")
+            raise interface.RuntimeFailure("the agent does not know its own image; set kubernetes.agentImage")
         client = await self._on_reserved_nodes(client)
         return copy_workloads.division_pod(client, offer, order, self._settings.agent_image)
 
     async def copy_workload(
         self,
-        client: port.Workload,
+        client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
         order: division.Order,
         copy: int,
-    ) -> port.Workload:
+    ) -> interface.Workload:
         """A node attaches few disks. So only copies that take turns, and end in each round, get claims."""
         takes_turns = offer.protection is not None and len(offer.protection.turns) > 1
         name = copy_workloads.name_of(client.name, copy)
@@ -250,19 +254,19 @@ class KubernetesBackend(backends.Backend):
     def show_budgets(self, statuses: Mapping[str, dataset_privacy.PrivacyStatus]) -> None:
         self._owner.set_budgets(statuses)
 
-    async def _gate_address(self) -> port.Destination:
+    async def _gate_address(self) -> interface.Destination:
         """Clients have no name server, so they get the Service's IP address. Raises: RuntimeUnavailable."""
         try:
             service = await self._api.get("Service", GATE_SERVICE, self._settings.namespace)
         except errors.KubernetesError as error:
-            raise port.RuntimeUnavailable(
+            raise interface.RuntimeUnavailable(
                 f"the edge has no gate ({error}); its owner installs it with `hanse join --apply`, or with "
                 "the manifests of the agent's release"
             ) from error
-        return port.Destination(service["spec"]["clusterIP"], gate_config.PORT)
+        return interface.Destination(service["spec"]["clusterIP"], gate_config.PORT)
 
     async def _exit_addresses(self) -> tuple[str, ...]:
-        """Return the IP:PORT of the hub or its proxy. Raises: port.NameNotResolved."""
+        """Return the IP:PORT of the hub or its proxy. Raises: interface.NameNotResolved."""
         address = self._settings.exit_address
         host, number = addresses.split(address)
         try:
@@ -270,7 +274,7 @@ class KubernetesBackend(backends.Backend):
             async with self._resolving:
                 return tuple(addresses.join(ip, number) for ip in await name_resolution.ips(host, number))
         except OSError as error:
-            raise port.NameNotResolved(
+            raise interface.NameNotResolved(
                 f"the address {address} cannot be found: {error}; check the edge's name server"
             ) from error
 

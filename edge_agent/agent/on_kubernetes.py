@@ -34,7 +34,7 @@ from edge_agent.agent.datasets import bucket_claims
 from edge_agent.agent.serving import model_servers
 from edge_agent.gate import config as gate_config
 from federation.kube import client, connection, errors
-from federation.runtime import jobs, port, processes
+from federation.runtime import interface, jobs, processes
 from federation.runtime import pods as runtime_pods
 from federation.system import tasks
 from federation.telemetry import logs
@@ -82,7 +82,7 @@ async def run(
             raise
         _log.info("left the federation", cluster=config.cluster)
     except errors.KubernetesError as error:
-        raise port.RuntimeFailure(str(error)) from error
+        raise interface.RuntimeFailure(str(error)) from error
 
 
 async def _until_stopped(
@@ -294,7 +294,7 @@ async def _start_gate(
     backend: kubernetes_backend.KubernetesBackend,
     gate: gate_config.GateConfig,
 ) -> None:
-    """Write the files for which the gate's container waits. Raises: port.RuntimeFailure."""
+    """Write the files for which the gate's container waits. Raises: interface.RuntimeFailure."""
     paths = backend.paths
     authority = identity_secret.IdentitySecret(
         api, namespace, paths.pass_authority, identity_secret.AUTHORITY_NAME
@@ -306,7 +306,7 @@ async def _start_gate(
         await authority.backup()
         processes.write_private_file(paths.routes.with_name("config.json"), gate.model_dump_json().encode())
     except OSError as error:
-        raise port.RuntimeFailure(f"the gate cannot be started: {error}") from error
+        raise interface.RuntimeFailure(f"the gate cannot be started: {error}") from error
 
 
 async def _api_server_node(api: client.Client, inside: Sequence[str]) -> dict[str, str]:
@@ -345,7 +345,7 @@ def _readiness_file(path: pathlib.Path) -> Callable[[bool], None]:
     return show
 
 
-async def _end_all(runtime: port.Runtime, grace_seconds: float) -> None:
+async def _end_all(runtime: interface.Runtime, grace_seconds: float) -> None:
     running = await runtime.list()
     _log.warning("ending all clients", count=len(running))
     await asyncio.gather(*(runtime.stop(workload.name, grace_seconds) for workload in running))

@@ -24,7 +24,7 @@ from edge_agent.policy.privacy import budget
 from federation import gate_key
 from federation.api import meta
 from federation.audit import files as audit_files
-from federation.runtime import port, processes
+from federation.runtime import interface, processes
 from federation.runtime.sandboxes import cgroups
 from federation.runtime.sandboxes import runtime as sandboxes
 from federation.system import durable, tasks, version
@@ -48,7 +48,7 @@ async def run(config: configs.AgentConfig, stop: asyncio.Event) -> None:
         with situation.as_only_agent(at):
             await _Machine(config, at).run(stop)
     except OSError as error:
-        raise port.RuntimeFailure(str(error)) from error
+        raise interface.RuntimeFailure(str(error)) from error
 
 
 class _Machine:

@@ -266,7 +266,7 @@ def _checked(dataset: datasets.EdgeDataset, volume_state: Volume) -> Volume:
         volumes.mount(dataset)
     except volumes.NotMountable as error:
         return Volume(exists=False, message=str(error), reason=Reason.VOLUME_NOT_SUPPORTED)
-    fetch = buckets.of(dataset)
+    fetch = buckets.plan_fetch(dataset)
     if fetch is None or volume_state.fetch == fetch.name:
         return volume_state
     return fetching(buckets.being_fetched(fetch))

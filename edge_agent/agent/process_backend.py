@@ -22,7 +22,7 @@ from edge_agent.gate import passes
 from edge_agent.parts import division
 from edge_agent.policy import decision
 from federation.api import approvals, dataset_privacy
-from federation.runtime import port, processes
+from federation.runtime import interface, processes
 from federation.wire import assignments
 
 
@@ -32,7 +32,7 @@ class ProcessBackend(backends.Backend):
         *,
         cluster: str,
         paths: workloads.AgentPaths,
-        runtime: port.Runtime,
+        runtime: interface.Runtime,
         directory: owner_files.Directory,
         log_path: Callable[[str], pathlib.Path],
         log_level: client_config.LogLevel,
@@ -60,7 +60,7 @@ class ProcessBackend(backends.Backend):
 
     async def workload(
         self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
-    ) -> port.Workload:
+    ) -> interface.Workload:
         location = await asyncio.to_thread(offers.place, offer, self.paths.data)
         state_key = await asyncio.to_thread(_key_in, self.paths.state_key(assignment))
         return workloads.process(
@@ -84,8 +84,8 @@ class ProcessBackend(backends.Backend):
         )
 
     async def division_workload(
-        self, client: port.Workload, offer: offers.Offer, order: division.Order
-    ) -> port.Workload:
+        self, client: interface.Workload, offer: offers.Offer, order: division.Order
+    ) -> interface.Workload:
         if not offers.named_files(offer):  # a process has no mount that could replace a fixed path
             raise offers.DatasetUnavailable("spec.nodeConfig must name the data with $(MOUNT_PATH)")
         source = await asyncio.to_thread(offers.place, offer, self.paths.data)
@@ -98,12 +98,12 @@ class ProcessBackend(backends.Backend):
 
     async def copy_workload(
         self,
-        client: port.Workload,
+        client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
         order: division.Order,
         copy: int,
-    ) -> port.Workload:
+    ) -> interface.Workload:
         return copy_workloads.copy_process(
             client,
             order,

@@ -42,7 +42,7 @@ from federation.apps import errors as app_errors
 from federation.flower import arrays as flower_arrays
 from federation.flower import host, node_ids, older_clients, randomness, scripts
 from federation.flower import messages as flower_messages
-from federation.runtime import gpu_check, port
+from federation.runtime import gpu_check, interface
 from federation.system import durable, failpoints
 from federation.telemetry import logs
 from federation.trust import credentials, tls
@@ -94,7 +94,7 @@ def _run(config: client_config.ClientConfig, generators: randomness.Randomness) 
         on_withdrawn=withdrawn.add,
         rng=random.Random(),  # noqa: S311  (spreads retries, not used for security)
     )
-    if problem := gpu_check.problem(port.granted_gpus(os.environ), with_torch=True):
+    if problem := gpu_check.problem(interface.granted_gpus(os.environ), with_torch=True):
         log.error("gpu not usable", detail=problem)
         return _refuse(exchange, reasons.ClusterReason.GPU_NOT_USABLE, problem)
     try:
@@ -295,5 +295,5 @@ def _leave(config: client_config.ClientConfig, reason: reasons.ClusterReason, me
     log.error("client cannot work here", reason=reason, detail=message)
     if config.termination_log is not None:
         with contextlib.suppress(OSError):
-            config.termination_log.write_text(port.termination_message(reason, message))
+            config.termination_log.write_text(interface.termination_message(reason, message))
     return 1

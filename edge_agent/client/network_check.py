@@ -16,7 +16,7 @@ from collections.abc import Sequence
 
 from edge_agent.client import network
 from federation.api import reasons
-from federation.runtime import gpu_check, port
+from federation.runtime import gpu_check, interface
 from federation.telemetry import logs
 
 
@@ -25,18 +25,18 @@ def main(argv: Sequence[str]) -> int:
     parser.add_argument("closed", nargs="*", help="addresses that must be blocked, as IP:PORT")
     parser.add_argument("--gate", required=True, help="the gate's IP:PORT")
     parser.add_argument("--nodes", type=json.loads, default={}, help="see ClientConfig.node_addresses")
-    parser.add_argument("--termination-log", type=pathlib.Path, default=str(port.TERMINATION_LOG))
+    parser.add_argument("--termination-log", type=pathlib.Path, default=str(interface.TERMINATION_LOG))
     arguments = parser.parse_args(argv)
     closed = network.of_other_nodes(arguments.closed, arguments.nodes, os.environ.get("HOST_IP", ""))
     try:
         network.wait_until_restricted(closed, arguments.gate)
     except network.NotRestricted as error:
         reason = reasons.ClusterReason.NETWORK_NOT_RESTRICTED
-        arguments.termination_log.write_text(port.termination_message(reason, str(error)))
+        arguments.termination_log.write_text(interface.termination_message(reason, str(error)))
         return 1
-    if problem := gpu_check.problem(port.granted_gpus(os.environ), with_torch=False):
+    if problem := gpu_check.problem(interface.granted_gpus(os.environ), with_torch=False):
         reason = reasons.ClusterReason.GPU_NOT_USABLE
-        arguments.termination_log.write_text(port.termination_message(reason, problem))
+        arguments.termination_log.write_text(interface.termination_message(reason, problem))
         return 1
     return 0
 

@@ -13,7 +13,7 @@ import sys
 from collections.abc import Sequence
 
 from edge_agent.fetch import disk, storage
-from federation.runtime import port
+from federation.runtime import interface
 from federation.system import hardening, lifeline
 from federation.telemetry import logs
 from federation.wire import proxies
@@ -32,7 +32,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--secret", type=pathlib.Path, help="a Secret's directory; without it no key is used")
     parser.add_argument("--proxy", default="", help="the HTTP proxy to the storage, as http://HOST:PORT")
     parser.add_argument("--proxy-login", type=pathlib.Path, help="a directory with its username and password")
-    parser.add_argument("--last-words", type=pathlib.Path, default=pathlib.Path(port.TERMINATION_LOG))
+    parser.add_argument("--last-words", type=pathlib.Path, default=pathlib.Path(interface.TERMINATION_LOG))
     options = parser.parse_args(arguments)
     lifeline.exit_on_sigterm()
     hardening.restrict_process()
@@ -59,7 +59,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _failure(reason: str, message: str) -> str:
     _log.error("not fetched", reason=reason, message=message)
-    return port.termination_message(reason, message)
+    return interface.termination_message(reason, message)
 
 
 if __name__ == "__main__":

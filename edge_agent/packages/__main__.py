@@ -8,7 +8,7 @@ import sys
 
 from edge_agent.packages import fetching
 from edge_agent.packages import order as orders
-from federation.runtime import port
+from federation.runtime import interface
 from federation.system import lifeline
 from federation.trust import tls
 
@@ -23,7 +23,7 @@ def main() -> int:
         code, reason, message = 0, orders.BUILT, " ".join([fetching.build(order), *fetching.left(order)])
     except fetching.NotBuilt as error:
         code, reason, message = orders.TRY_AGAIN if error.may_retry else 1, str(error.reason), str(error)
-    order.termination_log.write_text(port.termination_message(reason, message))
+    order.termination_log.write_text(interface.termination_message(reason, message))
     return code
 
 

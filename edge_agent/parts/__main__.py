@@ -7,7 +7,7 @@ import pathlib
 import sys
 
 from edge_agent.parts import division, persons
-from federation.runtime import port
+from federation.runtime import interface
 from federation.system import hardening, lifeline
 from federation.telemetry import logs
 
@@ -17,7 +17,7 @@ _log = logs.get_logger(__name__)
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m edge_agent.parts", description=__doc__)
     parser.add_argument("--order", type=pathlib.Path, required=True, help="what to divide (JSON)")
-    parser.add_argument("--summary", type=pathlib.Path, default=pathlib.Path(port.TERMINATION_LOG))
+    parser.add_argument("--summary", type=pathlib.Path, default=pathlib.Path(interface.TERMINATION_LOG))
     options = parser.parse_args()
     lifeline.hold()
     lifeline.exit_on_sigterm()

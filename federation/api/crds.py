@@ -25,7 +25,7 @@ def definition(resource: type[meta.Resource]) -> dict[str, Any]:
         "shortNames": list(info.short_names),
         "categories": ["hanse"],
     }
-    root = _as_written(_without_empty_required(schema.of(resource)))
+    root = _as_written(_without_empty_required(schema.generate(resource)))
     # Until Hanse has seen an object, this shows tools that wait for it that its status is not current.
     status = {**root["properties"]["status"], "default": {"observedGeneration": meta.NOT_OBSERVED}}
     version = {

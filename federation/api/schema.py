@@ -51,7 +51,7 @@ _DROPPED = frozenset(
 
 
 @functools.cache
-def of(resource: type[meta.Resource]) -> Schema:
+def generate(resource: type[meta.Resource]) -> Schema:
     """Return a resource's structural schema as the API server gets it. Callers must not change it.
 
     Raises: ValueError if a model uses something that a structural schema cannot express.

@@ -18,11 +18,11 @@ FILE = Path(__file__).with_suffix(".json")
 
 @functools.cache
 def by_kind() -> dict[str, schema.Schema]:
-    """Return what `schema.of` returns for each kind. Callers must not change it."""
+    """Return what `schema.generate` returns for each kind. Callers must not change it."""
     schemas: dict[str, schema.Schema] = json.loads(FILE.read_bytes())
     return schemas
 
 
 if __name__ == "__main__":
-    _schemas = {kind: schema.of(resource) for kind, resource in resources.KINDS.items()}
+    _schemas = {kind: schema.generate(resource) for kind, resource in resources.KINDS.items()}
     Path(sys.argv[1]).write_text(json.dumps(_schemas, separators=(",", ":")) + "\n", "utf-8")

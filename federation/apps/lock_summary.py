@@ -9,7 +9,7 @@ from federation.api import app_packages
 from federation.apps import lock as locks
 
 
-def of(lock: locks.Lock | None) -> app_packages.Summary | None:
+def summarize(lock: locks.Lock | None) -> app_packages.Summary | None:
     """Return None if the app brings neither packages nor files."""
     if lock is None or not lock.blobs:
         return None

@@ -1,8 +1,8 @@
 """Checks inside a pod or a sandbox that its NVIDIA GPUs work, so that no app uses processors instead.
 
-A runtime that grants GPUs puts their number in `port.GPUS_VARIABLE`. The check has its own process, because
-a process that has started CUDA cannot fork workers that use it. `hanse doctor` sends this file's text to
-images of any version, so it imports only the standard library.
+A runtime that grants GPUs puts their number in `interface.GPUS_VARIABLE`. The check has its own process,
+because a process that has started CUDA cannot fork workers that use it. `hanse doctor` sends this file's text
+to images of any version, so it imports only the standard library.
 
     python -m federation.runtime.gpu_check COUNT [--torch]
 """

@@ -6,14 +6,14 @@ import pathlib
 from collections.abc import Sequence
 
 from federation.api import package_indexes
-from federation.runtime import port
+from federation.runtime import interface
 
 SECRETS = pathlib.Path("/hanse/indexes")
 
 
-def mounts(indexes: Sequence[package_indexes.Index]) -> tuple[port.Mount, ...]:
+def mounts(indexes: Sequence[package_indexes.Index]) -> tuple[interface.Mount, ...]:
     return tuple(
-        port.Mount(SECRETS / str(number), {"secret": {"secretName": index.secret, "defaultMode": 0o440}})
+        interface.Mount(SECRETS / str(number), {"secret": {"secretName": index.secret, "defaultMode": 0o440}})
         for number, index in enumerate(indexes)
         if index.secret
     )

@@ -1,4 +1,4 @@
-"""Runs workloads as Kubernetes Jobs. It implements `port.Runtime` with watches, without polling.
+"""Runs workloads as Kubernetes Jobs. It implements `interface.Runtime` with watches, without polling.
 
 A Job owns all objects that belong to it, so they are deleted together (see `federation.runtime.pods`). When
 watching begins, existing Jobs are taken over, and incomplete ones of an earlier process are removed.
@@ -18,7 +18,7 @@ from typing import Any
 import structlog
 
 from federation.kube import client, containers, errors, kinds
-from federation.runtime import mirror, pod_states, pods, port, queued_jobs
+from federation.runtime import interface, mirror, pod_states, pods, queued_jobs
 from federation.system import backoff
 
 _log = structlog.get_logger(__name__)
@@ -87,7 +87,7 @@ class Jobs:
         self._entries: dict[str, _Entry] = {}
         self._creating: set[str] = set()
         self._removing: dict[str, asyncio.Task[None]] = {}
-        self._events: collections.deque[port.WorkloadEvent] = collections.deque()
+        self._events: collections.deque[interface.WorkloadEvent] = collections.deque()
         self._event_queued = asyncio.Event()
         self._cache_changed = asyncio.Event()
         self._watching: asyncio.Task[None] | None = None
@@ -101,11 +101,11 @@ class Jobs:
         """Jobs keep running when this process ends."""
         return True
 
-    async def start(self, workload: port.Workload) -> None:
+    async def start(self, workload: interface.Workload) -> None:
         self._check_open(workload.name)
         name = workload.name
         if name in self._creating:
-            raise port.WorkloadExists(name)
+            raise interface.WorkloadExists(name)
         self._creating.add(name)
         try:
             await self._synced()
@@ -116,7 +116,7 @@ class Jobs:
             self._on_change(name)
 
     async def stop(self, name: str, grace_seconds: float) -> None:
-        """Stop the Job's pod with this grace period, then delete everything. See `port.Runtime.stop`."""
+        """Stop the Job's pod with this grace period, then delete everything. See `interface.Runtime.stop`."""
         await self._synced()
         entry = self._entries.get(name)
         if entry is None:
@@ -125,19 +125,21 @@ class Jobs:
         finishing = self._finishing_task(entry, grace_seconds)
         await asyncio.wait({finishing})
         if finishing.cancelled():
-            raise port.RuntimeClosed(f"workload {name}: the runtime was closed while it was being stopped")
+            raise interface.RuntimeClosed(
+                f"workload {name}: the runtime was closed while it was being stopped"
+            )
         finishing.result()
 
-    async def list(self) -> tuple[port.RunningWorkload, ...]:
+    async def list(self) -> tuple[interface.RunningWorkload, ...]:
         """Return the workloads that have not ended, by name. The handle is the pod's name."""
         await self._synced()
         return tuple(
-            port.RunningWorkload(entry.name, entry.pod)
+            interface.RunningWorkload(entry.name, entry.pod)
             for entry in sorted(self._entries.values(), key=lambda entry: entry.name)
             if entry.ended is None
         )
 
-    async def events(self) -> AsyncIterator[port.WorkloadEvent]:
+    async def events(self) -> AsyncIterator[interface.WorkloadEvent]:
         """Yield events in order until the runtime is closed.
 
         Raises: RuntimeFailure if a watch fails permanently, so that the reader does not continue without
@@ -150,7 +152,7 @@ class Jobs:
             if self._closed:
                 return
             if self._watch_error is not None:
-                raise port.RuntimeFailure(f"workloads are not seen any more: {self._watch_error!r}")
+                raise interface.RuntimeFailure(f"workloads are not seen any more: {self._watch_error!r}")
             self._event_queued.clear()
             await self._event_queued.wait()
 
@@ -173,7 +175,7 @@ class Jobs:
 
     def _check_open(self, name: str) -> None:
         if self._closed:
-            raise port.RuntimeClosed(f"workload {name}: the runtime is closed")
+            raise interface.RuntimeClosed(f"workload {name}: the runtime is closed")
 
     def _start_watch(self) -> None:
         if self._watching is None and not self._closed:
@@ -203,16 +205,16 @@ class Jobs:
             return
         if entry.finishing is None:
             entry.started, entry.waiting = False, None  # so that its state is reported again to the new owner
-            raise port.WorkloadExists(name)
+            raise interface.WorkloadExists(name)
         await _await_deletion(name, entry.finishing)
 
-    async def _create(self, workload: port.Workload) -> None:
+    async def _create(self, workload: interface.Workload) -> None:
         """Create the suspended Job, then its other objects, then resume the Job or leave that to Kueue.
         After an error nothing is left.
         """
         namespace = workload.pod.namespace
         if self._namespaces is not None and namespace not in self._namespaces:
-            raise port.WorkloadNotStarted(workload.name, f"namespace {namespace} is not watched here")
+            raise interface.WorkloadNotStarted(workload.name, f"namespace {namespace} is not watched here")
         try:
             job = await self._create_job(workload)
         except errors.KubernetesError as error:
@@ -232,7 +234,7 @@ class Jobs:
                 raise not_started(workload.name, error) from error
             raise
 
-    async def _create_job(self, workload: port.Workload) -> client.Object:
+    async def _create_job(self, workload: interface.Workload) -> client.Object:
         name = workload.name
         if not self._platform_detected:
             assigns_users = await self._api.serves(pods.OPENSHIFT)
@@ -252,13 +254,13 @@ class Jobs:
         except errors.AlreadyExists as error:
             existing = await self._api.get("Job", name, workload.pod.namespace)
             if pods.owner_of(existing) != self._owner:
-                raise port.WorkloadNotStarted(name, f"{error}, and it is not Hanse's") from error
+                raise interface.WorkloadNotStarted(name, f"{error}, and it is not Hanse's") from error
             # an earlier request whose outcome was unknown created it; it is being deleted
             if pods.was_never_resumed(existing):
-                raise port.RuntimeUnavailable(
+                raise interface.RuntimeUnavailable(
                     f"workload {name}: half a start of it is there still"
                 ) from error
-            raise port.WorkloadExists(name) from error  # another process created it a moment ago
+            raise interface.WorkloadExists(name) from error  # another process created it a moment ago
 
     async def _recreate(self, obj: client.Object) -> None:
         """Create an object. An unused one with the same name, of an earlier workload, is deleted first."""
@@ -361,7 +363,7 @@ class Jobs:
         elif isinstance(state, pod_states.Waiting) and not entry.started and entry.finishing is None:
             if entry.waiting != (state.reason, state.message):
                 entry.waiting = (state.reason, state.message)
-                self._emit(port.Waiting(entry.name, state.reason, state.message))
+                self._emit(interface.Waiting(entry.name, state.reason, state.message))
         elif isinstance(state, pod_states.Ended):
             # The Job has less information about the end than its pod had.
             if entry.ended is None or (pod is not None and state.reason != pod_states.REMOVED):
@@ -400,12 +402,16 @@ class Jobs:
     def _report_started(self, entry: _Entry) -> None:
         if not entry.started:
             entry.started = True
-            self._emit(port.Started(entry.name, entry.pod))
+            self._emit(interface.Started(entry.name, entry.pod))
 
-    def _emit(self, event: port.WorkloadEvent) -> None:
+    def _emit(self, event: interface.WorkloadEvent) -> None:
         """Queue an event for the reader. Of several Waiting events only the last is kept."""
         last = self._events[-1] if self._events else None
-        if isinstance(event, port.Waiting) and isinstance(last, port.Waiting) and last.name == event.name:
+        if (
+            isinstance(event, interface.Waiting)
+            and isinstance(last, interface.Waiting)
+            and last.name == event.name
+        ):
             self._events.pop()
         self._events.append(event)
         self._event_queued.set()
@@ -456,11 +462,11 @@ class Jobs:
         if self._entries.get(entry.name) is entry:
             del self._entries[entry.name]
         self._emit(
-            port.Exited(
+            interface.Exited(
                 entry.name,
                 ended.exit_code,
                 ended.signal,
-                log[-port.LOG_TAIL_LINES :],
+                log[-interface.LOG_TAIL_LINES :],
                 ended.reason,
                 ended.message,
                 ended.termination_message,
@@ -545,7 +551,7 @@ class Jobs:
                     entry.namespace,
                     entry.pod,
                     container=pod_states.CONTAINER,
-                    lines=port.KEPT_LOG_LINES,
+                    lines=interface.KEPT_LOG_LINES,
                     previous=entry.ended is not None and entry.ended.restarted,
                 )
         except (errors.KubernetesError, TimeoutError) as error:
@@ -567,7 +573,9 @@ class Jobs:
             except errors.KubernetesError as error:
                 _log.warning("request is sent again", error=str(error))
                 if entry is not None and attempt == REPORT_AFTER_ATTEMPTS:
-                    self._emit(port.Waiting(entry.name, pod_states.NOT_ADMITTED, _NOT_REMOVED.format(error)))
+                    self._emit(
+                        interface.Waiting(entry.name, pod_states.NOT_ADMITTED, _NOT_REMOVED.format(error))
+                    )
                 await asyncio.sleep(backoff.seconds(attempt - 1, 1.0, mirror.RETRY_SECONDS))
 
 
@@ -603,14 +611,14 @@ async def _await_deletion(name: str, leaving: asyncio.Future[Any]) -> None:
     """Wait until the rest of a workload is deleted. Raises: RuntimeUnavailable if it is not."""
     _, pending = await asyncio.wait({leaving}, timeout=PREDECESSOR_SECONDS)
     if pending:
-        raise port.RuntimeUnavailable(f"{name} is not deleted completely; remove its pod's finalizers")
+        raise interface.RuntimeUnavailable(f"{name} is not deleted completely; remove its pod's finalizers")
 
 
-def not_started(name: str, error: errors.KubernetesError) -> port.RuntimeFailure:
+def not_started(name: str, error: errors.KubernetesError) -> interface.RuntimeFailure:
     """Return the RuntimeFailure for an API server's error about a workload or an object that it needs."""
     if isinstance(error, errors.Unreachable):
-        return port.RuntimeUnavailable(f"workload {name}: not started yet: {error}")
-    kind = port.WorkloadImpossible if error.lasting else port.WorkloadNotStarted
+        return interface.RuntimeUnavailable(f"workload {name}: not started yet: {error}")
+    kind = interface.WorkloadImpossible if error.lasting else interface.WorkloadNotStarted
     return kind(name, str(error))
 
 

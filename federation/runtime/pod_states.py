@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from federation.api import untrusted_text
-from federation.runtime import port
+from federation.runtime import interface
 
 Object = Mapping[str, Any]
 
@@ -104,7 +104,7 @@ class Ended:
     termination_message: the program's termination message.
     restarted: kubelet has already restarted the container after the end that counts.
     disrupted: the cluster or a user ended it, without a fault of the program.
-    failed_check: see `port.Exited`.
+    failed_check: see `interface.Exited`.
     """
 
     exit_code: int | None
@@ -441,7 +441,7 @@ def _unschedulable(message: str, requests: Mapping[str, str]) -> Waiting:
     short = sorted(set(re.findall(r"Insufficient ([^\s,]+?)[.,]?(?:\s|$)", message)))
     if short:
         lacking = _join([_RESOURCES.get(name, name) for name in short])
-        requested = [name for name in short if requests.get(name) != port.SMALL_REQUESTS.get(name, "0")]
+        requested = [name for name in short if requests.get(name) != interface.SMALL_REQUESTS.get(name, "0")]
         less = "Ask for less in the training's resources, or wait" if requested else "Add a node, or wait"
         return Waiting(
             UNSCHEDULABLE,

@@ -18,7 +18,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from federation.api import meta
-from federation.runtime import pod_states, port, queued_jobs
+from federation.runtime import interface, pod_states, queued_jobs
 from federation.system import library_settings
 from federation.wire import cloud_metadata
 
@@ -122,17 +122,17 @@ def selector(owner: str) -> str:
     return f"{MANAGED_BY}={MANAGER},{OWNER_LABEL}={owner}"
 
 
-def owned(workload: port.Workload, owner: str) -> port.Workload:
+def owned(workload: interface.Workload, owner: str) -> interface.Workload:
     """Return the workload with its owner's label on each object."""
     labels = {**workload.pod.labels, OWNER_LABEL: owner}
     return dataclasses.replace(workload, pod=dataclasses.replace(workload.pod, labels=labels))
 
 
-def labels_of(workload: port.Workload) -> dict[str, str]:
+def labels_of(workload: interface.Workload) -> dict[str, str]:
     return {**workload.pod.labels, MANAGED_BY: MANAGER, WORKLOAD_LABEL: workload.name}
 
 
-def job(workload: port.Workload, platform: Platform = Platform()) -> Object:
+def job(workload: interface.Workload, platform: Platform = Platform()) -> Object:
     """Return the suspended Job. `resume` lets it create its pod."""
     if not platform.restarts_in_place:
         workload = dataclasses.replace(workload, pod=dataclasses.replace(workload.pod, restarts_in_place=0))
@@ -154,7 +154,7 @@ def job(workload: port.Workload, platform: Platform = Platform()) -> Object:
     }
 
 
-def pod(workload: port.Workload, platform: Platform = Platform()) -> Object:
+def pod(workload: interface.Workload, platform: Platform = Platform()) -> Object:
     """Return a workload's pod without a Job, for a command that waits for it. It has no belongings."""
     return {
         "apiVersion": "v1",
@@ -179,7 +179,7 @@ def resume() -> Object:
     return {"spec": {"suspend": False}}
 
 
-def dependents(workload: port.Workload, job_uid: str) -> list[Object]:
+def dependents(workload: interface.Workload, job_uid: str) -> list[Object]:
     """Return the objects that must exist before the pod, owned by the Job, in the order of their creation."""
     objects = [_network_policy(workload)]
     if workload.files:
@@ -188,7 +188,7 @@ def dependents(workload: port.Workload, job_uid: str) -> list[Object]:
         objects.append(_secret(workload, secret_name(workload.name, directory), files))
     if (preparation := workload.pod.preparation) is not None and preparation.files:
         objects.append(
-            _secret(workload, secret_name(workload.name, port.PREPARATION_FILES), preparation.files)
+            _secret(workload, secret_name(workload.name, interface.PREPARATION_FILES), preparation.files)
         )
     for directory, content in workload.pod.blobs.items():
         objects.extend(_blob(workload, directory, content))
@@ -304,7 +304,7 @@ def secret_data(files: Mapping[str, bytes]) -> dict[str, str]:
     return {name: base64.b64encode(content).decode() for name, content in files.items()}
 
 
-def requests_of(resources: port.Resources) -> dict[str, str]:
+def requests_of(resources: interface.Resources) -> dict[str, str]:
     """Return the pod's requests: the workload's requests, or small ones, never above a limit.
 
     Without a request Kubernetes uses the limit, so a limit such as the maximum in an owner's policy would
@@ -312,17 +312,17 @@ def requests_of(resources: port.Resources) -> dict[str, str]:
     to be equal.
     """
     requests = dict(resources.requests)
-    for name in {**port.SMALL_REQUESTS, **resources.limits}:
+    for name in {**interface.SMALL_REQUESTS, **resources.limits}:
         if name in requests or "/" in name or name.startswith("hugepages-"):
             continue
-        small, limit = port.SMALL_REQUESTS.get(name, "0"), resources.limits.get(name)
+        small, limit = interface.SMALL_REQUESTS.get(name, "0"), resources.limits.get(name)
         with contextlib.suppress(ValueError):  # the API server rejects an invalid quantity
             is_above = limit is not None and meta.quantity(small) > meta.quantity(limit)
             requests[name] = limit if limit is not None and is_above else small
     return requests
 
 
-def _metadata(workload: port.Workload, name: str) -> Object:
+def _metadata(workload: interface.Workload, name: str) -> Object:
     return {
         "name": name,
         "namespace": workload.pod.namespace,
@@ -338,24 +338,24 @@ def _label_name(claim: str) -> str:
     return claim if len(claim) <= 63 else f"{claim[:52]}-{hashlib.sha256(claim.encode()).hexdigest()[:10]}"
 
 
-def _claims_for_one_node(workload: port.Workload) -> list[str]:
+def _claims_for_one_node(workload: interface.Workload) -> list[str]:
     prepared = () if workload.pod.preparation is None else workload.pod.preparation.mounts
     mounts = (mount for mount in (*workload.pod.mounts, *prepared) if mount.one_node)
     return list(dict.fromkeys(mount.source["persistentVolumeClaim"]["claimName"] for mount in mounts))
 
 
-def _pod_labels(workload: port.Workload) -> dict[str, str]:
+def _pod_labels(workload: interface.Workload) -> dict[str, str]:
     return {**NOT_INJECTED, **labels_of(workload), **claim_labels(_claims_for_one_node(workload))}
 
 
-def _pod_annotations(workload: port.Workload) -> dict[str, str]:
+def _pod_annotations(workload: interface.Workload) -> dict[str, str]:
     annotations = {**NOT_INJECTED_ANNOTATIONS, **workload.pod.annotations}
     if workload.pod.restarts_in_place:
         annotations[pod_states.RESTARTS_ANNOTATION] = str(workload.pod.restarts_in_place)
     return annotations
 
 
-def _secret(workload: port.Workload, name: str, files: Mapping[str, bytes]) -> Object:
+def _secret(workload: interface.Workload, name: str, files: Mapping[str, bytes]) -> Object:
     return {
         "apiVersion": "v1",
         "kind": "Secret",
@@ -378,10 +378,10 @@ def _blob_parts(content: bytes) -> list[bytes]:
     return [content[at : at + BLOB_PART_BYTES] for at in range(0, max(len(content), 1), BLOB_PART_BYTES)]
 
 
-def _blob(workload: port.Workload, directory: pathlib.PurePath, content: bytes) -> Iterator[Object]:
-    if len(content) > port.MAXIMUM_BLOB_BYTES:
-        size, most = len(content) / 2**20, port.MAXIMUM_BLOB_BYTES // 2**20
-        raise port.WorkloadImpossible(
+def _blob(workload: interface.Workload, directory: pathlib.PurePath, content: bytes) -> Iterator[Object]:
+    if len(content) > interface.MAXIMUM_BLOB_BYTES:
+        size, most = len(content) / 2**20, interface.MAXIMUM_BLOB_BYTES // 2**20
+        raise interface.WorkloadImpossible(
             workload.name,
             f"{directory} has {size:.1f} MiB, and at most {most} MiB fit in the cluster's database; put what "
             "is larger into the image",
@@ -396,7 +396,7 @@ def _blob(workload: port.Workload, directory: pathlib.PurePath, content: bytes) 
         }
 
 
-def _network_policy(workload: port.Workload) -> Object:
+def _network_policy(workload: interface.Workload) -> Object:
     pod = workload.pod
     egress = (
         [_anywhere(), _any_name_server()] if pod.egress is None else [_egress_rule(to) for to in pod.egress]
@@ -444,8 +444,8 @@ def _udp_and_tcp(number: int) -> list[Object]:
     return [{"protocol": "UDP", "port": number}, _tcp(number)]
 
 
-def _egress_rule(to: port.Destination | port.PodDestination) -> Object:
-    if isinstance(to, port.PodDestination):
+def _egress_rule(to: interface.Destination | interface.PodDestination) -> Object:
+    if isinstance(to, interface.PodDestination):
         peer: Object = {
             "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": to.namespace}},
             "podSelector": {"matchLabels": dict(to.labels)},
@@ -471,7 +471,7 @@ def security_context(platform: Platform) -> Object:
     }
 
 
-def _pod_spec(workload: port.Workload, platform: Platform) -> Object:
+def _pod_spec(workload: interface.Workload, platform: Platform) -> Object:
     volumes, mounts = _volumes(workload)
     spec: Object = {
         "restartPolicy": "Never",
@@ -496,7 +496,7 @@ def _pod_spec(workload: port.Workload, platform: Platform) -> Object:
                     "readOnlyRootFilesystem": True,
                     "capabilities": {"drop": ["ALL"]},
                 },
-                "terminationMessagePath": str(port.TERMINATION_LOG),
+                "terminationMessagePath": str(interface.TERMINATION_LOG),
                 "terminationMessagePolicy": "File",
                 "volumeMounts": mounts,
             }
@@ -542,14 +542,16 @@ def _pod_spec(workload: port.Workload, platform: Platform) -> Object:
     return spec
 
 
-def _add_preparation(spec: Object, workload: str, preparation: port.Preparation) -> None:
+def _add_preparation(spec: Object, workload: str, preparation: interface.Preparation) -> None:
     (main,) = spec["containers"]
     mounts = [
         {**mount, "readOnly": mount["mountPath"] != str(preparation.fills)}
         for mount in main["volumeMounts"]
         if mount["mountPath"] in map(str, (preparation.fills, *preparation.reads))
     ]
-    files = port.Mount(port.PREPARATION_FILES, _secret_source(secret_name(workload, port.PREPARATION_FILES)))
+    files = interface.Mount(
+        interface.PREPARATION_FILES, _secret_source(secret_name(workload, interface.PREPARATION_FILES))
+    )
     for number, mount in enumerate((*preparation.mounts, *([files] if preparation.files else []))):
         mounts.append(_attach(spec["volumes"], mount, f"preparation-{number}"))
     resources = preparation.resources
@@ -567,7 +569,7 @@ def _add_preparation(spec: Object, workload: str, preparation: port.Preparation)
     ]
 
 
-def _environment(workload: port.Workload) -> list[Object]:
+def _environment(workload: interface.Workload) -> list[Object]:
     """Return the workload's environment variables, after those that only the cluster knows."""
     fields = {
         "POD_IP": "status.podIP",
@@ -597,14 +599,14 @@ def _environment(workload: port.Workload) -> list[Object]:
     return variables + _granted_gpus(workload)
 
 
-def _granted_gpus(workload: port.Workload) -> list[Object]:
+def _granted_gpus(workload: interface.Workload) -> list[Object]:
     """Return the variable for `gpu_check`. Several slices of a GPU (MIG, shared) may be one device."""
     count = 0
     for name, amount in workload.resources.limits.items():
         with contextlib.suppress(ValueError):  # the API server rejects an invalid quantity
             if name.startswith("nvidia.com/") and (asked := int(meta.quantity(amount))):
-                count = max(count, asked if name == port.GPU else 1)
-    return [{"name": port.GPUS_VARIABLE, "value": str(count)}] if count else []
+                count = max(count, asked if name == interface.GPU else 1)
+    return [{"name": interface.GPUS_VARIABLE, "value": str(count)}] if count else []
 
 
 def _host_aliases(names: Mapping[str, str]) -> list[Object]:
@@ -614,12 +616,12 @@ def _host_aliases(names: Mapping[str, str]) -> list[Object]:
     return [{"ip": address, "hostnames": listed} for address, listed in sorted(by_address.items())]
 
 
-def _volumes(workload: port.Workload) -> tuple[list[Object], list[Object]]:
+def _volumes(workload: interface.Workload) -> tuple[list[Object], list[Object]]:
     volumes: list[Object] = []
     mounts: list[Object] = []
 
     def add(name: str, path: pathlib.PurePath, source: Mapping[str, Any], read_only: bool) -> None:
-        mounts.append(_attach(volumes, port.Mount(path, source, read_only), name))
+        mounts.append(_attach(volumes, interface.Mount(path, source, read_only), name))
 
     pod = workload.pod
     paths = {mount.path for mount in pod.mounts} | {*pod.secret_directories, *pod.blobs}
@@ -649,7 +651,7 @@ def _volumes(workload: port.Workload) -> tuple[list[Object], list[Object]]:
     return volumes, mounts
 
 
-def _attach(volumes: list[Object], mount: port.Mount, default_name: str) -> Object:
+def _attach(volumes: list[Object], mount: interface.Mount, default_name: str) -> Object:
     """Add a mount's volume unless it shares one. Return the entry for a container's `volumeMounts`."""
     name = mount.volume or default_name
     shared = next((volume for volume in volumes if volume["name"] == name), None)
@@ -666,7 +668,7 @@ def _secret_source(name: str) -> Object:
     return {"secret": {"secretName": name, "defaultMode": 0o440}}
 
 
-def _source(mount: port.Mount) -> Object:
+def _source(mount: interface.Mount) -> Object:
     """Return the volume's source. A read-only volume is read-only as a whole, because otherwise kubelet would
     change the group of the owner's files to `fsGroup`.
     """

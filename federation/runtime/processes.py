@@ -14,7 +14,7 @@ import signal
 import stat
 from collections.abc import AsyncIterator, Mapping, Sequence
 
-from federation.runtime import port, variables
+from federation.runtime import interface, variables
 from federation.system import durable, forks, forkserver
 
 LOG_TAIL_BYTES = 64 * 1024
@@ -71,10 +71,10 @@ class Child:
     def running(self) -> bool:
         return self.process.returncode is None
 
-    def log_tail(self, lines: int = port.LOG_TAIL_LINES) -> tuple[str, ...]:
+    def log_tail(self, lines: int = interface.LOG_TAIL_LINES) -> tuple[str, ...]:
         return read_tail(self.log, lines)
 
-    async def ended(self, name: str) -> port.Exited:
+    async def ended(self, name: str) -> interface.Exited:
         """Wait for the end, and describe it as that of the workload `name`."""
         return exit_of(name, await self.exit_status, await asyncio.to_thread(self.log_tail))
 
@@ -119,7 +119,7 @@ async def pipe_reader(descriptor: int) -> asyncio.StreamReader:
 
 
 class Processes:
-    """Runs workloads as local processes. See `port.Runtime`.
+    """Runs workloads as local processes. See `interface.Runtime`.
 
     Standard output and error of a workload go to `logs_directory`/NAME.log, to which a restart appends, or
     all to `log_file`.
@@ -140,7 +140,7 @@ class Processes:
         self._environment = variables.inherited(os.environ if environment is None else environment)
         self._running: dict[str, tuple[Child, asyncio.Task[None]]] = {}
         self._starting: set[str] = set()
-        self._events: asyncio.Queue[port.WorkloadEvent | None] = asyncio.Queue()
+        self._events: asyncio.Queue[interface.WorkloadEvent | None] = asyncio.Queue()
         self._closed = False
 
     @property
@@ -148,41 +148,41 @@ class Processes:
         """Processes end with the process that started them."""
         return False
 
-    async def start(self, workload: port.Workload) -> None:
+    async def start(self, workload: interface.Workload) -> None:
         self._check_open(workload)
         if workload.name in self._running or workload.name in self._starting:
-            raise port.WorkloadExists(workload.name)
+            raise interface.WorkloadExists(workload.name)
         self._starting.add(workload.name)
         try:
             await asyncio.to_thread(self._prepare, workload)
             child = await self._launch(workload)
         except (OSError, ValueError) as error:
-            raise port.not_started(workload.name, error) from error
+            raise interface.not_started(workload.name, error) from error
         finally:
             self._starting.discard(workload.name)
         self._running[workload.name] = child, asyncio.create_task(self._watch(workload.name, child))
-        self._events.put_nowait(port.Started(workload.name, str(child.process.pid)))
+        self._events.put_nowait(interface.Started(workload.name, str(child.process.pid)))
         try:
             self._check_open(workload)  # close() may have been called while the process was being created
-        except port.RuntimeClosed:
+        except interface.RuntimeClosed:
             await self.stop(workload.name, 0)
             raise
 
     async def stop(self, name: str, grace_seconds: float) -> None:
-        """See `port.Runtime.stop` and `Child.stop`."""
+        """See `interface.Runtime.stop` and `Child.stop`."""
         if name in self._running:
             child, watcher = self._running[name]
             await child.stop(grace_seconds)
             await asyncio.wait({watcher})
 
-    async def list(self) -> tuple[port.RunningWorkload, ...]:
+    async def list(self) -> tuple[interface.RunningWorkload, ...]:
         """Return the running workloads, by name. The handle is the process id."""
         return tuple(
-            port.RunningWorkload(name, str(child.process.pid))
+            interface.RunningWorkload(name, str(child.process.pid))
             for name, (child, _) in sorted(self._running.items())
         )
 
-    async def events(self) -> AsyncIterator[port.WorkloadEvent]:
+    async def events(self) -> AsyncIterator[interface.WorkloadEvent]:
         while True:
             event = await self._events.get()
             if event is None:
@@ -201,8 +201,8 @@ class Processes:
     def log_path(self, name: str) -> pathlib.Path:
         return self._log_file or self._logs_directory / f"{name}.log"
 
-    async def _launch(self, workload: port.Workload) -> Child:
-        """Start the process of a workload. Raises: OSError, ValueError, port.WorkloadNotStarted."""
+    async def _launch(self, workload: interface.Workload) -> Child:
+        """Start the process of a workload. Raises: OSError, ValueError, interface.WorkloadNotStarted."""
         return await Child.start(
             workload.argv,
             log=self.log_path(workload.name),
@@ -211,11 +211,11 @@ class Processes:
             server=os.environ.get(forkserver.VARIABLE, ""),
         )
 
-    def _check_open(self, workload: port.Workload) -> None:
+    def _check_open(self, workload: interface.Workload) -> None:
         if self._closed:
-            raise port.RuntimeClosed(f"workload {workload.name}: the runtime is closed")
+            raise interface.RuntimeClosed(f"workload {workload.name}: the runtime is closed")
 
-    def _prepare(self, workload: port.Workload) -> None:
+    def _prepare(self, workload: interface.Workload) -> None:
         directory = pathlib.Path(workload.directory)
         make_private_directory(directory)
         for name, content in workload.files.items():
@@ -228,14 +228,14 @@ class Processes:
         self._events.put_nowait(ended)
 
 
-def exit_of(name: str, status: int, log_tail: tuple[str, ...] = ()) -> port.Exited:
+def exit_of(name: str, status: int, log_tail: tuple[str, ...] = ()) -> interface.Exited:
     """Describe how a process has ended.
 
     status: as in `subprocess`, negative for a signal.
     """
     if status < 0:
-        return port.Exited(name, None, _signal_name(-status), log_tail)
-    return port.Exited(name, status, None, log_tail)
+        return interface.Exited(name, None, _signal_name(-status), log_tail)
+    return interface.Exited(name, status, None, log_tail)
 
 
 def make_private_directory(path: pathlib.Path) -> None:

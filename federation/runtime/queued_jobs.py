@@ -11,7 +11,7 @@ from typing import Any
 
 from federation.api import conditions, queues, sentences, untrusted_text
 from federation.kube import kinds
-from federation.runtime import pod_states, port
+from federation.runtime import interface, pod_states
 
 Object = Mapping[str, Any]
 
@@ -33,7 +33,7 @@ _RESERVATION_GATE = {"name": "hanse.dev/reserves-quota"}
 _JOB_TRACKING = "batch.kubernetes.io/job-tracking"
 
 
-def held(job: dict[str, Any], pod: port.Pod) -> dict[str, Any]:
+def held(job: dict[str, Any], pod: interface.Pod) -> dict[str, Any]:
     """Return a new Job that Kueue cannot admit before `submit`.
 
     The labels are only on the Job. On its pods, Kueue could count them a second time.
@@ -49,7 +49,7 @@ def held(job: dict[str, Any], pod: port.Pod) -> dict[str, Any]:
     return job | {"metadata": job["metadata"] | {"labels": labels}, "spec": spec}
 
 
-def submit(pod: port.Pod) -> dict[str, Any]:
+def submit(pod: interface.Pod) -> dict[str, Any]:
     """Return the merge patch that lets Kueue admit a Job."""
     return {"metadata": {"labels": dict(pod.queue_labels), "annotations": {SUBMITTED_ANNOTATION: "true"}}}
 
@@ -86,11 +86,13 @@ def state_of(job: Object, pod_state: pod_states.State, cause: str) -> pod_states
         return pod_state
     if is_waiting(job):
         message = f"It waits for quota in the queue {queue_of(job)}, and starts when Kueue admits it. {cause}"
-        return pod_states.Waiting(port.WAITING_FOR_QUOTA, message.strip())
+        return pod_states.Waiting(interface.WAITING_FOR_QUOTA, message.strip())
     if _is_reservation(job):
         return pod_states.Running("")
     if isinstance(pod_state, pod_states.Accepted):
-        return pod_states.Waiting(port.WAITING_FOR_QUOTA, "Kueue has admitted it, and its pod is starting.")
+        return pod_states.Waiting(
+            interface.WAITING_FOR_QUOTA, "Kueue has admitted it, and its pod is starting."
+        )
     return pod_state
 
 

@@ -18,7 +18,7 @@ from federation.api import sentences
 from federation.apps import bundle, contents, environment, errors
 from federation.apps import lock as locks
 from federation.models import stored_models
-from federation.runtime import port
+from federation.runtime import interface
 from federation.serving import client_certificates, predictors, server, steps, stopping
 from federation.system import hardening, lifeline, scratch, tasks
 from federation.telemetry import logs
@@ -47,7 +47,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--before", default="", help="the URL of the model of the step before this one")
     parser.add_argument("--after", default="", help="the URL of the model of the step after this one")
     parser.add_argument("--drain-seconds", type=float, default=stopping.DRAIN_SECONDS)
-    parser.add_argument("--last-words", type=pathlib.Path, default=pathlib.Path(port.TERMINATION_LOG))
+    parser.add_argument("--last-words", type=pathlib.Path, default=pathlib.Path(interface.TERMINATION_LOG))
     options = parser.parse_args(arguments)
     environment.activate_or_exit()
     lifeline.hold()

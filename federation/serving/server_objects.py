@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from federation.api import service
-from federation.runtime import pods, port
+from federation.runtime import interface, pods
 from federation.serving import stopping
 
 Object = dict[str, Any]
@@ -44,9 +44,9 @@ def selector(name: str = "") -> str:
     return ",".join([*chosen, f"{SERVICE_LABEL}={name}"] if name else chosen)
 
 
-def resources(requests: Mapping[str, str], limits: Mapping[str, str]) -> port.Resources:
+def resources(requests: Mapping[str, str], limits: Mapping[str, str]) -> interface.Resources:
     """Return the resources of a pod, with small requests where there are none."""
-    return port.Resources(requests={**REQUESTS, **requests}, limits=dict(limits))
+    return interface.Resources(requests={**REQUESTS, **requests}, limits=dict(limits))
 
 
 def command(name: str, version: str, predictor: str | None) -> tuple[str, ...]:
@@ -58,7 +58,7 @@ def command(name: str, version: str, predictor: str | None) -> tuple[str, ...]:
     )  # fmt: skip
 
 
-def pod(workload: port.Workload, platform: pods.Platform, scheme: str = "HTTP") -> Object:
+def pod(workload: interface.Workload, platform: pods.Platform, scheme: str = "HTTP") -> Object:
     """Return a pod that runs until it is stopped, with probes."""
     template = pods.pod(workload, platform)
     spec, container = template["spec"], template["spec"]["containers"][0]
@@ -75,7 +75,7 @@ def pod(workload: port.Workload, platform: pods.Platform, scheme: str = "HTTP") 
     return template
 
 
-def network_policy(workload: port.Workload, peers: list[Object]) -> Object:
+def network_policy(workload: interface.Workload, peers: list[Object]) -> Object:
     """Return the policy that lets only these peers in; all if there are none."""
     policy = pods.dependents(workload, "")[0]
     if peers:
@@ -84,7 +84,7 @@ def network_policy(workload: port.Workload, peers: list[Object]) -> Object:
 
 
 def around(
-    workload: port.Workload,
+    workload: interface.Workload,
     replicas: service.Replicas,
     template: Object,
     policy: Object,

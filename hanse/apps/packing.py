@@ -37,7 +37,7 @@ class Candidate:
 
     @functools.cached_property
     def packages(self) -> app_packages.Summary | None:
-        return lock_summary.of(self.lock)
+        return lock_summary.summarize(self.lock)
 
 
 @dataclasses.dataclass

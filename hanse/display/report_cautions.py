@@ -18,7 +18,7 @@ _NOT_ASKED: Final = ("NotSelected", "AboveMaximum", "DatasetNotOffered")
 _NAMED: Final = 5
 
 
-def of(matrix: Matrix) -> Iterator[str]:
+def list_cautions(matrix: Matrix) -> Iterator[str]:
     """Yield whole sentences. They quote no message of an edge, which may quote data."""
     run = matrix.run
     yield from _absences(run)

@@ -78,7 +78,7 @@ def left_out(matrix: Matrix) -> _Section:
 
 
 def cautions(matrix: Matrix) -> _Section:
-    if warnings := list(report_cautions.of(matrix)):
+    if warnings := list(report_cautions.list_cautions(matrix)):
         if len(warnings) > MAXIMUM_WARNINGS:
             warnings[MAXIMUM_WARNINGS:] = [
                 f"There are {len(warnings) - MAXIMUM_WARNINGS} more such warnings."

@@ -45,7 +45,7 @@ _Section = Iterator[ET.Element]
 def html(matrix: model_matrix.Matrix) -> str:
     """Return the report about a run whose record has its model. Raises: OSError."""
     run = matrix.run
-    title, answer = run.notes.name or run.training.full_name, report_sentence.of(matrix)
+    title, answer = run.notes.name or run.training.full_name, report_sentence.summarize(matrix)
     body = element("body", element("h1", title))
     if answer:
         body.append(element("p", answer, look="answer"))

@@ -16,7 +16,7 @@ _NAMED: Final = 4
 _PREDICTS: Final = re.compile(r"predicts (.+?)(?:, ((?:one of|a number).*?))?\.?$")
 
 
-def of(matrix: Matrix) -> str:
+def summarize(matrix: Matrix) -> str:
     """Return the sentence; an empty text for a run without a model."""
     if not matrix.run.card:
         return ""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from federation.api import conditions, reasons, sentences
-from federation.runtime import port
+from federation.runtime import interface
 from hanse.doctor import common_checks, findings, probes, recovery_checks
 from hanse.doctor.common_checks import Findings
 from hanse.doctor.installations import Installation
@@ -69,8 +69,8 @@ async def _gate(edge: Installation) -> Findings:
 async def _gpus(edge: Installation) -> Findings:
     nodes = (await edge.api.list("Node")).items
     amounts = ((node.get("status") or {}).get("allocatable") or {} for node in nodes)
-    if all(amount.get(port.GPU, "0") == "0" for amount in amounts):
-        yield findings.ok(f"no node offers {port.GPU}")
+    if all(amount.get(interface.GPU, "0") == "0" for amount in amounts):
+        yield findings.ok(f"no node offers {interface.GPU}")
         return
     if problem := (await probes.gpu_trial(edge))["problem"]:
         fault, _, next_step = problem.partition("; ")

@@ -15,7 +15,7 @@ import time
 from typing import Any
 
 from federation.kube import client, containers
-from federation.runtime import gpu_check, port
+from federation.runtime import gpu_check, interface
 from federation.runtime import pods as workload_pods
 from hanse.doctor import findings
 from hanse.doctor.installations import Installation
@@ -78,7 +78,7 @@ async def gpu_trial(edge: Installation) -> dict[str, Any]:
     """Start the driver in a pod that has one GPU and a client's place. Return `problem`."""
     pod = await _trial_pod(edge, await _workload_image(edge))
     spec = pod["spec"]
-    spec["containers"][0]["resources"]["limits"] = {"memory": "1Gi", port.GPU: "1"}
+    spec["containers"][0]["resources"]["limits"] = {"memory": "1Gi", interface.GPU: "1"}
     spec["nodeSelector"] = await edge.setting("node_selector", {})
     spec["tolerations"] = await edge.setting("tolerations", [])
     if runtime_class := await edge.setting("runtime_class"):

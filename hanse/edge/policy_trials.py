@@ -110,7 +110,7 @@ def _trial(session: Session, place: Path, settings: Sequence[str], signature_pat
             digest,
             source.image.client_app if source.image else "",
             run_config=_defaults(packed),
-            packages=lock_summary.of(lock),
+            packages=lock_summary.summarize(lock),
         ),
     )
     return _Trial(desired.assignment_of(planned), lock, app)

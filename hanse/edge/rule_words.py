@@ -22,7 +22,7 @@ class Words:
     leaves: tuple[str, ...] = ()
 
 
-def of(rule: api.PolicyRule) -> Words:
+def describe(rule: api.PolicyRule) -> Words:
     scope = tuple(_scope(rule)) or ("Every training, with any app, on every data set.",)
     if rule.effect is api.Effect.ALLOW:
         return Words(scope, tuple(_conditions(rule)), tuple(_leaves(rule)))

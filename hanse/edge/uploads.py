@@ -20,8 +20,8 @@ from typing import Any
 
 from federation.api import sentences
 from federation.kube import client, containers
+from federation.runtime import interface
 from federation.runtime import pods as workload_pods
-from federation.runtime import port
 from hanse.edge import claim_receiver, edge_manifests, installed
 from hanse.session import kube_api, pods
 from hanse.session.errors import Failed, Refused
@@ -141,19 +141,19 @@ def workload(
     *,
     one_node: bool,
     read_only: bool = False,
-) -> port.Workload:
+) -> interface.Workload:
     """Return what receives the files. settings: `kubernetes` of the agent's config.json."""
-    mount = port.Mount(
+    mount = interface.Mount(
         CLAIM, {"persistentVolumeClaim": {"claimName": claim}}, read_only=read_only, one_node=one_node
     )
-    return port.Workload(
+    return interface.Workload(
         name=name,
         argv=("python3", "-c", _RUN, "wait", str(IDLE_SECONDS)),
         directory=pathlib.PurePosixPath("/tmp"),  # noqa: S108 - a volume of the pod's own
         environment={_PROGRAM: pathlib.Path(claim_receiver.__file__).read_text(encoding="utf-8")},
-        resources=port.Resources(requests={"cpu": "50m", "memory": "64Mi"}, limits={"memory": "256Mi"}),
+        resources=interface.Resources(requests={"cpu": "50m", "memory": "64Mi"}, limits={"memory": "256Mi"}),
         image=image,
-        pod=port.Pod(
+        pod=interface.Pod(
             namespace=namespace,
             labels={"app.kubernetes.io/name": "hanse", "app.kubernetes.io/component": "upload"},
             mounts=(mount,),

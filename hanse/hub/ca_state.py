@@ -129,7 +129,7 @@ async def members(session: Session, current: ca_rotation.Keyring) -> tuple[Membe
             standing=certificate_records.standing(edge_cluster["status"], current, now),
             is_of_older_release=certificate_records.is_of_older_release(edge_cluster["status"]),
             needs_token_after_leak=not certificate_records.is_proven(
-                certificate_records.of(edge_cluster["status"])
+                certificate_records.read_status(edge_cluster["status"])
             ),
             expires_at=certificate_records.ends_at(edge_cluster["status"], current, now),
         )

@@ -32,7 +32,7 @@ async def manifest(session: Session, training: str, hub_namespace: str) -> clien
         one_node = await cluster_objects.is_for_one_node(session.api, namespace, claim)
         spec = service.ModelServiceSpec(model=served_model)
         plan = service_objects.Plan(namespace, name, "", spec, chosen, chosen.image or image, one_node)
-        return inference_service.of(plan, settings)
+        return inference_service.build_manifest(plan, settings)
     except prerequisites.UnusableStore as error:
         raise Refused(str(error)) from error
 

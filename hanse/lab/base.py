@@ -6,7 +6,7 @@ import abc
 from collections.abc import Sequence
 from pathlib import Path
 
-from hanse.lab import port, state
+from hanse.lab import interface, state
 from hanse.lab.together import together
 
 _ONE_NODE = "only labs of the provider bare have second nodes: use `hanse lab up --provider bare`"
@@ -15,37 +15,37 @@ _ONE_NODE = "only labs of the provider bare have second nodes: use `hanse lab up
 class Lab(abc.ABC):
     """Methods block. Several may run in threads at the same time."""
 
-    provider: port.Provider
+    provider: interface.Provider
 
     def __init__(self, name: str, directory: Path | None = None) -> None:
         self._state = state.State(name, directory)
         self.name = name
 
-    def check(self, plan: port.Plan) -> None:
+    def check(self, plan: interface.Plan) -> None:
         """Refuse what `up` would refuse at once. It creates nothing. Raises: LabError."""
         if problem := self.missing():
-            raise port.LabError(problem)
-        if self._state.check(plan, self.provider) is not port.Phase.UP:
+            raise interface.LabError(problem)
+        if self._state.check(plan, self.provider) is not interface.Phase.UP:
             self._check_version(plan)
 
-    def up(self, plan: port.Plan, progress: port.Progress) -> None:
+    def up(self, plan: interface.Plan, progress: interface.Progress) -> None:
         """Create the lab, or its missing parts, and wait until every node is ready.
 
         Raises: LabError if the machine is unsuitable; LabFailed if a cluster does not become ready.
         """
         if problem := self.missing():
-            raise port.LabError(problem)
+            raise interface.LabError(problem)
         with self._state.locked():
             self._up(plan, self._state.check(plan, self.provider), progress)
 
-    def down(self, progress: port.Progress) -> bool:
+    def down(self, progress: interface.Progress) -> bool:
         """Delete everything that the lab has created, in any state. Return False if there was nothing."""
         if problem := self.missing():
-            raise port.LabError(problem)
+            raise interface.LabError(problem)
         with self._state.locked():
             return self._remove(progress)
 
-    def status(self) -> port.LabStatus | None:
+    def status(self) -> interface.LabStatus | None:
         """Return None if there is no lab with this name."""
         saved_state = self._state.read()
         if saved_state is None:
@@ -53,23 +53,25 @@ class Lab(abc.ABC):
         plan, _, phase = saved_state
         try:
             hub = self.hub_address
-        except port.LabFailed:
+        except interface.LabFailed:
             hub = ""
         clusters = tuple(together(self._status, plan.clusters))
-        return port.LabStatus(self.name, self.provider, phase, self._state.directory, hub, clusters)
+        return interface.LabStatus(self.name, self.provider, phase, self._state.directory, hub, clusters)
 
     def kubeconfig(self, cluster: str) -> Path:
         """Return a kubeconfig with administrator rights for this cluster."""
         path = self._kubeconfig(self._plan.cluster(cluster))
         if not path.exists():
-            raise port.LabError(f"cluster {cluster} of lab {self.name} is not up; see `hanse lab status`")
+            raise interface.LabError(
+                f"cluster {cluster} of lab {self.name} is not up; see `hanse lab status`"
+            )
         return path
 
     @property
-    def _plan(self) -> port.Plan:
+    def _plan(self) -> interface.Plan:
         saved_state = self._state.read()
         if saved_state is None:
-            raise port.LabError(f"there is no lab {self.name}; bring one up with `hanse lab up`")
+            raise interface.LabError(f"there is no lab {self.name}; bring one up with `hanse lab up`")
         return saved_state[0]
 
     @staticmethod
@@ -83,7 +85,7 @@ class Lab(abc.ABC):
         """The hub's address for edges, without a port."""
 
     @abc.abstractmethod
-    def _check_version(self, plan: port.Plan) -> None:
+    def _check_version(self, plan: interface.Plan) -> None:
         """Check the version of Kubernetes that a plan asks for.
 
         Raises: LabError if this provider has no such Kubernetes.
@@ -101,16 +103,16 @@ class Lab(abc.ABC):
     def restore(self, edge: str) -> None:
         """Remove the cut and the limit of this edge's link."""
 
-    def start_second_node(self, edge: str, progress: port.Progress) -> str:
+    def start_second_node(self, edge: str, progress: interface.Progress) -> str:
         """Add a node to an edge, or switch it on again, and wait until it is ready. Return its name.
 
         It has the first node's images and volumes, but not the files of `place`. Raises: LabError; LabFailed.
         """
-        raise port.LabError(_ONE_NODE)
+        raise interface.LabError(_ONE_NODE)
 
     def stop_second_node(self, edge: str) -> str:
         """Switch an edge's second node off, as a power failure does. Return its name. Raises: LabError."""
-        raise port.LabError(_ONE_NODE)
+        raise interface.LabError(_ONE_NODE)
 
     @abc.abstractmethod
     def load(self, archives: Sequence[Path], clusters: Sequence[str]) -> None:
@@ -135,13 +137,15 @@ class Lab(abc.ABC):
         """
 
     @abc.abstractmethod
-    def _up(self, plan: port.Plan, phase: port.Phase | None, progress: port.Progress) -> None: ...
+    def _up(
+        self, plan: interface.Plan, phase: interface.Phase | None, progress: interface.Progress
+    ) -> None: ...
 
     @abc.abstractmethod
-    def _remove(self, progress: port.Progress) -> bool: ...
+    def _remove(self, progress: interface.Progress) -> bool: ...
 
     @abc.abstractmethod
-    def _status(self, cluster: str) -> port.ClusterStatus: ...
+    def _status(self, cluster: str) -> interface.ClusterStatus: ...
 
     @abc.abstractmethod
     def _kubeconfig(self, cluster: str) -> Path: ...

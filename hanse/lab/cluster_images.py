@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from hanse.lab import base, cache, images, port
+from hanse.lab import base, cache, images, interface
 
 
 @dataclass(frozen=True)
@@ -34,7 +34,7 @@ def build(
     hub_targets = [target for target in targets if target not in edge_targets]
     receivers: dict[Path, Sequence[str]] = {}
     names: dict[str, str] = {}
-    for clusters, own_targets in (([port.HUB], hub_targets), (edges, edge_targets)):
+    for clusters, own_targets in (([interface.HUB], hub_targets), (edges, edge_targets)):
         if own_targets:
             archive, own_names = images.ready(own_targets, on_progress, models=models)
             receivers[archive] = clusters
@@ -42,7 +42,7 @@ def build(
     return ClusterImages(receivers, names)
 
 
-def start_and_load(lab: base.Lab, plan: port.Plan, progress: port.Progress) -> None:
+def start_and_load(lab: base.Lab, plan: interface.Plan, progress: interface.Progress) -> None:
     """Build the default images while the clusters start, and load them."""
     lab.check(plan)
     on_progress = functools.partial(progress, "images")

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from federation.system import operating_system
-from hanse.lab import cache, choose, port, programs, state
+from hanse.lab import cache, choose, interface, programs, state
 from hanse.lab.bare import provider, system
 
 PROCESSES, CLUSTERS = "hanse simulate", "hanse lab, and simulate --on"
@@ -44,7 +44,9 @@ def run_checks(variables: Mapping[str, str] = os.environ) -> list[Check]:
     ]
     missing = choose.inspect_machine()
     checks += providers(missing)
-    if missing[port.Provider.KIND] and operating_system.is_linux():  # only a bare lab needs these programs
+    if (
+        missing[interface.Provider.KIND] and operating_system.is_linux()
+    ):  # only a bare lab needs these programs
         try:
             minor = programs.quickest_minor(variables=variables)
             checks.append(lab_programs(minor, programs.lacking(minor, variables=variables)))
@@ -65,7 +67,7 @@ def python(version: Sequence[int]) -> Check:
     return Check("Python", PROCESSES, not to_do, text, to_do)
 
 
-def providers(missing: Mapping[port.Provider, str]) -> list[Check]:
+def providers(missing: Mapping[interface.Provider, str]) -> list[Check]:
     """Check the providers of a lab. One is enough, so a missing second one is not a fault."""
     works = [name for name in missing if not missing[name]]
     if works:

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from federation.system import durable
-from hanse.lab import port
+from hanse.lab import interface
 
 _RECORD = "lab.json"
 
@@ -35,37 +35,37 @@ class State:
         self.name = name
         self.directory = (directory or home()) / name
 
-    def read(self) -> tuple[port.Plan, port.Provider, port.Phase] | None:
+    def read(self) -> tuple[interface.Plan, interface.Provider, interface.Phase] | None:
         """Return the record; None if there is none or it is unreadable."""
         try:
             record = json.loads((self.directory / _RECORD).read_text(encoding="utf-8"))
             edges, image = tuple(record["edges"]), record.get("nodeImage", "")
-            plan = port.Plan(self.name, edges, record["kubernetes"], image, record.get("ipv6", False))
-            return plan, port.Provider(record["provider"]), port.Phase(record["phase"])
+            plan = interface.Plan(self.name, edges, record["kubernetes"], image, record.get("ipv6", False))
+            return plan, interface.Provider(record["provider"]), interface.Phase(record["phase"])
         except (OSError, ValueError, KeyError, TypeError):
             return None
 
-    def check(self, plan: port.Plan, provider: port.Provider) -> port.Phase | None:
+    def check(self, plan: interface.Plan, provider: interface.Provider) -> interface.Phase | None:
         """Return the phase of the existing lab; None if there is none.
 
-        Raises: port.LabError if it has another provider, other edges or another Kubernetes version.
+        Raises: interface.LabError if it has another provider, other edges or another Kubernetes version.
         """
         saved_state = self.read()
         if saved_state is None:
             return None
         saved_plan, whose, phase = saved_state
         if whose is not provider:
-            raise port.LabError(
+            raise interface.LabError(
                 f"lab {self.name} is of the provider {whose}; take it down first (`hanse lab down`)"
             )
-        if phase is port.Phase.UP and saved_plan != plan:
-            raise port.LabError(
+        if phase is interface.Phase.UP and saved_plan != plan:
+            raise interface.LabError(
                 f"lab {self.name} is there with the edges {' '.join(saved_plan.edges)} and Kubernetes "
                 f"{saved_plan.kubernetes}; take it down first (`hanse lab down`), or take another --name"
             )
         return phase
 
-    def write(self, plan: port.Plan, provider: port.Provider, phase: port.Phase) -> None:
+    def write(self, plan: interface.Plan, provider: interface.Provider, phase: interface.Phase) -> None:
         record: dict[str, Any] = {
             "provider": provider,
             "phase": phase,
@@ -90,7 +90,7 @@ class State:
     def locked(self) -> Iterator[None]:
         """Hold the lab's lock for `up` or `down`. The kernel releases it when the process ends.
 
-        Raises: port.LabError if another process holds it.
+        Raises: interface.LabError if another process holds it.
         """
         parent = self.directory.parent
         parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -102,7 +102,9 @@ class State:
             except BlockingIOError:
                 is_locked = False
             if not is_locked:
-                raise port.LabError(f"another `hanse lab` works on lab {self.name}; wait until it has ended")
+                raise interface.LabError(
+                    f"another `hanse lab` works on lab {self.name}; wait until it has ended"
+                )
             try:
                 yield
             finally:

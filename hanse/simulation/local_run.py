@@ -241,7 +241,7 @@ async def train_on_clusters(
     display: view.View,
 ) -> outcomes.Outcome:
     """Run on clusters, and close the view. The lab's modules are imported only when they are needed."""
-    from hanse.lab import port as labs
+    from hanse.lab import interface as labs
     from hanse.simulation.clusters import engine as clusters
 
     options = clusters.Options(

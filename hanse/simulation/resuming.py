@@ -102,7 +102,9 @@ def check_inputs(
     Raises: SimulationError if the further rounds would not belong to the same training.
     """
     _check_journal(run, checkpoint, request)
-    changed = fingerprints.changes(checkpoint.inputs, fingerprints.of(plan, fingerprints.app_files(plan)))
+    changed = fingerprints.changes(
+        checkpoint.inputs, fingerprints.compute(plan, fingerprints.app_files(plan))
+    )
     if not changed:
         return
     names = sentences.listed(changed, _NAMED_CHANGES)

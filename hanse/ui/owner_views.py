@@ -75,7 +75,7 @@ def policy(resource: client.Object) -> dict[str, Any]:
 def _rules(resource: client.Object) -> Iterator[dict[str, Any]]:
     for manifest in (resource.get("spec") or {}).get("rules") or ():
         try:
-            words = rule_words.of(policy_api.PolicyRule.model_validate(manifest))
+            words = rule_words.describe(policy_api.PolicyRule.model_validate(manifest))
         except ValueError:
             words = rule_words.Words(("This `hanse` cannot read the rule. Correct it, or upgrade `hanse`.",))
         yield {"name": manifest.get("name"), "denies": manifest.get("effect") == "Deny"} | dataclasses.asdict(

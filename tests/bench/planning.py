@@ -22,7 +22,7 @@ from coordinator.hub.sessions import links
 from coordinator.hub.storage import app_bundles
 from coordinator.hub.trainings import workloads
 from federation.kube import events, memory
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.telemetry import logs
 from tests.bench import parts
 from tests.fakes.runtime import FakeRuntime

@@ -11,7 +11,7 @@ import sys
 import time
 from pathlib import Path
 
-from federation.runtime import port, processes
+from federation.runtime import interface, processes
 from federation.runtime.sandboxes import runtime as sandboxes
 from federation.telemetry import logs
 from tests.bench import figures, hanse, parts
@@ -23,14 +23,14 @@ from tests.process import federations, hubs, machines
 async def _start_seconds(directory: Path, starts: int) -> list[float]:
     """Return the median times of an empty program, without and with a sandbox. The two take turns."""
     runtimes = processes.Processes(directory), sandboxes.Sandboxes(directory, sandboxes.Settings())
-    workload = port.Workload("empty", (sys.executable, "-S", "-c", ""), directory / "work")
+    workload = interface.Workload("empty", (sys.executable, "-S", "-c", ""), directory / "work")
     times: list[list[float]] = [[], []]
     for _ in range(starts):
         for runtime, measured in zip(runtimes, times, strict=True):
             began = time.monotonic()
             await runtime.start(workload)
             async for event in runtime.events():
-                if isinstance(event, port.Exited):
+                if isinstance(event, interface.Exited):
                     assert event.succeeded, event
                     break
             measured.append(time.monotonic() - began)

@@ -18,7 +18,7 @@ import pytest
 
 from federation.kube import client
 from federation.runtime import jobs
-from hanse.lab import choose, port, programs
+from hanse.lab import choose, interface, programs
 from hanse.lab.bare import busybox
 from tests.cluster import labs, places
 from tests.fakes import controlplane
@@ -60,7 +60,7 @@ def machine() -> choose.Machine:
     host = choose.inspect_machine()
     try:
         choose.provider(host, None)
-    except port.LabError as error:
+    except interface.LabError as error:
         pytest.skip(str(error))
     return host
 
@@ -83,11 +83,11 @@ def lab(machine: choose.Machine, kubectl: Path, small_image: Path) -> Iterator[l
     """A hub and two edges, ready, with the small image on every node."""
     existing_name = os.environ.get("HANSE_TEST_LAB")
     name = existing_name or f"test-{CHECKOUT}"
-    bare = existing_name is None and not machine[port.Provider.BARE]
-    chosen = choose.lab(name, requested=port.Provider.BARE if bare else None)
+    bare = existing_name is None and not machine[interface.Provider.BARE]
+    chosen = choose.lab(name, requested=interface.Provider.BARE if bare else None)
     if existing_name is None:
         chosen.down(print_step)
-        chosen.up(port.Plan(name, port.numbered(EDGES), MINOR), print_step)
+        chosen.up(interface.Plan(name, interface.numbered(EDGES), MINOR), print_step)
     try:
         lab_status = chosen.status()
         assert lab_status is not None, f"HANSE_TEST_LAB names no lab: {name}"

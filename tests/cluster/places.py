@@ -8,7 +8,7 @@ import pathlib
 from collections.abc import Callable
 
 from federation.kube import client, containers
-from federation.runtime import jobs, pods, port
+from federation.runtime import interface, jobs, pods
 from tests.cluster import labs
 
 OWNER = "test"
@@ -23,23 +23,23 @@ class Place:
     namespace: str
     runtime: jobs.Jobs
 
-    def workload(self, name: str, script: str, **fields: object) -> port.Workload:
-        """A shell that runs this script; `pod` has the fields of its `port.Pod`."""
+    def workload(self, name: str, script: str, **fields: object) -> interface.Workload:
+        """A shell that runs this script; `pod` has the fields of its `interface.Pod`."""
         pod = {"namespace": self.namespace, "egress": (), **fields.pop("pod", {})}  # type: ignore[dict-item]
         fields = {"argv": ("/bin/busybox", "sh", "-c", script), "image": labs.IMAGE, **fields}
         directory = pathlib.PurePosixPath("/hanse")
-        return port.Workload(name=name, directory=directory, pod=port.Pod(**pod), **fields)  # type: ignore[arg-type]
+        return interface.Workload(name=name, directory=directory, pod=interface.Pod(**pod), **fields)  # type: ignore[arg-type]
 
     async def start(self, name: str, script: str, **fields: object) -> None:
         await self.runtime.start(self.workload(name, script, **fields))
 
-    async def next(self, count: int) -> list[port.WorkloadEvent]:
+    async def next(self, count: int) -> list[interface.WorkloadEvent]:
         events = self.runtime.events()
         return [await anext(events) for _ in range(count)]
 
-    async def first_line(self, started: port.WorkloadEvent) -> str:
+    async def first_line(self, started: interface.WorkloadEvent) -> str:
         """The first line of a running program's output, once it is there."""
-        assert isinstance(started, port.Started)
+        assert isinstance(started, interface.Started)
         async for line in containers.follow_log(self.api, self.namespace, started.handle):
             return line
         raise AssertionError(f"{started.name} ended without a message")

@@ -17,7 +17,7 @@ import pytest
 from safetensors.numpy import load_file
 
 from federation.system.version import VERSION
-from hanse.lab import port, programs
+from hanse.lab import interface, programs
 from tests.cluster import engine, labs
 from tests.cluster.conftest import CHECKOUT
 from tests.cluster.manual import Shell
@@ -77,7 +77,7 @@ def on(cluster: str) -> str:
 
 def install_hub(operator: Shell) -> None:
     """kind has no load balancer, so the Service gets the port that the lab publishes."""
-    service = {"spec": {"type": "NodePort", "ports": [{"port": 443, "nodePort": port.HUB_NODE_PORT}]}}
+    service = {"spec": {"type": "NodePort", "ports": [{"port": 443, "nodePort": interface.HUB_NODE_PORT}]}}
     operator.type(f"""
         hanse lab load {image("coordinator")} --cluster hub
         {on("hub")}
@@ -111,7 +111,7 @@ def test_the_files_train_on_two_clusters_and_a_machine(operator: Shell, dist: Pa
     )
     operator.type(f"""
         helm install hanse dist/hanse-hub-{VERSION}.tgz -n hanse-system --take-ownership --force-conflicts \
-            --set door.type=NodePort --set door.nodePort={port.HUB_NODE_PORT}
+            --set door.type=NodePort --set door.nodePort={interface.HUB_NODE_PORT}
         kubectl -n hanse-system rollout status deployment/hanse-coordinator
     """)
 

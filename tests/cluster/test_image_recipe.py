@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import cache, choose, hosttools, images, port, programs, releases
+from hanse.lab import cache, choose, hosttools, images, interface, programs, releases
 from hanse.lab.images import archive
 from hanse.lab.images.targets import ENVIRONMENT
 
@@ -50,7 +50,7 @@ def run(*command: object) -> str:
 
 @pytest.fixture
 def tools(machine: choose.Machine) -> dict[str, Path]:
-    if reason := machine[port.Provider.BARE]:
+    if reason := machine[interface.Provider.BARE]:
         pytest.skip(f"it runs containers: {reason}")
     with cache.locked(CACHE, "tools", print):
         return hosttools.unpack(TOOLS, CACHE, print)

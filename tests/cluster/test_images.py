@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from hanse.apps import image_locks
-from hanse.lab import choose, images, port, programs
+from hanse.lab import choose, images, interface, programs
 from hanse.lab.images.targets import DEFAULT, PROGRAMS, TARGETS, site_packages
 
 pytestmark = pytest.mark.full
@@ -90,7 +90,7 @@ class Containerd:
 
 @pytest.fixture(scope="module")
 def built(machine: choose.Machine) -> list[images.Built]:
-    if reason := machine[port.Provider.BARE]:
+    if reason := machine[interface.Provider.BARE]:
         pytest.skip(f"it starts its own containerd: {reason}")
     return images.build(DEFAULT, print)
 

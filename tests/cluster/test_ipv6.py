@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import choose, images, port
+from hanse.lab import choose, images, interface
 from hanse.lab.bare import provider
 from hanse.simulation.clusters import engine, federation
 from tests.cluster.conftest import CHECKOUT, MINOR, print_step
@@ -24,12 +24,12 @@ EDGES = ("edge-1", "edge-2")
 @pytest.fixture
 def clusters(machine: choose.Machine, kubectl: Path) -> Iterator[trainings.Clusters]:
     """A hub with two edges that have joined."""
-    if reason := machine[port.Provider.BARE]:
+    if reason := machine[interface.Provider.BARE]:
         pytest.skip(f"it takes the bare provider: {reason}")
     lab = provider.Bare(NAME)
     lab.down(print_step)
     try:
-        plan = port.Plan(NAME, EDGES, MINOR, ipv6=True)
+        plan = interface.Plan(NAME, EDGES, MINOR, ipv6=True)
         lab.up(plan, print_step)
         archive, _ = images.ready(engine.TARGETS, lambda text: print_step("images", text))
         lab.load([archive], plan.clusters)

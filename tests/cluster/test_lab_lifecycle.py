@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from hanse.cli.common import output
-from hanse.lab import choose, port, programs, releases
+from hanse.lab import choose, interface, programs, releases
 from hanse.lab.bare import layout, provider, system
 from hanse.simulation.clusters import engine
 from tests.cluster import labs
@@ -71,7 +71,7 @@ def _rules_of_the_machine() -> str:
 @pytest.fixture
 def state(machine: choose.Machine, tmp_path: Path) -> Iterator[Path]:
     """Yield a state directory for this test. Its lab is deleted in any case."""
-    if reason := machine[port.Provider.BARE]:
+    if reason := machine[interface.Provider.BARE]:
         pytest.skip(f"it looks at what the bare provider leaves: {reason}")
     directory = tmp_path / "hanse" / "lab"
     provider.Bare(NAME, directory).down(print_step)

@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from hanse.lab import port
+from hanse.lab import interface
 from hanse.lab.bare import layout, network, provider
 from tests.cluster import labs
 
@@ -82,7 +82,7 @@ def test_a_limited_link_says_so_and_is_restored(bare: provider.Bare) -> None:
     assert next(cluster.link for cluster in status(bare).clusters if cluster.name == "edge-2") == "open"
 
 
-def status(bare: provider.Bare) -> port.LabStatus:
+def status(bare: provider.Bare) -> interface.LabStatus:
     lab_status = bare.status()
     assert lab_status is not None
     return lab_status

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import choose, port, programs, releases
+from hanse.lab import choose, interface, programs, releases
 from hanse.lab.bare import provider
 from hanse.simulation.clusters import engine
 from tests.cluster import labs, searching
@@ -27,7 +27,7 @@ _, BEFORE, *_ = releases.KUBERNETES
 ROOT = Path(__file__).resolve().parents[2]
 HOSPITALS = ROOT / "simulations" / "hospitals"
 INSTALLATIONS = {
-    port.HUB: ("hub/setup", "hub/base", "hub/lab", "hub/loadbalancer"),
+    interface.HUB: ("hub/setup", "hub/base", "hub/lab", "hub/loadbalancer"),
     "edge": ("edge/setup", "edge/base", "edge/lab"),
 }
 """Those without kinds that others bring: Gateway API, cert-manager."""
@@ -41,7 +41,7 @@ def alone(
 
     Not named `lab`: what uses the session's goes after what brings up its own.
     """
-    if reason := machine[port.Provider.BARE]:
+    if reason := machine[interface.Provider.BARE]:
         pytest.skip(f"it takes the bare provider: {reason}")
     if lacking := programs.lacking(BEFORE):
         pytest.skip(f"{len(lacking)} programs of Kubernetes {BEFORE} are not in the cache; "
@@ -97,7 +97,7 @@ def test_a_training_runs_on_the_minor_before(alone: provider.Bare, kubectl: Path
     }
     for cluster_status in lab_status.clusters:
         cluster = labs.Cluster(cluster_status.name, cluster_status.kubeconfig, kubectl)
-        role = port.HUB if cluster_status.name == port.HUB else "edge"
+        role = interface.HUB if cluster_status.name == interface.HUB else "edge"
         deployments = cluster.get("deployments", "-A", "-l", "app.kubernetes.io/name=hanse")["items"]
         assert deployments
         for deployment in deployments:
@@ -106,7 +106,7 @@ def test_a_training_runs_on_the_minor_before(alone: provider.Bare, kubectl: Path
             overlay = str(ROOT / "manifests" / installation)
             cluster.kubectl("apply", "--server-side", "--force-conflicts", "--dry-run=server", "-k", overlay)
     hospitals = [
-        cluster_status.name for cluster_status in lab_status.clusters if cluster_status.name != port.HUB
+        cluster_status.name for cluster_status in lab_status.clusters if cluster_status.name != interface.HUB
     ]
     assert len(hospitals) == 2
     needles = {hospital: rows(hospital).encode() for hospital in hospitals}

@@ -35,7 +35,9 @@ def test_the_owners_pods_ask_a_model_and_clients_stay_locked_in(lab: labs.TestLa
         return cluster.ended(namespace, name)
 
     record, settings = choice.Record("hub", models.MODEL), workloads.Settings("kiel", namespace, labs.IMAGE)
-    manifests = server_pods.of(record, "hospitals.20", decision.Allowed("all", {}), settings, pods.Platform())
+    manifests = server_pods.build_objects(
+        record, "hospitals.20", decision.Allowed("all", {}), settings, pods.Platform()
+    )
     by_kind = {manifest["kind"]: manifest for manifest in manifests}
     labels = by_kind["Deployment"]["spec"]["template"]["metadata"]["labels"]
     for manifest in yaml.safe_load_all(BASE_POLICIES.read_text()):

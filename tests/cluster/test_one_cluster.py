@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import choose, images, port
+from hanse.lab import choose, images, interface
 from hanse.simulation.clusters import engine, federation
 from tests.cluster.conftest import CHECKOUT, MINOR, print_step
 from tests.cluster.federation.trainings import HUB, Clusters, condition, hanse
@@ -31,7 +31,7 @@ def cluster(machine: choose.Machine, kubectl: Path) -> Iterator[Clusters]:
     lab = choose.lab(NAME)
     lab.down(print_step)
     try:
-        lab.up(port.Plan(NAME, (), MINOR), print_step)
+        lab.up(interface.Plan(NAME, (), MINOR), print_step)
         archive, _ = images.ready(engine.TARGETS, lambda text: print_step("images", text))
         lab.load([archive], [HUB])
         yield Clusters(lab, kubectl, [HUB], f"{DOOR}:443")

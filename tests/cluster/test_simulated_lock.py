@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from hanse.lab import choose, port
+from hanse.lab import choose, interface
 from tests.fakes import package_index
 from tests.process import federations
 
@@ -27,7 +27,7 @@ assert pathlib.Path(__file__).with_name("table.bin").read_bytes() == bytes(2_000
 
 
 def test_it_gives_the_model_of_local_processes(machine: choose.Machine, tmp_path: Path) -> None:
-    if reason := machine[port.Provider.BARE]:
+    if reason := machine[interface.Provider.BARE]:
         pytest.skip(f"it takes the bare provider: {reason}")
     project = federations.PYPROJECT.replace('"flwr>=1.22", "numpy>=1.26"', '"brought"')
     scenario = federations.SimulationFiles(

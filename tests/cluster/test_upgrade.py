@@ -16,7 +16,7 @@ import pytest
 import yaml
 
 from federation.system import version as release
-from hanse.lab import choose, port
+from hanse.lab import choose, interface
 from hanse.simulation.clusters import federation
 from tests.cluster.conftest import CHECKOUT, MINOR, print_step
 from tests.cluster.federation import counting, faults, test_deaths, test_packages, test_private
@@ -67,7 +67,7 @@ def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture
 def clusters(machine: choose.Machine, kubectl: Path, old: Path) -> Iterator[Clusters]:
     """Clusters with the images of both versions."""
-    lab, plan = choose.lab(NAME), port.Plan(NAME, EDGES, MINOR)
+    lab, plan = choose.lab(NAME), interface.Plan(NAME, EDGES, MINOR)
     lab.down(print_step)
     try:
         lab.up(plan, print_step)
@@ -92,7 +92,7 @@ class Operators:
 
     def install_hub(self) -> None:
         self._install(HUB, "--set=door.type=NodePort")
-        node_port = json.dumps({"spec": {"ports": [{"port": 443, "nodePort": port.HUB_NODE_PORT}]}})
+        node_port = json.dumps({"spec": {"ports": [{"port": 443, "nodePort": interface.HUB_NODE_PORT}]}})
         self._clusters.kubectl(HUB, "patch", "service/hanse-door", "-n", "hanse-system", "-p", node_port)
         self._wait_for(HUB, OLD)
 

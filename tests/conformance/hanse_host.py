@@ -20,7 +20,7 @@ from edge_agent.client import config as client_config
 from federation.api import validation
 from federation.apps import bundle
 from federation.flower import node_ids
-from federation.runtime import port, processes
+from federation.runtime import interface, processes
 from federation.trust import identity as identities
 from tests.fakes import certificates, hub, waiting
 from tests.process import deaths
@@ -102,11 +102,11 @@ async def run(
 
 
 async def _watch(
-    runtime: processes.Processes, the_hub: hub.AggregatorsHub, aggregator: port.Workload, deaths: int
+    runtime: processes.Processes, the_hub: hub.AggregatorsHub, aggregator: interface.Workload, deaths: int
 ) -> None:
     """Restart an aggregator that was killed as planned. Any other unexpected end stops the wait."""
     async for event in runtime.events():
-        if isinstance(event, port.Exited) and event.name == "aggregator":
+        if isinstance(event, interface.Exited) and event.name == "aggregator":
             if deaths and event.signal == "SIGKILL":
                 deaths -= 1
                 await runtime.start(aggregator)
@@ -129,7 +129,7 @@ def _aggregator(
     strategy: Mapping[str, Any] | None,
     overrides: Mapping[str, Any],
     settings: Mapping[str, Any],
-) -> port.Workload:
+) -> interface.Workload:
     identity = identities.AggregatorIdentity(hub.TRUST_DOMAIN, NAMESPACE, NAME)
     own = hub.credentials_of(authority, identity, work / "aggregator" / "credentials")
     document = {
@@ -164,7 +164,7 @@ def _aggregator(
             **settings,
         },
     )
-    return port.Workload(
+    return interface.Workload(
         name="aggregator",
         argv=(sys.executable, "-m", "coordinator.aggregator", "--config", "config.json"),
         directory=work / "aggregator",
@@ -180,7 +180,7 @@ def _client(
     site: int,
     node_config: Mapping[str, Any],
     run_config: Mapping[str, Any],
-) -> port.Workload:
+) -> interface.Workload:
     home = work / cluster(site)
     identity = identities.ClientIdentity(hub.TRUST_DOMAIN, cluster(site), NAMESPACE, NAME, "conformance")
     own = hub.credentials_of(authority, identity, home / "credentials")
@@ -202,7 +202,7 @@ def _client(
         node_config=dict(node_config),
         state_directory=home / "state",
     )
-    return port.Workload(
+    return interface.Workload(
         name=cluster(site),
         argv=(sys.executable, "-m", "edge_agent.client", "--config", "config.json"),
         directory=home,

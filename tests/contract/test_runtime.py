@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Callable
 
 import pytest
 
-from federation.runtime import port, processes
+from federation.runtime import interface, processes
 from federation.runtime.sandboxes import runtime as sandboxes
 from tests.fakes import sandbox_host
 
@@ -22,18 +22,18 @@ RUNTIMES = ["processes", pytest.param("sandboxes", marks=pytest.mark.machine)]
 class Place:
     """A runtime under test, and how to write workloads for it."""
 
-    runtime: port.Runtime
-    workload: Callable[..., port.Workload]
+    runtime: interface.Runtime
+    workload: Callable[..., interface.Workload]
 
 
 @pytest.fixture(params=RUNTIMES)
 async def place(request: pytest.FixtureRequest, tmp_path: pathlib.Path) -> AsyncIterator[Place]:
     """Give each runtime of RUNTIMES in turn, and close it afterwards."""
 
-    def workload(name: str, program: str, **fields: object) -> port.Workload:
-        pipes = port.Sandbox(writes=tuple(path for path in tmp_path.iterdir() if path.is_fifo()))
+    def workload(name: str, program: str, **fields: object) -> interface.Workload:
+        pipes = interface.Sandbox(writes=tuple(path for path in tmp_path.iterdir() if path.is_fifo()))
         fields = {"directory": tmp_path / "work" / name, "sandbox": pipes, **fields}
-        return port.Workload(name=name, argv=(sys.executable, "-c", program), **fields)
+        return interface.Workload(name=name, argv=(sys.executable, "-c", program), **fields)
 
     runtime = processes.Processes(tmp_path / "logs")
     if request.param == "sandboxes":
@@ -43,13 +43,13 @@ async def place(request: pytest.FixtureRequest, tmp_path: pathlib.Path) -> Async
     await runtime.close(0)
 
 
-async def until_exited(runtime: port.Runtime) -> list[port.WorkloadEvent]:
+async def until_exited(runtime: interface.Runtime) -> list[interface.WorkloadEvent]:
     """Read events up to the first Exited."""
-    received: list[port.WorkloadEvent] = []
+    received: list[interface.WorkloadEvent] = []
     async with contextlib.aclosing(runtime.events()) as events:
         async for event in events:
             received.append(event)
-            if isinstance(event, port.Exited):
+            if isinstance(event, interface.Exited):
                 break
     return received
 
@@ -70,9 +70,9 @@ async def test_a_workload_that_ends_by_itself_is_started_and_then_exited(place: 
     """Its exit code and the last lines of its output are reported in order and once."""
     await place.runtime.start(place.workload("ends", "print('one'); print('two'); raise SystemExit(3)"))
     started, exited = await until_exited(place.runtime)
-    assert isinstance(started, port.Started)
+    assert isinstance(started, interface.Started)
     assert started.name == "ends"
-    assert exited == port.Exited("ends", 3, None, ("one", "two"))
+    assert exited == interface.Exited("ends", 3, None, ("one", "two"))
     assert await place.runtime.list() == ()
 
 
@@ -80,8 +80,8 @@ async def test_the_log_tail_is_bounded(place: Place) -> None:
     """However much a workload writes, at most LOG_TAIL_LINES lines come with its end."""
     await place.runtime.start(place.workload("talks", "for i in range(20000): print('line', i)"))
     exited = (await until_exited(place.runtime))[-1]
-    assert isinstance(exited, port.Exited)
-    assert exited.log_tail == tuple(f"line {i}" for i in range(20000 - port.LOG_TAIL_LINES, 20000))
+    assert isinstance(exited, interface.Exited)
+    assert exited.log_tail == tuple(f"line {i}" for i in range(20000 - interface.LOG_TAIL_LINES, 20000))
 
 
 async def test_files_arrive_private_in_the_working_directory(place: Place) -> None:
@@ -89,7 +89,7 @@ async def test_files_arrive_private_in_the_working_directory(place: Place) -> No
     program = "import os; print(open('key').read(), oct(os.stat('key').st_mode), oct(os.stat('.').st_mode))"
     await place.runtime.start(place.workload("reads", program, files={"key": b"secret"}))
     exited = (await until_exited(place.runtime))[-1]
-    assert isinstance(exited, port.Exited)
+    assert isinstance(exited, interface.Exited)
     assert exited.log_tail == (f"secret {oct(stat.S_IFREG | 0o600)} {oct(stat.S_IFDIR | 0o700)}",)
 
 
@@ -101,7 +101,7 @@ async def test_the_environment_is_what_the_workload_sets(
     program = "import os; print(os.environ.get('CLOUD_TOKEN'), os.environ.get('WANTED'))"
     await place.runtime.start(place.workload("looks", program, environment={"WANTED": "yes"}))
     exited = (await until_exited(place.runtime))[-1]
-    assert isinstance(exited, port.Exited)
+    assert isinstance(exited, interface.Exited)
     assert exited.log_tail == ("None yes",)
 
 
@@ -117,7 +117,7 @@ async def test_stop_lets_a_workload_end_cleanly(place: Place, tmp_path: pathlib.
     await place.runtime.start(place.workload("minds", program))
     await until_file(ready)
     await place.runtime.stop("minds", 30)
-    assert (await until_exited(place.runtime))[-1] == port.Exited("minds", 0, None, ())
+    assert (await until_exited(place.runtime))[-1] == interface.Exited("minds", 0, None, ())
 
 
 async def test_stop_ends_a_workload_that_does_not_listen_with_its_children(
@@ -138,7 +138,7 @@ async def test_stop_ends_a_workload_that_does_not_listen_with_its_children(
     reader = os.open(fifo, os.O_RDONLY | os.O_NONBLOCK)
     await until_file(ready)
     await place.runtime.stop("deaf", 0)
-    assert (await until_exited(place.runtime))[-1] == port.Exited("deaf", None, "SIGKILL", ())
+    assert (await until_exited(place.runtime))[-1] == interface.Exited("deaf", None, "SIGKILL", ())
     os.set_blocking(reader, True)
     assert os.read(reader, 1) == b""  # the last writer, the forked child, is gone
     os.close(reader)
@@ -163,7 +163,7 @@ async def test_a_second_workload_of_a_running_name_is_refused(place: Place) -> N
     """The first keeps running."""
     sleeper = place.workload("twice", "import time; time.sleep(600)")
     await place.runtime.start(sleeper)
-    with pytest.raises(port.WorkloadExists, match="twice"):
+    with pytest.raises(interface.WorkloadExists, match="twice"):
         await place.runtime.start(sleeper)
     assert [running.name for running in await place.runtime.list()] == ["twice"]
 
@@ -173,7 +173,7 @@ async def test_a_name_can_be_used_again_after_its_end(place: Place) -> None:
     for _ in range(2):
         await place.runtime.start(place.workload("again", "pass"))
         exited = (await until_exited(place.runtime))[-1]
-        assert isinstance(exited, port.Exited)
+        assert isinstance(exited, interface.Exited)
         assert exited.succeeded
 
 
@@ -184,8 +184,8 @@ async def test_stopping_what_does_not_run_is_no_error(place: Place) -> None:
 
 async def test_a_program_that_does_not_exist_is_not_started(place: Place, tmp_path: pathlib.Path) -> None:
     """The caller gets the reason, and `list` is empty."""
-    missing = port.Workload(name="missing", argv=("/no/such/program",), directory=tmp_path / "missing")
-    with pytest.raises(port.WorkloadNotStarted, match="missing"):
+    missing = interface.Workload(name="missing", argv=("/no/such/program",), directory=tmp_path / "missing")
+    with pytest.raises(interface.WorkloadNotStarted, match="missing"):
         await place.runtime.start(missing)
     assert await place.runtime.list() == ()
 
@@ -196,21 +196,21 @@ async def test_close_ends_everything_and_the_events(place: Place) -> None:
         await place.runtime.start(place.workload(name, "import time; time.sleep(600)"))
     await place.runtime.close(0)
     events = [event async for event in place.runtime.events()]
-    assert {event.name for event in events if isinstance(event, port.Exited)} == {"first", "second"}
+    assert {event.name for event in events if isinstance(event, interface.Exited)} == {"first", "second"}
     assert await place.runtime.list() == ()
-    with pytest.raises(port.RuntimeClosed):
+    with pytest.raises(interface.RuntimeClosed):
         await place.runtime.start(place.workload("late", "pass"))
 
 
 @pytest.mark.parametrize("name", ["", "Upper", "-dash", "a" * 64, "a/b", "../a"])
 def test_a_bad_name_is_refused(name: str, tmp_path: pathlib.Path) -> None:
     """Names become files and Job names, so they are checked before anything starts."""
-    with pytest.raises(port.InvalidWorkload):
-        port.Workload(name=name, argv=("true",), directory=tmp_path)
+    with pytest.raises(interface.InvalidWorkload):
+        interface.Workload(name=name, argv=("true",), directory=tmp_path)
 
 
 @pytest.mark.parametrize("name", ["../key", "a/b", ".hidden", ""])
 def test_a_bad_file_name_is_refused(name: str, tmp_path: pathlib.Path) -> None:
     """A workload's file cannot leave its directory."""
-    with pytest.raises(port.InvalidWorkload):
-        port.Workload(name="files", argv=("true",), directory=tmp_path, files={name: b""})
+    with pytest.raises(interface.InvalidWorkload):
+        interface.Workload(name="files", argv=("true",), directory=tmp_path, files={name: b""})

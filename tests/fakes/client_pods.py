@@ -8,7 +8,7 @@ import pathlib
 from edge_agent.agent.clients import workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.policy import decision
-from federation.runtime import port
+from federation.runtime import interface
 from federation.wire import assignments
 
 DIGEST = "sha256:" + "9f" * 32
@@ -20,9 +20,9 @@ ASSIGNMENT = assignments.Assignment(
 OFFER = offers.Offer(
     "heart-disease",
     node_config={"data-path": "$(MOUNT_PATH)/rows.csv", "fold": 3},
-    mount=port.Mount(pathlib.PurePosixPath("/data"), {"configMap": {"name": "rows"}}),
+    mount=interface.Mount(pathlib.PurePosixPath("/data"), {"configMap": {"name": "rows"}}),
 )
-GATE = port.Destination("10.96.0.7", 8444)
+GATE = interface.Destination("10.96.0.7", 8444)
 BROUGHT = workloads.Prepared({"tls.key": b"k", "tls.crt": b"c", "ca.crt": b"a"}, b"PK", GATE, b"s" * 32)
 GPU_NODES = {"key": "nvidia.com/gpu", "operator": "Exists"}
 SETTINGS = workloads.Settings(
@@ -37,7 +37,7 @@ def make(
     settings: workloads.Settings = SETTINGS,
     offer: offers.Offer = OFFER,
     **brought: object,
-) -> port.Workload:
+) -> interface.Workload:
     allowed = allowed or decision.Allowed("rule", {"memory": "2Gi"})
     return workloads.pod(
         "hub.example", assignment, allowed, offer, dataclasses.replace(BROUGHT, **brought), settings

@@ -18,7 +18,7 @@ from coordinator.hub.planning import desired, snapshot
 from coordinator.hub.storage import app_bundles
 from coordinator.hub.trainings import exports, workloads
 from federation.kube import events, memory, stores
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.trust import authorisation
 from federation.wire import assignments, denials
 from tests.fakes import resources

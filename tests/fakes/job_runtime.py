@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 import pytest
 
 from federation.kube import client
-from federation.runtime import jobs, pods, port
+from federation.runtime import interface, jobs, pods
 from tests.fakes import controlplane, kubelet, stores
 
 _numbers = itertools.count(1)
@@ -27,15 +27,15 @@ class Place:
     runtime: jobs.Jobs
     runtime_api: stores.Intercepted
 
-    def workload(self, name: str, **pod: object) -> port.Workload:
+    def workload(self, name: str, **pod: object) -> interface.Workload:
         fields = {"namespace": self.namespace, "egress": (), **pod}
-        return port.Workload(
+        return interface.Workload(
             name=name,
             argv=("python", "-m", "program"),
             directory=pathlib.PurePosixPath("/hanse"),
             image="example.org/client:1",
             files={"config.json": b"{}"},
-            pod=port.Pod(**fields),
+            pod=interface.Pod(**fields),
         )
 
     async def left(self) -> list[str]:
@@ -65,6 +65,6 @@ async def place(control_plane: controlplane.ControlPlane) -> AsyncIterator[Place
             await runtime.close(0)
 
 
-async def nexts(runtime: port.Runtime, count: int) -> list[port.WorkloadEvent]:
+async def nexts(runtime: interface.Runtime, count: int) -> list[interface.WorkloadEvent]:
     events = runtime.events()
     return [await anext(events) for _ in range(count)]

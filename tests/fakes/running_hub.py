@@ -18,7 +18,7 @@ from coordinator.hub import config, local_hub, server
 from coordinator.hub.enrollment import tokens
 from federation.apps import bundle
 from federation.kube import object_watch, stores
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.trust import credentials, keys, pinning
 from federation.wire import denials
 from federation.wire import hanse_pb2 as pb

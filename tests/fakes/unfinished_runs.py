@@ -30,7 +30,7 @@ def unfinished(name: str) -> checkpoints.Checkpoint:
         request=checkpoints.Request(directory=str(plan.directory.resolve())),
         results=str(run),
         round=5,
-        inputs=fingerprints.of(plan, fingerprints.app_files(plan)),
+        inputs=fingerprints.compute(plan, fingerprints.app_files(plan)),
     )
     with outcomes.claim(run):
         (run / live_status.FILE).write_text(

@@ -24,7 +24,7 @@ from federation.api import leaving
 from federation.audit import events, writer
 from federation.audit import files as audit_files
 from federation.kube import client, errors
-from federation.runtime import port
+from federation.runtime import interface
 from federation.system import tasks
 from federation.trust import certificates, tls
 from federation.wire import addresses, denials, hanse_pb2, protocol
@@ -145,7 +145,7 @@ async def test_what_a_client_keeps_outlives_its_pod_and_goes_with_the_training(
 async def test_saved_state_does_not_pass_to_a_client_of_another_data_set(cluster: Cluster) -> None:
     claims = state_claims.StateClaims(cluster.api, state_claims.Settings(cluster.namespace, "1Gi"))
     await claims.provide("client-a", {"hanse.dev/dataset": "patients"})
-    with pytest.raises(port.RuntimeUnavailable, match="is still being deleted"):
+    with pytest.raises(interface.RuntimeUnavailable, match="is still being deleted"):
         await claims.provide("client-a", {"hanse.dev/dataset": "weather"})
     assert await kept(cluster) == {}
 

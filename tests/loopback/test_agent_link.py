@@ -14,7 +14,7 @@ from edge_agent.agent import app, credentials, hub_link, process_backend
 from edge_agent.agent import executor as agents
 from edge_agent.gate import holds, passes, routes
 from federation.api import reasons
-from federation.runtime import port, processes
+from federation.runtime import interface, processes
 from federation.system import durable
 from federation.trust import authorisation, certificates
 from federation.trust import credentials as trust
@@ -202,7 +202,7 @@ async def test_a_client_is_started_when_what_runs_it_answers_again(
 ) -> None:
     """The hub receives no failure, because an unreachable API server is not the client's fault."""
     monkeypatch.setattr(agents, "RETRY_SECONDS", 0.01)
-    edge.runtime.refuse(port.RuntimeUnavailable("not started yet: no answer"), times=8)
+    edge.runtime.refuse(interface.RuntimeUnavailable("not started yet: no answer"), times=8)
     async with working(edge):
         edge.hub.want(edge.hub.assignment())
         reported = await edge.hub.hear_until_running()
@@ -217,7 +217,7 @@ async def test_a_client_that_a_quota_refuses_is_started_when_there_is_room(
     monkeypatch.setattr(agents, "RETRY_SECONDS", 0.01)
     monkeypatch.setattr(agents, "REPORT_AFTER_SECONDS", 0.0)
     edge.runtime.refuse(
-        port.WorkloadNotStarted("client", "create Secret: forbidden: exceeded quota: secrets"), times=8
+        interface.WorkloadNotStarted("client", "create Secret: forbidden: exceeded quota: secrets"), times=8
     )
     async with working(edge):
         edge.hub.want(edge.hub.assignment(maximum_restarts=0))
@@ -230,7 +230,9 @@ async def test_a_hub_that_knows_no_queues_gets_a_reason_for_which_it_waits(edge:
     async with working(edge):
         edge.hub.want(edge.hub.assignment())
         name = (await edge.runtime.started.get()).name
-        edge.runtime.happened.put_nowait(port.Waiting(name, port.WAITING_FOR_QUOTA, "It waits for quota."))
+        edge.runtime.happened.put_nowait(
+            interface.Waiting(name, interface.WAITING_FOR_QUOTA, "It waits for quota.")
+        )
         report = await edge.hub.hear_state("WAITING", "waits for quota")
         assert report.reason == reasons.ClusterReason.UNSCHEDULABLE
 
@@ -239,7 +241,9 @@ async def test_a_client_that_is_impossible_fails(edge: RunningAgent) -> None:
     """It would always be rejected, so its slot becomes free for another cluster, and the reason
     is reported.
     """
-    edge.runtime.refuse(port.WorkloadImpossible("client", "requests: must be at most the cpu limit"), times=1)
+    edge.runtime.refuse(
+        interface.WorkloadImpossible("client", "requests: must be at most the cpu limit"), times=1
+    )
     async with working(edge):
         edge.hub.want(edge.hub.assignment(maximum_restarts=0))
         await edge.hub.hear_state("FAILED", "cpu limit")
@@ -252,7 +256,7 @@ async def test_a_client_is_started_again_with_an_app_that_had_made_room(edge: Ru
         workload = await edge.runtime.started.get()
         await edge.hub.hear_until_running()
         processes.remove_tree(edge.paths.bundles)
-        edge.runtime.happened.put_nowait(port.Exited(workload.name, None, "SIGKILL", disrupted=True))
+        edge.runtime.happened.put_nowait(interface.Exited(workload.name, None, "SIGKILL", disrupted=True))
         workload = await edge.runtime.started.get()
         check_files(json.loads(workload.files["config.json"]))
 
@@ -266,8 +270,10 @@ async def test_a_start_that_nobody_answers_is_told_and_given_up_when_nobody_want
     monkeypatch.setattr(agents, "RETRY_SECONDS", 0.01)
     monkeypatch.setattr(agents, "REPORT_AFTER_SECONDS", 0.1)
 
-    async def never(workload: port.Workload) -> None:
-        raise port.RuntimeUnavailable(f"workload {workload.name}: not started yet: a webhook does not answer")
+    async def never(workload: interface.Workload) -> None:
+        raise interface.RuntimeUnavailable(
+            f"workload {workload.name}: not started yet: a webhook does not answer"
+        )
 
     edge.runtime.start = never  # type: ignore[method-assign]
     async with working(edge):
@@ -291,9 +297,9 @@ async def test_a_client_whose_aggregator_has_no_address_for_now_is_started_later
     class ResolvingBackend(process_backend.ProcessBackend):
         """Needs a name server, as the backend for Kubernetes does."""
 
-        async def workload(self, *arguments: Any) -> port.Workload:
+        async def workload(self, *arguments: Any) -> interface.Workload:
             if not answers.is_set():
-                raise port.NameNotResolved("the aggregator's address hub.example:443 cannot be found")
+                raise interface.NameNotResolved("the aggregator's address hub.example:443 cannot be found")
             return await super().workload(*arguments)
 
     edge.backend_type = ResolvingBackend
@@ -315,13 +321,13 @@ async def test_the_end_of_a_client_before_is_not_that_of_the_one_which_starts(
     monkeypatch.setattr(agents, "RETRY_SECONDS", 0.1)
     start, tries = edge.runtime.start, 0
 
-    async def make_room_first(workload: port.Workload) -> None:
+    async def make_room_first(workload: interface.Workload) -> None:
         nonlocal tries
         tries += 1
         if tries == 1:
-            edge.runtime.happened.put_nowait(port.Exited(workload.name, None, "SIGKILL"))
+            edge.runtime.happened.put_nowait(interface.Exited(workload.name, None, "SIGKILL"))
             if put_off:
-                raise port.RuntimeUnavailable(f"what is left of {workload.name} does not go")
+                raise interface.RuntimeUnavailable(f"what is left of {workload.name} does not go")
             for _ in range(9):
                 await asyncio.sleep(0)  # let the reader of events process them
         await start(workload)
@@ -338,9 +344,9 @@ async def test_a_client_that_another_agent_has_started_is_taken_over(edge: Runni
     """An agent whose node is lost, say, may work a while beside the one that takes its place."""
     start = edge.runtime.start
 
-    async def too_late(workload: port.Workload) -> None:
+    async def too_late(workload: interface.Workload) -> None:
         await start(workload)
-        raise port.WorkloadExists(workload.name)
+        raise interface.WorkloadExists(workload.name)
 
     edge.runtime.start = too_late  # type: ignore[method-assign]
     async with working(edge):
@@ -497,12 +503,12 @@ async def test_the_client_follows_its_owners_edits(edge: RunningAgent) -> None:
     """A replacement is no restart, of which this training allows none."""
     manifest, policy = edge.declared / "data.yaml", edge.declared / "policy.yaml"
 
-    async def after_edit(path: pathlib.Path, old: str, new: str) -> port.Workload:
+    async def after_edit(path: pathlib.Path, old: str, new: str) -> interface.Workload:
         text = await asyncio.to_thread(path.read_text)
         durable.replace(path, text.replace(old, new).encode())
         return await edge.runtime.started.get()
 
-    def node_config(client: port.Workload) -> dict[str, Any]:
+    def node_config(client: interface.Workload) -> dict[str, Any]:
         return json.loads(client.files["config.json"])["node_config"]
 
     async with working(edge):

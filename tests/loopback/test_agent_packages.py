@@ -20,7 +20,7 @@ from federation.api import kept_models
 from federation.apps import bundle
 from federation.apps import lock as locks
 from federation.kube import errors
-from federation.runtime import pods, port
+from federation.runtime import interface, pods
 from federation.wire import hanse_pb2
 from tests.fakes import kubernetes_edge, wheels
 from tests.fakes.kubernetes_edge import Agent, Cluster, container
@@ -50,7 +50,7 @@ def assignment(agent: Agent, tmp_path: pathlib.Path) -> hanse_pb2.Assignment:
 
 
 async def end(cluster: Cluster, pod: dict[str, Any], exit_code: int, reason: str, message: str) -> None:
-    state = {"terminated": {"exitCode": exit_code, "message": port.termination_message(reason, message)}}
+    state = {"terminated": {"exitCode": exit_code, "message": interface.termination_message(reason, message)}}
     await cluster.say(pod, phase="Failed" if exit_code else "Succeeded", containerStatuses=[container(state)])
 
 

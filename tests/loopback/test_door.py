@@ -21,7 +21,7 @@ from coordinator.hub import server as hub
 from coordinator.hub.enrollment import tokens
 from coordinator.hub.sessions import agents
 from coordinator.hub.sni_router import envoy, files
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.system import operating_system
 from federation.trust import authorisation, credentials, interceptors, keys, pinning
 from federation.trust import identity as identities

@@ -31,7 +31,7 @@ from coordinator.hub.sni_router import envoy
 from coordinator.hub.trainings import exports, workloads
 from federation.api import training
 from federation.kube import client, errors, leases
-from federation.runtime import pods, port
+from federation.runtime import interface, pods
 from federation.trust import credentials
 from federation.trust import identity as identities
 from federation.wire import addresses, denials
@@ -738,7 +738,7 @@ async def test_a_finished_training_is_logged_in_its_tracker_by_a_job(scene: Scen
         async with aggregator(scene, leader):
             await phase(scene, "Running")
             await node.run(name)
-            await node.end(name, 0, message=port.termination_message("Logged", "MLflow has 6 rounds."))
+            await node.end(name, 0, message=interface.termination_message("Logged", "MLflow has 6 rounds."))
             assert (await scene.condition("Tracked", "True"))["reason"] == "Logging"
         await node.end(job["metadata"]["name"], 0, message=final_report.write(done))
         await phase(scene, "Completed")
@@ -751,7 +751,7 @@ async def test_a_finished_training_is_logged_in_its_tracker_by_a_job(scene: Scen
         (files,) = [secret for secret in mounted if secret == pods.files_name(name)]
         stored = (await scene.api.get("Secret", files, scene.namespace))["data"]["tracker.json"]
         assert json.loads(base64.b64decode(stored))["model_url"] == "file:///var/lib/hanse/models/a/b/3"
-        last_words = port.termination_message("TrackerRefused", "MLflow wants credentials.")
+        last_words = interface.termination_message("TrackerRefused", "MLflow wants credentials.")
         await node.run(name)
         await node.end(name, 1, message=last_words)
         tracked = await scene.condition("Tracked", "False")
@@ -764,7 +764,7 @@ async def test_a_finished_training_is_logged_in_its_tracker_by_a_job(scene: Scen
         )  # at once, not in half a minute
         await until(scene.jobs)
         await node.run(name)
-        await node.end(name, 0, message=port.termination_message("Logged", "MLflow has 3 rounds."))
+        await node.end(name, 0, message=interface.termination_message("Logged", "MLflow has 3 rounds."))
         assert (await scene.condition("Tracked", "True"))["reason"] == "Logged"
 
 

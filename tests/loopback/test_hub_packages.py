@@ -15,7 +15,7 @@ from coordinator.hub.storage import package_claims, package_mounts
 from coordinator.hub.trainings import workloads
 from federation.apps import bundle, fetch_progress
 from federation.apps import lock as locks
-from federation.runtime import pods, port
+from federation.runtime import interface, pods
 from tests.fakes import apps, kubelet, kubernetes_hub, wheels
 from tests.fakes.kubernetes_hub import Scene
 from tests.fakes.waiting import until_answer as until
@@ -82,7 +82,7 @@ async def test_the_hub_fetches_a_missing_wheel_in_a_pod_of_its_own_and_reports_i
         assert writers(pod) == ["hanse/coordinator"] and len(await scene.jobs()) == 1
 
         await node.run(aggregator)
-        lacks = port.termination_message(final_report.NOT_NOW, "the hub lacks a wheel")
+        lacks = interface.termination_message(final_report.NOT_NOW, "the hub lacks a wheel")
         await node.end(aggregator, final_report.NO_PACKAGES, message=lacks)
         assert writers((await node.pod_of(fetch))["spec"]) == ["hanse/coordinator"]
         assert "on its index" in await running(scene, "FetchingPackages")
@@ -92,7 +92,9 @@ async def test_the_hub_fetches_a_missing_wheel_in_a_pod_of_its_own_and_reports_i
         assert json.loads(base64.b64decode(files["data"]["order.json"]))["needed"] == [wheel.sha256]
 
         await node.run(fetch)
-        await node.end(fetch, 1, message=port.termination_message("PackagesMissing", "the index lacks it"))
+        await node.end(
+            fetch, 1, message=interface.termination_message("PackagesMissing", "the index lacks it")
+        )
         assert await running(scene, "PackagesMissing") == "The index lacks it. The hub tries again."
         beating.cancel()
 

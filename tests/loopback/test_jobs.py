@@ -9,7 +9,7 @@ import pathlib
 import pytest
 
 from federation.kube import client
-from federation.runtime import jobs, pods, port
+from federation.runtime import interface, jobs, pods
 from tests.fakes import controlplane, job_runtime, resources, stores
 from tests.fakes.job_runtime import Place, nexts
 
@@ -29,13 +29,13 @@ async def test_a_workload_runs_to_its_end_and_leaves_nothing(place: Place) -> No
     )
     await place.runtime.start(workload)
     pod = await place.node.run("client")
-    assert await nexts(place.runtime, 1) == [port.Started("client", pod)]
-    assert await place.runtime.list() == (port.RunningWorkload("client", pod),)
+    assert await nexts(place.runtime, 1) == [interface.Started("client", pod)]
+    assert await place.runtime.list() == (interface.RunningWorkload("client", pod),)
     assert sorted(line.split()[0] for line in await place.left()) == sorted(
         ["Job", "Pod", "NetworkPolicy", "Secret", "Secret", "ConfigMap", "ConfigMap"]
     )
     await place.node.end("client", 3)
-    assert await nexts(place.runtime, 1) == [port.Exited("client", 3, None)]
+    assert await nexts(place.runtime, 1) == [interface.Exited("client", 3, None)]
     assert await place.left() == []
     assert await place.runtime.list() == ()
 
@@ -57,7 +57,10 @@ async def test_stop_ends_the_pod_and_tells_how_it_ended(place: Place) -> None:
     pod = await place.node.run("client")
     await place.runtime.stop("client", 5)
     assert await place.left() == []
-    assert await nexts(place.runtime, 2) == [port.Started("client", pod), port.Exited("client", 0, None)]
+    assert await nexts(place.runtime, 2) == [
+        interface.Started("client", pod),
+        interface.Exited("client", 0, None),
+    ]
 
 
 async def test_a_pod_that_never_ran_is_stopped_too(place: Place) -> None:
@@ -65,7 +68,7 @@ async def test_a_pod_that_never_ran_is_stopped_too(place: Place) -> None:
     await place.runtime.start(place.workload("client"))
     await place.node.pod_of("client")
     await place.runtime.stop("client", 5)
-    assert await nexts(place.runtime, 1) == [port.Exited("client", None, None)]
+    assert await nexts(place.runtime, 1) == [interface.Exited("client", None, None)]
     assert await place.left() == []
 
 
@@ -85,10 +88,10 @@ async def test_a_node_that_does_not_answer_is_not_waited_for(
 async def test_a_second_start_of_a_name_that_goes_on_is_refused(place: Place) -> None:
     """By this runtime and by another that has just come."""
     await place.runtime.start(place.workload("client"))
-    with pytest.raises(port.WorkloadExists):
+    with pytest.raises(interface.WorkloadExists):
         await place.runtime.start(place.workload("client"))
     second_runtime = jobs.Jobs(place.api, [place.namespace], owner="test")
-    with pytest.raises(port.WorkloadExists):
+    with pytest.raises(interface.WorkloadExists):
         await second_runtime.start(place.workload("client"))
     await second_runtime.close(0)
 
@@ -98,7 +101,7 @@ async def test_who_would_start_what_runs_is_told_how_it_is(place: Place) -> None
     await place.runtime.start(place.workload("client"))
     await place.node.run("client")
     started = await nexts(place.runtime, 1)
-    with pytest.raises(port.WorkloadExists):
+    with pytest.raises(interface.WorkloadExists):
         await place.runtime.start(place.workload("client"))
     assert await nexts(place.runtime, 1) == started
 
@@ -126,7 +129,7 @@ async def test_a_start_does_not_wait_for_a_pod_that_somebody_holds(
     stopping = asyncio.create_task(place.runtime.stop("client", 0))
     await nexts(place.runtime, 1)
     await asyncio.sleep(0)  # the stop has begun
-    with pytest.raises(port.RuntimeUnavailable, match="remove its pod's finalizers"):
+    with pytest.raises(interface.RuntimeUnavailable, match="remove its pod's finalizers"):
         await place.runtime.start(place.workload("client"))
     await place.api.patch("Pod", pod, place.namespace, {"metadata": {"finalizers": None}})
     await stopping
@@ -145,8 +148,8 @@ async def test_who_comes_back_takes_over_what_runs(place: Place) -> None:
     await place.node.end("ends", 4)
     again = jobs.Jobs(place.api, [place.namespace], owner="test")
     events = await nexts(again, 3)
-    assert {event.name for event in events if isinstance(event, port.Started)} == {"goes-on", "ends"}
-    assert port.Exited("ends", 4, None) in events
+    assert {event.name for event in events if isinstance(event, interface.Started)} == {"goes-on", "ends"}
+    assert interface.Exited("ends", 4, None) in events
     assert [running.name for running in await again.list()] == ["goes-on"]
     await again.stop("goes-on", 1)
     await again.close(0)
@@ -158,7 +161,7 @@ async def test_another_owners_workloads_are_left_alone(place: Place) -> None:
     await place.runtime.start(place.workload("client"))
     second_runtime = jobs.Jobs(place.api, [place.namespace], owner="coordinator")
     assert await second_runtime.list() == ()
-    with pytest.raises(port.WorkloadNotStarted, match="already exists"):
+    with pytest.raises(interface.WorkloadNotStarted, match="already exists"):
         await second_runtime.start(place.workload("client"))
     await second_runtime.close(0)
     assert [running.name for running in await place.runtime.list()] == ["client"]
@@ -175,7 +178,7 @@ async def test_a_start_whose_answer_was_lost_is_made_again(
         runtime = jobs.Jobs(api, [place.namespace], owner="test")
         await runtime.list()
         reached = False
-        with pytest.raises(port.RuntimeUnavailable, match="not started yet"):
+        with pytest.raises(interface.RuntimeUnavailable, match="not started yet"):
             await runtime.start(place.workload("unheard"))
         reached = True
         await place.api.create(pods.job(pods.owned(place.workload("heard"), "test")))
@@ -186,12 +189,12 @@ async def test_a_start_whose_answer_was_lost_is_made_again(
         await runtime.close(0)
 
 
-async def start(runtime: port.Runtime, workload: port.Workload) -> None:
+async def start(runtime: interface.Runtime, workload: interface.Workload) -> None:
     """Start the workload, and repeat this while the error says that another attempt may help."""
     while True:
         try:
             return await runtime.start(workload)
-        except port.RuntimeUnavailable:
+        except interface.RuntimeUnavailable:
             await asyncio.sleep(0.1)
 
 
@@ -209,9 +212,9 @@ async def test_half_a_start_is_removed_by_who_comes_next(place: Place) -> None:
 async def test_what_the_server_refuses_is_said_and_leaves_nothing(place: Place) -> None:
     """A name that is no namespace, a Secret with a bad key: the server's words come through."""
     broken = place.workload("client", secret_directories={pathlib.PurePosixPath("/s"): {"no/slash": b""}})
-    with pytest.raises(port.WorkloadNotStarted, match="no/slash"):
+    with pytest.raises(interface.WorkloadNotStarted, match="no/slash"):
         await place.runtime.start(broken)
-    with pytest.raises(port.WorkloadNotStarted, match="namespace elsewhere is not watched here"):
+    with pytest.raises(interface.WorkloadNotStarted, match="namespace elsewhere is not watched here"):
         await place.runtime.start(place.workload("client", namespace="elsewhere"))
     await place.runtime.start(place.workload("client"))  # waits until the first is gone
     await place.runtime.stop("client", 0)
@@ -246,10 +249,10 @@ async def test_a_pod_that_comes_as_its_job_goes_is_removed(place: Place) -> None
 
 async def test_a_pod_that_pod_security_refuses_is_not_admitted(place: Place) -> None:
     """The reason is in the Job's Events. The runtime reports it with the server's message and a next step."""
-    mount = port.Mount(pathlib.PurePosixPath("/data"), {"hostPath": {"path": "/data"}})
+    mount = interface.Mount(pathlib.PurePosixPath("/data"), {"hostPath": {"path": "/data"}})
     await place.runtime.start(place.workload("client", mounts=(mount,)))
     (waiting,) = await nexts(place.runtime, 1)
-    assert isinstance(waiting, port.Waiting)
+    assert isinstance(waiting, interface.Waiting)
     assert waiting.reason == "NotAdmitted"
     assert 'violates PodSecurity "restricted' in waiting.message
     assert "hostPath" in waiting.message
@@ -257,7 +260,7 @@ async def test_a_pod_that_pod_security_refuses_is_not_admitted(place: Place) -> 
 
 async def test_the_pod_itself_is_admitted_by_restricted_pod_security(place: Place) -> None:
     """With a claim for its data and everything else that a client has."""
-    mount = port.Mount(pathlib.PurePosixPath("/data"), {"persistentVolumeClaim": {"claimName": "data"}})
+    mount = interface.Mount(pathlib.PurePosixPath("/data"), {"persistentVolumeClaim": {"claimName": "data"}})
     await place.runtime.start(place.workload("client", mounts=(mount,), host_names={"hub": "192.0.2.1"}))
     pod = await place.node.pod_of("client")
     assert pod["spec"]["automountServiceAccountToken"] is False
@@ -269,14 +272,14 @@ async def test_why_a_pod_waits_is_told_once_and_then_that_it_runs(place: Place) 
     message = "0/1 nodes are available: 1 Insufficient memory. preemption: 0/1 nodes are available."
     await place.node.unschedulable("client", message)
     (waiting,) = await nexts(place.runtime, 1)
-    assert isinstance(waiting, port.Waiting)
+    assert isinstance(waiting, interface.Waiting)
     assert waiting.reason == "Unschedulable"
     assert "No node has enough memory free" in waiting.message
     await place.node.run("client")
     await place.node.say(
         (await place.node.pod_of("client"))["metadata"]["name"], phase="Running", state={"running": {}}
     )
-    assert isinstance((await nexts(place.runtime, 1))[0], port.Started)
+    assert isinstance((await nexts(place.runtime, 1))[0], interface.Started)
 
 
 async def test_a_workloads_last_words_are_its_reason(place: Place) -> None:
@@ -289,7 +292,7 @@ async def test_a_workloads_last_words_are_its_reason(place: Place) -> None:
     await place.node.end("client", 7, message=words)
     exited = (await nexts(place.runtime, 2))[1]
     message = "The pod reaches what it must not; check the network plugin."
-    assert exited == port.Exited("client", 7, None, (), "NetworkOpen", message, words)
+    assert exited == interface.Exited("client", 7, None, (), "NetworkOpen", message, words)
 
 
 async def test_a_job_that_somebody_deletes_is_told_as_removed(place: Place) -> None:
@@ -299,7 +302,7 @@ async def test_a_job_that_somebody_deletes_is_told_as_removed(place: Place) -> N
     await nexts(place.runtime, 1)
     await place.api.delete("Job", "client", place.namespace)
     (exited,) = await nexts(place.runtime, 1)
-    assert isinstance(exited, port.Exited)
+    assert isinstance(exited, interface.Exited)
     assert exited.reason in ("", "Removed")
     assert await place.left() == []
 
@@ -320,7 +323,7 @@ async def test_close_ends_the_events_and_leaves_the_jobs(place: Place) -> None:
     await place.runtime.close(0)
     assert [event async for event in place.runtime.events()] == []
     assert "Job client" in await place.left()
-    with pytest.raises(port.RuntimeClosed):
+    with pytest.raises(interface.RuntimeClosed):
         await place.runtime.start(place.workload("late"))
 
 
@@ -358,11 +361,11 @@ async def test_labels_on_the_objects_of_others_deceive_nobody(
         assert await runtime.list() == ()
         await runtime.start(place.workload("client"))
         pod = await place.node.run("client")
-        assert await nexts(runtime, 1) == [port.Started("client", pod)]
+        assert await nexts(runtime, 1) == [interface.Started("client", pod)]
         await api.create(forged(stranger, "client", "client"))
         await api.patch("Job", "client", stranger, {"spec": {"suspend": False}})
         await place.node.end("client", 3)
-        assert await nexts(runtime, 1) == [port.Exited("client", 3, None)]
+        assert await nexts(runtime, 1) == [interface.Exited("client", 3, None)]
         assert await api.get("Job", "client", stranger), "it is not ours to remove"
         await runtime.close(0)
         await api.delete("Namespace", stranger)
@@ -377,7 +380,7 @@ async def test_a_runtime_that_sees_nothing_any_more_says_so(place: Place) -> Non
 
     api = stores.Intercepted(place.api)
     api.before = fail_to_list
-    with pytest.raises(port.RuntimeFailure, match="not seen any more"):
+    with pytest.raises(interface.RuntimeFailure, match="not seen any more"):
         await nexts(jobs.Jobs(api, [place.namespace], owner="test"), 1)
 
 
@@ -408,7 +411,7 @@ async def test_a_strangers_secret_stays(place: Place) -> None:
         "data": {"password": base64.b64encode(b"theirs").decode()},
     }
     await place.api.create(stranger)
-    with pytest.raises(port.WorkloadNotStarted, match="already exists"):
+    with pytest.raises(interface.WorkloadNotStarted, match="already exists"):
         await place.runtime.start(place.workload("client"))
     stored = await place.api.get("Secret", "client-files", place.namespace)
     assert base64.b64decode(stored["data"]["password"]) == b"theirs"

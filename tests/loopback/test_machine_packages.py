@@ -56,7 +56,7 @@ def test_a_client_gets_its_environment(
     packed = bundle.pack(app.directory)
     assignment = assignments.Assignment(
         *("uid", "lab", "tiny", "numbers", packed.digest, None, federation.address, fakes.SERVER_NAME),
-        packages=lock_summary.of(app.lock),
+        packages=lock_summary.summarize(app.lock),
     )
 
     async def run() -> None:

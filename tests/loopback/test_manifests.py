@@ -20,7 +20,7 @@ from coordinator.hub.storage import cluster_objects, round_histories
 from federation.kube import client, errors
 from federation.kube import round_history as stored
 from federation.models import round_history
-from federation.runtime import pods, port, queued_jobs
+from federation.runtime import interface, pods, queued_jobs
 from hanse.edge import edge_manifests
 from tests.fakes import controlplane, kubectl, permissions
 from tests.fakes import foreign_kinds as foreign
@@ -339,17 +339,19 @@ async def test_the_history_of_rounds_is_the_coordinators_and_goes_with_its_train
 
 def _aggregator_job(namespace: str) -> client.Object:
     """Return a Job as the coordinator makes them."""
-    workload = port.Workload(
+    workload = interface.Workload(
         name="guarded",
         argv=("true",),
         directory=pathlib.PurePosixPath("/hanse"),
         files={"settings": b""},
         image="hanse/coordinator",
-        pod=port.Pod(
+        pod=interface.Pod(
             namespace=namespace,
             blobs={pathlib.PurePosixPath("/app"): b"app"},
             mounts=(
-                port.Mount(pathlib.PurePosixPath("/models"), {"persistentVolumeClaim": {"claimName": "m"}}),
+                interface.Mount(
+                    pathlib.PurePosixPath("/models"), {"persistentVolumeClaim": {"claimName": "m"}}
+                ),
             ),
             service_account=cluster_objects.AGGREGATOR_ACCOUNT,
         ),

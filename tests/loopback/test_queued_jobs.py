@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 
 from federation.api import queues
-from federation.runtime import jobs, pods, port, queued_jobs
+from federation.runtime import interface, jobs, pods, queued_jobs
 from tests.fakes import waiting
 from tests.fakes.job_runtime import Place, nexts, place  # noqa: F401
 
@@ -16,11 +16,11 @@ pytestmark = pytest.mark.controlplane
 QUEUE = {queues.NAME_LABEL: "default"}
 
 
-async def until(runtime: port.Runtime, kind: type) -> port.WorkloadEvent:
+async def until(runtime: interface.Runtime, kind: type) -> interface.WorkloadEvent:
     async for event in runtime.events():
         if isinstance(event, kind):
             return event
-        assert isinstance(event, port.Waiting)
+        assert isinstance(event, interface.Waiting)
     raise AssertionError("the runtime was closed")
 
 
@@ -31,7 +31,7 @@ async def suspend(place: Place, *, is_suspended: bool) -> None:
 async def test_without_kueue_a_queue_has_no_effect(place: Place) -> None:
     await place.runtime.start(place.workload("client", queue_labels=QUEUE))
     pod = await place.node.run("client")
-    assert await nexts(place.runtime, 1) == [port.Started("client", pod)]
+    assert await nexts(place.runtime, 1) == [interface.Started("client", pod)]
 
 
 async def test_an_admitted_reservation_is_ready_without_a_node(place: Place) -> None:
@@ -44,9 +44,9 @@ async def test_an_admitted_reservation_is_ready_without_a_node(place: Place) -> 
     held = queued_jobs.held(pods.job(pods.owned(workload, "test"), pods.Platform()), workload.pod)
     held["metadata"].setdefault("annotations", {})[queued_jobs.SUBMITTED_ANNOTATION] = "true"
     await place.api.create(held)
-    assert (await until(place.runtime, port.Waiting)).reason == "WaitingForQuota"
+    assert (await until(place.runtime, interface.Waiting)).reason == "WaitingForQuota"
     await suspend(place, is_suspended=False)
-    await until(place.runtime, port.Started)
+    await until(place.runtime, interface.Started)
     await waiting.until_answer(is_ready)
     assert not any(
         pod["spec"].get("nodeName") for pod in (await place.api.list("Pod", place.namespace)).items
@@ -65,13 +65,13 @@ async def test_a_job_keeps_waiting_after_a_restart_and_a_preemption_is_no_end(pl
     await place.runtime.close(0)
     runtime = jobs.Jobs(place.api, [place.namespace], owner="test")
     for is_preempted in (True, False):
-        assert (await until(runtime, port.Waiting)).reason == "WaitingForQuota"
+        assert (await until(runtime, interface.Waiting)).reason == "WaitingForQuota"
         await waiting.until_answer(has_no_pod)
         await suspend(place, is_suspended=False)
         pod = await place.node.run("client")
-        assert await until(runtime, port.Started) == port.Started("client", pod)
+        assert await until(runtime, interface.Started) == interface.Started("client", pod)
         await suspend(place, is_suspended=is_preempted)
     await place.node.end("client", 3)
-    assert await nexts(runtime, 1) == [port.Exited("client", 3, None)]
+    assert await nexts(runtime, 1) == [interface.Exited("client", 3, None)]
     await runtime.close(0)
     assert await place.left() == []

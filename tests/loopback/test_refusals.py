@@ -15,20 +15,20 @@ from coordinator.hub.operator import handlers
 from edge_agent.agent import identity_secret
 from edge_agent.agent.clients import kept_logs, workloads
 from federation.kube import client, kinds, stores
-from federation.runtime import jobs, mirror, pods, port
+from federation.runtime import interface, jobs, mirror, pods
 from hanse.hub import cluster_logs
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 from tests.fakes import api_server, kubelet, waiting
 
 NAMESPACE = "hospitals"
-WORKLOAD = port.Workload(
+WORKLOAD = interface.Workload(
     name="client",
     argv=("python", "-m", "program"),
     directory=pathlib.PurePosixPath("/hanse"),
     image="example.org/client:1",
     files={"config.json": b"{}"},
-    pod=port.Pod(namespace=NAMESPACE, egress=()),
+    pod=interface.Pod(namespace=NAMESPACE, egress=()),
 )
 
 
@@ -56,12 +56,12 @@ async def node(server: api_server.ApiServer) -> AsyncIterator[kubelet.Kubelet]:
         yield fake_node
 
 
-async def until_exited(runtime: port.Runtime) -> list[port.WorkloadEvent]:
-    received: list[port.WorkloadEvent] = []
+async def until_exited(runtime: interface.Runtime) -> list[interface.WorkloadEvent]:
+    received: list[interface.WorkloadEvent] = []
     async with asyncio.timeout(30), contextlib.aclosing(runtime.events()) as events:
         async for event in events:
             received.append(event)
-            if isinstance(event, port.Exited):
+            if isinstance(event, interface.Exited):
                 break
     return received
 
@@ -80,12 +80,12 @@ async def test_the_last_lines_of_a_log_outlive_the_job(
             await node.run("client")
             await node.end("client", 0)
             exited = (await until_exited(runtime))[-1]
-            assert isinstance(exited, port.Exited)
-            assert (len(exited.log_tail), exited.log_tail[-1]) == (port.LOG_TAIL_LINES, last)
+            assert isinstance(exited, interface.Exited)
+            assert (len(exited.log_tail), exited.log_tail[-1]) == (interface.LOG_TAIL_LINES, last)
             assert server.names("jobs") == []
             stored = await api.get("ConfigMap", pods.log_name("client"), NAMESPACE)
             lines = stored["data"][pods.LOG_KEY].splitlines()
-            assert (len(lines), lines[-1]) == (port.KEPT_LOG_LINES, last)
+            assert (len(lines), lines[-1]) == (interface.KEPT_LOG_LINES, last)
             assert [owner["uid"] for owner in stored["metadata"]["ownerReferences"]] == ["uid-heart"]
 
 
@@ -188,8 +188,8 @@ async def test_the_end_of_a_workload_is_told_once_its_job_may_be_removed(
     refusal = server.refuse("DELETE", "jobs", status, times=jobs.REPORT_AFTER_ATTEMPTS)
     await node.end("client", 0)
     events = await until_exited(runtime)
-    assert [type(event) for event in events] == [port.Started, port.Waiting, port.Exited]
-    assert isinstance(events[1], port.Waiting)
+    assert [type(event) for event in events] == [interface.Started, interface.Waiting, interface.Exited]
+    assert isinstance(events[1], interface.Waiting)
     assert api_server.MESSAGES[status][1] in events[1].message or status == 401
     assert (refusal.times, server.names("jobs"), server.names("secrets")) == (0, [], [])
 

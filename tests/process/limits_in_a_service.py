@@ -7,7 +7,7 @@ import json
 import sys
 from pathlib import Path
 
-from federation.runtime import port
+from federation.runtime import interface
 from federation.runtime.sandboxes import cgroups, runtime
 
 FORKS = """
@@ -42,7 +42,7 @@ async def main(cgroup: Path) -> None:
     for name, (program, limits) in PROGRAMS.items():
         argv = (sys.executable, "-S", "-c", program)
         await sandboxes.start(
-            port.Workload(name, argv, directory / name, resources=port.Resources(limits=limits))
+            interface.Workload(name, argv, directory / name, resources=interface.Resources(limits=limits))
         )
         ended = await sandboxes.next_exit()
         outcomes[name] = ended.reason or ended.log_tail[-1]

@@ -17,7 +17,7 @@ from edge_agent.agent.clients import workloads
 from edge_agent.policy import decision as policy
 from federation.api import policy as api
 from federation.api import validation
-from federation.runtime import port, processes
+from federation.runtime import interface, processes
 from federation.telemetry import logs
 from federation.wire import assignments
 from federation.wire import hanse_pb2 as pb
@@ -66,7 +66,7 @@ def test_names_do_not_become_paths(tmp_path: pathlib.Path) -> None:
     for uid, name in (("../../x", "../../../etc"), ("/", "/"), ("a\x00b", "é" * 500), ("", "-")):
         read = assignments.Assignment(uid, "cardiology", name, "heart", DIGEST)
         assert paths.client(read).parent == tmp_path / "clients"
-        assert port.Workload(workloads.name_of(uid, name), ("x",), paths.client(read))
+        assert interface.Workload(workloads.name_of(uid, name), ("x",), paths.client(read))
 
 
 def test_an_installed_app_has_no_digest_to_be_allowed_by() -> None:
@@ -101,9 +101,9 @@ async def test_a_clients_environment_holds_no_secret(tmp_path: pathlib.Path) -> 
     """Of the agent's environment a client gets a short list; keys of clouds and tokens are not on it."""
     mine = {**os.environ, "AWS_SECRET_ACCESS_KEY": "s3cret", "GITHUB_TOKEN": "t0ken", "SSH_AUTH_SOCK": "/x"}
     runtime = processes.Processes(tmp_path / "logs", environment=mine)
-    await runtime.start(port.Workload("show", ("/usr/bin/env",), tmp_path / "work"))
+    await runtime.start(interface.Workload("show", ("/usr/bin/env",), tmp_path / "work"))
     async for event in runtime.events():
-        if isinstance(event, port.Exited):
+        if isinstance(event, interface.Exited):
             break
     log = runtime.log_path("show").read_text()
     assert "PATH=" in log

@@ -13,7 +13,7 @@ from edge_agent.agent.clients import workloads
 from edge_agent.policy import decision
 from federation.api import meta, training
 from federation.api.training import read_status
-from federation.runtime import port
+from federation.runtime import interface
 from federation.wire import assignments
 from tests.fakes import client_pods, specs
 
@@ -43,7 +43,7 @@ IN_A_MANIFEST = {
 }
 
 
-def pod(assignment: assignments.Assignment) -> port.Workload:
+def pod(assignment: assignments.Assignment) -> interface.Workload:
     """Return the pod without the note of its whole assignment, which only the agent reads."""
     arrived = assignments.from_wire(assignments.to_wire(assignment))
     workload = client_pods.make(arrived, decision.Allowed("rule", arrived.limits))

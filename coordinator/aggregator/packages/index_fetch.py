@@ -19,7 +19,7 @@ from federation import index_downloads
 from federation.api import package_indexes, reasons, sentences
 from federation.apps import bundle, contents, errors, fetch_progress, package_store
 from federation.apps import lock as locks
-from federation.runtime import port
+from federation.runtime import interface
 from federation.system import durable, lifeline
 
 _UPLOAD = "`hanse apply` with the app's directory uploads what is missing"
@@ -109,7 +109,7 @@ def main(order_file: str) -> int:
         fetch(order)
     except Incomplete as error:
         reason, message = str(reasons.TrainingReason.PACKAGES_MISSING), sentences.bounded(str(error), 1500)
-        order.termination_log.write_text(port.termination_message(reason, message))
+        order.termination_log.write_text(interface.termination_message(reason, message))
         return 1
     return 0
 

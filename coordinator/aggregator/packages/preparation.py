@@ -18,7 +18,7 @@ from coordinator.aggregator import final_report
 from federation.api import reasons, sentences
 from federation.apps import bundle, contents, errors, fetch_progress, image_probe, package_store
 from federation.apps import lock as locks
-from federation.runtime import port
+from federation.runtime import interface
 from federation.system import durable, lifeline
 
 UPLOAD_SECONDS = 15.0
@@ -109,7 +109,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--user", default="", help="for a model server: the name of its pin")
     parser.add_argument("--gpu", action="store_true", help="the pod has a GPU")
     parser.add_argument("--upload-seconds", type=float, default=UPLOAD_SECONDS)
-    parser.add_argument("--last-words", type=pathlib.Path, default=pathlib.Path(port.TERMINATION_LOG))
+    parser.add_argument("--last-words", type=pathlib.Path, default=pathlib.Path(interface.TERMINATION_LOG))
     options = parser.parse_args(arguments)
     try:
         _prepare(options)
@@ -125,7 +125,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     else:
         return 0
     with contextlib.suppress(OSError):
-        options.last_words.write_text(message if options.model else port.termination_message(reason, message))
+        options.last_words.write_text(
+            message if options.model else interface.termination_message(reason, message)
+        )
     return code
 
 

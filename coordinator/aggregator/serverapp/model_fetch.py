@@ -14,7 +14,7 @@ import sys
 from collections.abc import Sequence
 
 from federation.models import model_store, stored_models
-from federation.runtime import port
+from federation.runtime import interface
 from federation.system import hardening, lifeline
 from federation.telemetry import logs
 
@@ -28,7 +28,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--to", type=pathlib.Path, required=True, help="an existing directory")
     parser.add_argument("--endpoint", default="", help="the URL of S3-compatible storage")
     parser.add_argument("--credentials", type=pathlib.Path, help="a Secret's directory")
-    parser.add_argument("--last-words", type=pathlib.Path, default=pathlib.Path(port.TERMINATION_LOG))
+    parser.add_argument("--last-words", type=pathlib.Path, default=pathlib.Path(interface.TERMINATION_LOG))
     options = parser.parse_args(arguments)
     lifeline.exit_on_sigterm()
     hardening.restrict_process()

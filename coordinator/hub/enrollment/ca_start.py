@@ -67,7 +67,7 @@ async def load(
 def _is_of_another_hub(keyring: ca_rotation.Keyring, members: Sequence[stores.Object], now: datetime) -> bool:
     """Whether valid certificates are recorded with their CA, and the keyring has none of these CAs."""
     issuers = {
-        certificate_records.of(member["status"]).get("caHash")
+        certificate_records.read_status(member["status"]).get("caHash")
         for member in members
         if now < certificate_records.ends_at(member["status"], keyring, now)
     } - {None}

@@ -45,7 +45,7 @@ class Standing(enum.StrEnum):
     UNCONFIRMED = "Unconfirmed"
 
 
-def of(status: Mapping[str, Any]) -> Record:
+def read_status(status: Mapping[str, Any]) -> Record:
     return dict(status.get("certificate") or {})
 
 
@@ -105,7 +105,7 @@ def issued(
 
 def confirm(status: dict[str, Any], bundle_sha256: str, now: float) -> None:
     """Record that the agent and all its clients have this bundle. now: Unix seconds."""
-    record = of(status)
+    record = read_status(status)
     if not record or "revokedAt" in record or not _SHA256.fullmatch(bundle_sha256):
         return
     if record.get("bundleSha256") != bundle_sha256 or snapshot.moment(record["followedAt"]) > now:
@@ -117,13 +117,13 @@ def confirm(status: dict[str, Any], bundle_sha256: str, now: float) -> None:
 
 def vouch(status: dict[str, Any], key_sha256: str) -> None:
     """Record that the holder of this key had a token for the cluster's name."""
-    if (record := of(status)) and key_sha256 not in own_keys(record):
+    if (record := read_status(status)) and key_sha256 not in own_keys(record):
         status["certificate"] = record | {"ownKeys": [key_sha256]}
 
 
 def revoke(status: dict[str, Any], now: datetime) -> None:
     """Keep only what a leaked CA key cannot have forged."""
-    if record := of(status):
+    if record := read_status(status):
         own = own_keys(record)
         kept = {name: record[name] for name in ("sha256", "expiresAt")}
         newest = {"keySha256": own[0]} if own else {}
@@ -143,7 +143,7 @@ def is_of_older_release(status: Mapping[str, Any]) -> bool:
 
 
 def standing(status: Mapping[str, Any], keyring: ca_rotation.Keyring, now: datetime) -> Standing:
-    record = of(status)
+    record = read_status(status)
     if "revokedAt" in record:
         return Standing.UNCONFIRMED
     if now >= ends_at(status, keyring, now):
@@ -161,7 +161,7 @@ def standing(status: Mapping[str, Any], keyring: ca_rotation.Keyring, now: datet
 
 def ends_at(status: Mapping[str, Any], keyring: ca_rotation.Keyring, now: datetime) -> datetime:
     """Return when the cluster's certificate expires."""
-    if expires := of(status).get("expiresAt"):
+    if expires := read_status(status).get("expiresAt"):
         return datetime.fromisoformat(expires)
     return (keyring.since or now) + UNRECORDED_LIFETIME
 

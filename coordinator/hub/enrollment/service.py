@@ -105,7 +105,7 @@ class Enrollment(pb_grpc.EnrollmentServicer):
         """
         edge_cluster = await self._cluster_store.find(name)
         status = {} if edge_cluster is None else edge_cluster.get("status") or {}
-        is_known = certificate_records.knows(certificate_records.of(status), key_sha256)
+        is_known = certificate_records.knows(certificate_records.read_status(status), key_sha256)
         if edge_cluster is None or not is_known or snapshot.has_left(status):
             return False
         if edge_cluster["spec"].get("acceptance") == api.Acceptance.EXPELLED:
@@ -143,7 +143,7 @@ class Enrollment(pb_grpc.EnrollmentServicer):
                     denials.Reason.UNKNOWN_IDENTITY, detail=f"{identity.cluster} has no EdgeCluster"
                 )
             check_membership(edge_cluster, identity, caller)
-            record = certificate_records.of(edge_cluster.get("status") or {})
+            record = certificate_records.read_status(edge_cluster.get("status") or {})
             if "ownKeys" in record and caller.key_sha256 not in record["ownKeys"]:
                 _log.warning("cluster renews with an unknown key; see `hanse ca status`", peer=identity.uri)
         elif isinstance(identity, identities.AggregatorIdentity):
@@ -218,7 +218,7 @@ class Enrollment(pb_grpc.EnrollmentServicer):
         self, status: edge_clusters.Status, issued: authority.Issued, caller_key_sha256: str | None
     ) -> None:
         record = status["certificate"] = certificate_records.issued(
-            certificate_records.of(status),
+            certificate_records.read_status(status),
             certificates.summarise(issued.chain_pem),
             issued.keyring,
             caller_key_sha256=caller_key_sha256,

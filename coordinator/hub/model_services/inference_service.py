@@ -13,10 +13,10 @@ CONTAINER = "kserve-container"
 """The name that KServe wants for the container that answers."""
 
 
-def of(plan: service_objects.Plan, settings: service_objects.Settings) -> dict[str, Any]:
+def build_manifest(plan: service_objects.Plan, settings: service_objects.Settings) -> dict[str, Any]:
     """Return the manifest. Raises: model_stores.UnusableStore."""
     (deployment,) = (
-        manifest for manifest in service_objects.of(plan, settings) if manifest["kind"] == "Deployment"
+        manifest for manifest in service_objects.build(plan, settings) if manifest["kind"] == "Deployment"
     )
     template = deployment["spec"]["template"]
     pod = {key: value for key, value in template["spec"].items() if key != "restartPolicy"}

@@ -283,7 +283,7 @@ class ModelServices:
                 step: addresses[plan.name_of(step)] for step in plan.steps if plan.name_of(step) in addresses
             }
             plan = dataclasses.replace(plan, addresses=step_addresses)
-            refused = await self._apply(uid, service_objects.of(plan, await self._completed()))
+            refused = await self._apply(uid, service_objects.build(plan, await self._completed()))
             if refused is not None:
                 return refused, previous_fields
         state = await self._state(plan)

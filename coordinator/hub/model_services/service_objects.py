@@ -15,8 +15,8 @@ from coordinator.hub.planning import prerequisites, served_models
 from coordinator.hub.storage import package_mounts
 from federation.api import meta, service
 from federation.apps import layout
+from federation.runtime import interface as runtimes
 from federation.runtime import pods
-from federation.runtime import port as runtimes
 from federation.serving import server_objects, stopping
 from federation.wire import addresses
 
@@ -72,7 +72,7 @@ class Plan:
         return f"{self.name}-{step}"
 
 
-def of(plan: Plan, settings: Settings) -> list[Object]:
+def build(plan: Plan, settings: Settings) -> list[Object]:
     """Return the objects in the order in which they are applied.
 
     The model's own objects follow once the addresses of all steps are known.

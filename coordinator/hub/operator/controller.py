@@ -24,7 +24,7 @@ from federation.api import cluster as cluster_api
 from federation.api import reasons
 from federation.kube import errors, events, object_watch, stores
 from federation.models import training_status
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.system import allocator, failpoints
 from federation.telemetry import logs
 from federation.trust import authorisation

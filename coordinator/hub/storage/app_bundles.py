@@ -246,7 +246,7 @@ class Apps:
                     packed, app = bundle.Bundle(source, bundle.digest(source)), config.load(directory)
             run_config = config.merge(app.defaults, app_spec.run_config)
             config.client_app(app)
-            packages = lock_summary.of(locks.of_bundle(packed.data))
+            packages = lock_summary.summarize(locks.of_bundle(packed.data))
         except (errors.NoAppDirectory, errors.NoProject) as error:
             return snapshot.Problem(
                 Reason.APP_NOT_FOUND, f"The app cannot be read: {error}. Correct {title}."

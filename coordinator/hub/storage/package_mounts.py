@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from coordinator.hub.planning import prerequisites
 from federation.api import app_packages
 from federation.apps import layout
-from federation.runtime import port
+from federation.runtime import interface
 
 STORE = pathlib.Path(prerequisites.MOUNT, layout.ON_MODELS_CLAIM)
 VOLUME = "models"
@@ -24,19 +24,19 @@ _PREPARED = pathlib.PurePosixPath("/run/hanse/environment")
 _PROGRAM = "coordinator.aggregator.packages.preparation"
 
 
-def store(claim: str, *, one_node: bool, read_only: bool = True) -> port.Mount:
+def store(claim: str, *, one_node: bool, read_only: bool = True) -> interface.Mount:
     source = {"persistentVolumeClaim": {"claimName": claim}}
-    return port.Mount(STORE, source, read_only, layout.ON_MODELS_CLAIM, one_node, VOLUME)
+    return interface.Mount(STORE, source, read_only, layout.ON_MODELS_CLAIM, one_node, VOLUME)
 
 
 def with_environment(
-    workload: port.Workload,
+    workload: interface.Workload,
     own_image: str,
     options: Sequence[str],
     *,
     files: Mapping[str, bytes] | None = None,
     reads: tuple[pathlib.PurePath, ...] = (),
-) -> port.Workload:
+) -> interface.Workload:
     """Return a workload whose environment is built before it starts. It must already mount `store`.
 
     options, files, reads: for `coordinator.aggregator.packages.preparation`.
@@ -45,11 +45,13 @@ def with_environment(
     link, description, listing = _PREPARED / "current", _PREPARED / "image.json", None
     if workload.image != own_image:
         command = layout.probe_command(description)
-        listing = port.Preparation(workload.image, command, fills=_PREPARED, resources=workload.resources)
+        listing = interface.Preparation(
+            workload.image, command, fills=_PREPARED, resources=workload.resources
+        )
         options = (*options, "--image", str(description))
     if app_packages.asks_for_gpu(workload.resources.requests, workload.resources.limits):
         options = (*options, "--gpu")
-    building = port.Preparation(
+    building = interface.Preparation(
         own_image,
         ("python3", "-P", "-m", _PROGRAM, "--store", str(STORE), "--link", str(link), *options),
         files=files or {},
@@ -58,7 +60,7 @@ def with_environment(
         reads=reads,
         resources=workload.resources,
     )
-    mounts = (*workload.pod.mounts, port.Mount(_PREPARED, {"emptyDir": {"sizeLimit": "4Mi"}}))
+    mounts = (*workload.pod.mounts, interface.Mount(_PREPARED, {"emptyDir": {"sizeLimit": "4Mi"}}))
     return dataclasses.replace(
         workload,
         environment={**workload.environment, layout.ENVIRONMENT_VARIABLE: str(link)},

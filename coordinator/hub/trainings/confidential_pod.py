@@ -8,7 +8,7 @@ from coordinator.aggregator.confidential import confinement
 from coordinator.hub.trainings import workloads
 from federation.attestation import guest_policy
 from federation.kube import errors, stores
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 
 GO_RUNTIME_CLASS, RUST_RUNTIME_CLASS = "kata-qemu-snp", "kata-qemu-snp-runtime-rs"
 """Kata 4.0 has deprecated the first for the second."""
@@ -27,7 +27,7 @@ async def installed_runtime_class(api: stores.Store) -> str:
     return GO_RUNTIME_CLASS if has_older else RUST_RUNTIME_CLASS
 
 
-def of(workload: runtimes.Workload, runtime_class: str) -> runtimes.Workload:
+def build_workload(workload: runtimes.Workload, runtime_class: str) -> runtimes.Workload:
     """Return the aggregator's workload for a confidential guest. Raises: WorkloadImpossible."""
     (configuration,) = workload.files.values()
     try:

@@ -13,7 +13,7 @@ from typing import Final
 
 from coordinator.hub.planning import prerequisites, snapshot
 from federation.api import reasons, sentences, untrusted_text
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.system import backoff
 from federation.telemetry import logs
 

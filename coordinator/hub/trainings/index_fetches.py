@@ -24,7 +24,7 @@ from federation.api import meta, reasons, sentences, untrusted_text
 from federation.apps import bundle, contents, fetch_progress
 from federation.apps import lock as locks
 from federation.kube import client, containers, errors
-from federation.runtime import index_access, pod_states, pods, port
+from federation.runtime import index_access, interface, pod_states, pods
 from federation.system import backoff, tasks
 from federation.telemetry import logs
 
@@ -37,7 +37,7 @@ MAXIMUM_NEEDED = 6000
 
 _DIRECTORY = pathlib.Path("/run/hanse/fetch")
 _ORDER = "order.json"
-_RESOURCES = port.Resources(requests=port.SMALL_REQUESTS, limits={"cpu": "1", "memory": "512Mi"})
+_RESOURCES = interface.Resources(requests=interface.SMALL_REQUESTS, limits={"cpu": "1", "memory": "512Mi"})
 _BEGINNING = "the hub looks for the app's wheels on its index"
 _DONE = "the hub has fetched the app's wheels, and the aggregator starts"
 
@@ -66,7 +66,7 @@ class IndexFetches:
     def __init__(
         self,
         api: client.Client,
-        runtime: port.Runtime,
+        runtime: interface.Runtime,
         settings: config.KubernetesConfig,
         bundles: app_bundles.BundleDirectory,
         now: Callable[[], float],
@@ -115,9 +115,9 @@ class IndexFetches:
         fetch.kinds, fetch.is_running, fetch.message = others, True, _BEGINNING
         try:
             await self._runtime.start(await self._workload(training, processors, pythons, gpus))
-        except port.WorkloadExists:
+        except interface.WorkloadExists:
             pass  # of an earlier coordinator
-        except (port.RuntimeFailure, errors.KubernetesError, OSError) as error:
+        except (interface.RuntimeFailure, errors.KubernetesError, OSError) as error:
             self._ended(fetch, f"the hub cannot start to fetch the app's wheels: {error}")
         self.on_change(training.uid)
 
@@ -126,14 +126,14 @@ class IndexFetches:
         if (fetch := self._fetches.get(uid)) is not None:
             fetch.is_unwanted = True
 
-    def observe(self, event: port.WorkloadEvent) -> None:
+    def observe(self, event: interface.WorkloadEvent) -> None:
         """The workload of a fetch has changed."""
         uid = event.name.removeprefix(fetch_progress.WORKLOAD_PREFIX)
         if (fetch := self._fetches.get(uid)) is None:
             return
-        if isinstance(event, port.Started):
+        if isinstance(event, interface.Started):
             fetch.pod = event.handle
-        elif isinstance(event, port.Waiting):
+        elif isinstance(event, interface.Waiting):
             fetch.message = f"the pod that fetches the app's wheels waits: {event.message}"
         else:
             how = f"the pod that fetches the app's wheels ended with {event.signal or event.exit_code}"
@@ -159,7 +159,7 @@ class IndexFetches:
             for uid, fetch in tuple(self._fetches.items()):
                 if fetch.is_unwanted:
                     del self._fetches[uid]
-                    with contextlib.suppress(port.RuntimeFailure):
+                    with contextlib.suppress(interface.RuntimeFailure):
                         await tasks.at_most(
                             fetch_progress.READ_SECONDS,
                             self._runtime.stop(fetch_progress.WORKLOAD_PREFIX + uid, 0.0),
@@ -171,7 +171,7 @@ class IndexFetches:
                         self.on_change(uid)
 
     async def _progress(self, uid: str, fetch: _Fetch) -> str:
-        with contextlib.suppress(errors.KubernetesError, port.RuntimeFailure):
+        with contextlib.suppress(errors.KubernetesError, interface.RuntimeFailure):
             if not fetch.pod:  # a Job of an earlier coordinator has no further Started
                 running = await self._runtime.list()
                 fetch.pod = next(
@@ -190,7 +190,7 @@ class IndexFetches:
         processors: tuple[str, ...],
         pythons: tuple[str, ...],
         gpus: tuple[bool, ...],
-    ) -> port.Workload:
+    ) -> interface.Workload:
         """Return the workload that fetches an app's wheels. Raises: KubernetesError, OSError."""
         app, indexes = training.app, self._settings.package_indexes
         assert isinstance(app, snapshot.App)
@@ -211,20 +211,20 @@ class IndexFetches:
             maximum_bytes=int(meta.quantity(self._settings.package_fetch_size)),
             indexes=indexes,
             secrets=index_access.SECRETS,
-            termination_log=pathlib.Path(port.TERMINATION_LOG),
+            termination_log=pathlib.Path(interface.TERMINATION_LOG),
         )
         lock = bundle.read(await asyncio.to_thread(packed.read_bytes))[locks.FILE]
         store = package_mounts.store(
             app.package_store.claim, one_node=pods.is_for_one_node(claim), read_only=False
         )
-        return port.Workload(
+        return interface.Workload(
             name=fetch_progress.WORKLOAD_PREFIX + training.uid,
             argv=("python3", "-P", "-m", index_fetch.__name__, str(_DIRECTORY / _ORDER)),
             directory=_DIRECTORY,
             files={_ORDER: order.model_dump_json().encode(), locks.FILE: lock},
             resources=_RESOURCES,
             image=self._settings.aggregator_image,
-            pod=port.Pod(
+            pod=interface.Pod(
                 namespace=training.namespace,
                 labels=cluster_objects.labels("packages"),
                 mounts=(store, *index_access.mounts(indexes)),
@@ -233,10 +233,12 @@ class IndexFetches:
             ),
         )
 
-    def _egress(self) -> tuple[port.Destination, ...] | None:
+    def _egress(self) -> tuple[interface.Destination, ...] | None:
         exits = [place for index in self._settings.package_indexes for place in index.exits]
         try:
-            return tuple(port.Destination(str(ipaddress.ip_address(host)), number) for host, number in exits)
+            return tuple(
+                interface.Destination(str(ipaddress.ip_address(host)), number) for host, number in exits
+            )
         except ValueError:
             return None  # a name must be resolved, and may have any address
 

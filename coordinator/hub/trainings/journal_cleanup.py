@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 
 from federation.kube import errors
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)

@@ -24,8 +24,8 @@ from federation.api import meta, queues
 from federation.apps import bundle, package_store, run_record
 from federation.apps import lock as locks
 from federation.kube import errors, round_history, stores
+from federation.runtime import interface as runtimes
 from federation.runtime import jobs, pods
-from federation.runtime import port as runtimes
 from federation.telemetry import trace_ids
 from federation.trust import identity as identities
 from federation.wire import addresses
@@ -129,7 +129,7 @@ class PodLauncher:
         mounts += (package_mounts.store(claim, one_node=one_node), *data_mounts)
         workload = await self._workload(name, training, clusters, store, first, mounts, address)
         if training.spec.confidential:
-            return confidential_pod.of(workload, runtime_class)
+            return confidential_pod.build_workload(workload, runtime_class)
         if _brings_packages(training):
             files = {locks.FILE: bundle.read(workload.pod.blobs[APP])[locks.FILE]}
             options = ("--lock", str(runtimes.PREPARATION_FILES / locks.FILE))

@@ -13,7 +13,7 @@ from coordinator.hub.enrollment import authority
 from coordinator.hub.planning import snapshot
 from coordinator.hub.storage import app_bundles
 from coordinator.hub.trainings import workloads
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.system import interpreter
 from federation.telemetry import trace_ids
 from federation.trust import identity as identities

@@ -21,7 +21,7 @@ from coordinator.hub.trainings import aggregator_state, exports, journal_cleanup
 from federation.api import untrusted_text
 from federation.apps import fetch_progress
 from federation.kube import errors
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.system import failpoints
 from federation.telemetry import logs
 from federation.trust import identity as identities

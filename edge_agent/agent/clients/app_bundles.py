@@ -16,7 +16,7 @@ import grpc.aio
 
 from federation.api import reasons
 from federation.apps import bundle, errors
-from federation.runtime import port, processes
+from federation.runtime import interface, processes
 from federation.system import durable, failpoints
 from federation.trust import credentials
 from federation.wire import denials, hanse_pb2, hanse_pb2_grpc
@@ -84,7 +84,7 @@ class Unpacked:
 class Archives:
     """Stores apps as archives, for clients that receive an archive and unpack it themselves."""
 
-    def __init__(self, directory: pathlib.Path, maximum_bytes: int = port.MAXIMUM_BLOB_BYTES) -> None:
+    def __init__(self, directory: pathlib.Path, maximum_bytes: int = interface.MAXIMUM_BLOB_BYTES) -> None:
         """An app of more than `maximum_bytes` cannot be given to a pod."""
         self._directory = directory
         self._maximum_bytes = maximum_bytes

@@ -8,7 +8,7 @@ from typing import Any
 
 from edge_agent.agent.clients import workloads
 from federation.apps import layout
-from federation.runtime import port
+from federation.runtime import interface
 
 CLAIM = "hanse-packages"
 SOURCE = {"persistentVolumeClaim": {"claimName": CLAIM}}
@@ -16,9 +16,9 @@ SOURCE = {"persistentVolumeClaim": {"claimName": CLAIM}}
 _ENVIRONMENTS = f"{layout.ENVIRONMENTS}/"
 
 
-def with_environment(workload: port.Workload, key: str) -> port.Workload:
+def with_environment(workload: interface.Workload, key: str) -> interface.Workload:
     """Return a workload that mounts one environment, read-only."""
-    mount = port.Mount(workloads.ENVIRONMENT, SOURCE, sub_path=_ENVIRONMENTS + key, one_node=True)
+    mount = interface.Mount(workloads.ENVIRONMENT, SOURCE, sub_path=_ENVIRONMENTS + key, one_node=True)
     return dataclasses.replace(
         workload,
         environment={**workload.environment, layout.ENVIRONMENT_VARIABLE: str(mount.path)},

@@ -30,7 +30,7 @@ from federation.api import dataset as datasets
 from federation.api import meta, reasons
 from federation.apps import fetch_progress
 from federation.kube import client, containers, errors
-from federation.runtime import pod_states, port
+from federation.runtime import interface, pod_states
 from federation.wire import assignments
 
 Reason = reasons.ClusterReason
@@ -48,7 +48,7 @@ class Environments:
     def __init__(
         self,
         api: client.Client,
-        runtime: port.Runtime,
+        runtime: interface.Runtime,
         settings: workloads.Settings,
         claim: state_claims.Settings,
         served_keys: Callable[[], Awaitable[set[str]]],
@@ -64,7 +64,7 @@ class Environments:
         self._claim = claim
         self._turns = environment_turns.Turns()
         self._is_used = asyncio.Event()
-        self._events: asyncio.Queue[port.WorkloadEvent] = asyncio.Queue()
+        self._events: asyncio.Queue[interface.WorkloadEvent] = asyncio.Queue()
         self._built: dict[str, tuple[tuple[str, str, bool], str]] = {}
         """By uid: the app, the image and the GPU of an assignment, and the key of their environment."""
         self._hub_wheels: dict[str, tuple[str, ...] | None] = {}
@@ -99,7 +99,7 @@ class Environments:
     ) -> None:
         """Return when the environment is on the claim. Failures that may pass are reported and retried.
 
-        Raises: NoEnvironment, port.RuntimeFailure.
+        Raises: NoEnvironment, interface.RuntimeFailure.
         """
         self._is_used.set()
         if assignment.uid in self._unchecked:  # its client starts again: somebody may have emptied the claim
@@ -125,7 +125,7 @@ class Environments:
 
     async def _find_or_build(
         self, assignment: assignments.Assignment, prepared: package_pods.Prepared, report: backends.Report
-    ) -> tuple[str, port.Exited | None]:
+    ) -> tuple[str, interface.Exited | None]:
         """Return the environment's key, which is empty after a failure, and how a pod has ended."""
         try:
             claim = await self._ensure_claim()
@@ -134,7 +134,7 @@ class Environments:
                     prepared, near_claims=await self._claims_of(assignment.dataset)
                 )
         except errors.KubernetesError as error:
-            raise port.RuntimeUnavailable(f"claim {environment_mounts.CLAIM}: {error}") from error
+            raise interface.RuntimeUnavailable(f"claim {environment_mounts.CLAIM}: {error}") from error
         inputs = known_environments.Inputs.of(
             claim["metadata"]["uid"],
             prepared.lock,
@@ -163,7 +163,7 @@ class Environments:
         prepared: package_pods.Prepared,
         claim_bytes: int,
         report: backends.Report,
-    ) -> port.Exited | None:
+    ) -> interface.Exited | None:
         """Return how the pod ended; None if it did not start in time."""
         for earlier in await self._runtime.list():  # of an earlier agent
             await self._runtime.stop(earlier.name, 0.0)
@@ -172,7 +172,7 @@ class Environments:
                 "Job", self._settings.namespace, labels=kube_objects.selector(workloads.LABELS)
             )
         except errors.KubernetesError as error:
-            raise port.RuntimeUnavailable(f"claim {environment_mounts.CLAIM}: {error}") from error
+            raise interface.RuntimeUnavailable(f"claim {environment_mounts.CLAIM}: {error}") from error
         needed = (
             environment_mounts.mounted_keys(jobs.items)
             | await self._served_keys()
@@ -195,7 +195,7 @@ class Environments:
         finally:
             await self._runtime.stop(name, 0.0)
 
-    async def _follow(self, name: str, report: backends.Report) -> port.Exited | None:
+    async def _follow(self, name: str, report: backends.Report) -> interface.Exited | None:
         loop = asyncio.get_running_loop()
         pod, deadline = "", loop.time() + START_SECONDS
         while pod or loop.time() < deadline:
@@ -208,9 +208,9 @@ class Environments:
                 continue
             if event.name != name:
                 continue
-            if isinstance(event, port.Exited):
+            if isinstance(event, interface.Exited):
                 return event
-            if isinstance(event, port.Started):
+            if isinstance(event, interface.Started):
                 pod = event.handle
             else:
                 reason = Reason(event.reason) if event.reason in reasons.CLIENT_HELD else Reason.NOT_ADMITTED
@@ -251,11 +251,11 @@ class Environments:
                 kube_objects.claim(metadata, self._claim.size, self._claim.storage_class)
             )
         if claim["metadata"].get("deletionTimestamp"):
-            raise port.RuntimeUnavailable(kube_objects.still_deleted(environment_mounts.CLAIM))
+            raise interface.RuntimeUnavailable(kube_objects.still_deleted(environment_mounts.CLAIM))
         return claim
 
 
-def _unexplained(ended: port.Exited) -> str:
+def _unexplained(ended: interface.Exited) -> str:
     return (
         f"the pod that fetches the app's packages ended with {ended.signal or ended.exit_code}; the client's "
         "image must have python3, and this version of Hanse or a later one"

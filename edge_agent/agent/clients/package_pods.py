@@ -17,7 +17,7 @@ from edge_agent.agent.clients import environment_mounts, workloads
 from edge_agent.packages import order as orders
 from federation.apps import layout
 from federation.apps import lock as locks
-from federation.runtime import index_access, port
+from federation.runtime import index_access, interface
 from federation.wire import addresses, assignments
 
 LABELS = kube_objects.labels("packages")
@@ -25,8 +25,8 @@ LABELS = kube_objects.labels("packages")
 _STORE = pathlib.Path("/hanse/packages")
 _IMAGE = pathlib.Path("/hanse/image/packages.json")
 _ORDER = "order.json"
-_RESOURCES = port.Resources(requests=port.SMALL_REQUESTS, limits={"memory": "1Gi"})
-_ROUTER_IN_THIS_CLUSTER = port.PodDestination(
+_RESOURCES = interface.Resources(requests=interface.SMALL_REQUESTS, limits={"memory": "1Gi"})
+_ROUTER_IN_THIS_CLUSTER = interface.PodDestination(
     "hanse-system", {"app.kubernetes.io/name": "hanse", "app.kubernetes.io/component": "coordinator"}, 8443
 )
 """If hub and edge share a cluster, NetworkPolicies see this pod in place of the hub's address."""
@@ -60,7 +60,7 @@ def workload(
     needed: Iterable[str],
     last_uses: Mapping[str, float],
     limit_bytes: int,
-) -> port.Workload:
+) -> interface.Workload:
     """Return the pod that builds one environment.
 
     needed: the keys of the environments that must stay. last_uses: see `Order`.
@@ -87,14 +87,14 @@ def workload(
         mirror_secrets=index_access.SECRETS,
         falls_back=settings.package_mirror_fallback,
         hub_wheels=prepared.hub_wheels,
-        termination_log=pathlib.Path(port.TERMINATION_LOG),
+        termination_log=pathlib.Path(interface.TERMINATION_LOG),
     )
     exits = [
-        port.Destination(ip, exit_port if prepared.proxy else number)
+        interface.Destination(ip, exit_port if prepared.proxy else number)
         for ip, exit_port in map(addresses.split, prepared.exit_addresses)
     ]
     to_mirrors = [
-        port.Destination(ip, mirror_port)
+        interface.Destination(ip, mirror_port)
         for mirror in settings.package_mirrors
         for host, mirror_port in mirror.exits
         for ip in prepared.mirror_ips.get(host, ())
@@ -104,19 +104,19 @@ def workload(
         host: ips[0] for host, ips in resolved.items() if ips and ":" not in host and host != ips[0]
     }
     probe = layout.probe_command(_IMAGE)
-    return port.Workload(
+    return interface.Workload(
         name=name,
         argv=("python3", "-P", "-m", "edge_agent.packages", str(directory / _ORDER)),
         directory=directory,
         files={_ORDER: order.model_dump_json().encode(), locks.FILE: prepared.lock},
         resources=_RESOURCES,
         image=settings.agent_image,
-        pod=port.Pod(
+        pod=interface.Pod(
             namespace=settings.namespace,
             labels=LABELS,
             mounts=(
-                port.Mount(_STORE, environment_mounts.SOURCE, read_only=False, one_node=True),
-                port.Mount(_IMAGE.parent, {"emptyDir": {"sizeLimit": "4Mi"}}),
+                interface.Mount(_STORE, environment_mounts.SOURCE, read_only=False, one_node=True),
+                interface.Mount(_IMAGE.parent, {"emptyDir": {"sizeLimit": "4Mi"}}),
                 *index_access.mounts(settings.package_mirrors),
             ),
             secret_directories={workloads.CREDENTIALS: dict(prepared.credentials)},
@@ -126,7 +126,7 @@ def workload(
             node_selector=dict(settings.node_selector),
             near_claims=prepared.near_claims,
             tolerations=settings.tolerations,
-            preparation=port.Preparation(
+            preparation=interface.Preparation(
                 assignment.image or settings.default_image, probe, fills=_IMAGE.parent, resources=_RESOURCES
             ),
         ),

@@ -20,7 +20,7 @@ from edge_agent.agent.clients import workloads
 from edge_agent.agent.datasets import offers, volumes
 from edge_agent.policy import decision
 from federation.api import meta
-from federation.runtime import pod_states, port
+from federation.runtime import interface, pod_states
 from federation.wire import assignments
 
 Setup = Mapping[str, str]
@@ -49,7 +49,7 @@ def of_offer(offer: offers.Offer) -> Setup:
         offer_fields["node_config"] = offers.node_config(offer, pathlib.Path(offer.mount.path))
     unset = offers.Offer(offer.name)
     changed = {
-        name: [str(value.path), value.source, value.sub_path] if isinstance(value, port.Mount) else value
+        name: [str(value.path), value.source, value.sub_path] if isinstance(value, interface.Mount) else value
         for name, value in offer_fields.items()
         if name not in _NOT_GIVEN and value != getattr(unset, name)
     }
@@ -88,7 +88,7 @@ def of_job(job: Mapping[str, Any], client_config: bytes) -> Setup:
     return {**of_offer(offer), LIMITS: limits, NETWORK_CHECK: _digest(has_check)}
 
 
-def annotate(client: port.Workload, setup: Setup) -> port.Workload:
+def annotate(client: interface.Workload, setup: Setup) -> interface.Workload:
     annotations = {**client.pod.annotations, ANNOTATION: json.dumps(setup)}
     return dataclasses.replace(client, pod=dataclasses.replace(client.pod, annotations=annotations))
 
@@ -97,10 +97,12 @@ def changed_parts(started_with: Setup, current: Setup) -> list[str]:
     return [part for part, digest in current.items() if started_with.get(part, digest) != digest]
 
 
-def _read_mount(mount: Mapping[str, Any], volume: Mapping[str, Any]) -> port.Mount:
+def _read_mount(mount: Mapping[str, Any], volume: Mapping[str, Any]) -> interface.Mount:
     source = {kind: dict(fields) for kind, fields in volume.items() if kind != "name"}
     source.get("configMap", {}).pop("defaultMode", None)  # the API server adds it
-    return port.Mount(pathlib.PurePosixPath(mount["mountPath"]), source, sub_path=mount.get("subPath", ""))
+    return interface.Mount(
+        pathlib.PurePosixPath(mount["mountPath"]), source, sub_path=mount.get("subPath", "")
+    )
 
 
 def _digest_limits(limits: Mapping[str, str]) -> str:

@@ -18,7 +18,7 @@ from typing import Any
 from edge_agent.agent import kube_objects
 from edge_agent.agent.clients import workloads
 from federation.kube import client, errors
-from federation.runtime import port
+from federation.runtime import interface
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -54,7 +54,7 @@ class StateClaims:
         workload: the client's name.
         labels: additional labels for the objects.
 
-        Raises: port.RuntimeUnavailable.
+        Raises: interface.RuntimeUnavailable.
         """
         name = workload + _SUFFIX
         try:
@@ -65,10 +65,10 @@ class StateClaims:
             if is_foreign:
                 await self.remove(workload)
             if is_foreign or claim["metadata"].get("deletionTimestamp"):
-                raise port.RuntimeUnavailable(kube_objects.still_deleted(name))
+                raise interface.RuntimeUnavailable(kube_objects.still_deleted(name))
             key = await self._key(name, labels, claim["metadata"]["uid"])
         except errors.KubernetesError as error:
-            raise port.RuntimeUnavailable(
+            raise interface.RuntimeUnavailable(
                 f"the client's state cannot be stored: claim {name}: {error}"
             ) from error
         return {"persistentVolumeClaim": {"claimName": name}}, key

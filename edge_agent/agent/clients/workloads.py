@@ -19,8 +19,8 @@ from edge_agent.agent.datasets import offers
 from edge_agent.client import config
 from edge_agent.policy import decision, rules
 from federation.api import package_indexes
+from federation.runtime import interface
 from federation.runtime import pods as runtime_pods
-from federation.runtime import port
 from federation.wire import addresses, assignments
 
 CONFIG_NAME = "config.json"
@@ -178,7 +178,7 @@ class Prepared:
 
     credentials: Mapping[str, bytes]
     bundle: bytes | None
-    gate: port.Destination
+    gate: interface.Destination
     state_key: bytes = dataclasses.field(repr=False)
     state: Mapping[str, Any] | None = None
     models: tuple[str, config.KeptModel] | None = None
@@ -207,7 +207,7 @@ def process(
     way_out: WayOut,
     python: str,
     log_level: config.LogLevel,
-) -> port.Workload:
+) -> interface.Workload:
     """Return the workload of a client as a local process.
 
     results: the directory for results that the data set's owner names; each training has its own directory in
@@ -231,7 +231,7 @@ def process(
         results_directory=None if results is None else results / assignment.namespace / assignment.name,
         log_level=log_level,
     )
-    return port.Workload(
+    return interface.Workload(
         name=name_of(assignment.uid, assignment.name),
         # -P: import modules from the installation, not from the working directory
         argv=(python, "-P", "-m", "edge_agent.client", "--config", str(directory / CONFIG_NAME)),
@@ -242,7 +242,7 @@ def process(
             STATE_KEY_NAME: state_key,
             **way_out.pass_files,
         },
-        resources=port.Resources(requests=assignment.requests, limits=allowed.limits),
+        resources=interface.Resources(requests=assignment.requests, limits=allowed.limits),
         image=assignment.image,
     )
 
@@ -254,7 +254,7 @@ def pod(
     offer: offers.Offer,
     prepared: Prepared,
     settings: Settings,
-) -> port.Workload:
+) -> interface.Workload:
     """Return the workload of a client as a pod.
 
     Raises: offers.DatasetUnavailable; pydantic.ValidationError if run_config contains anything but scalars.
@@ -279,7 +279,7 @@ def pod(
             if address not in settings.open_addresses
         ),
         node_addresses=dict(settings.node_addresses),
-        termination_log=pathlib.Path(port.TERMINATION_LOG),
+        termination_log=pathlib.Path(interface.TERMINATION_LOG),
         kept_model=None if prepared.models is None else prepared.models[1],
         log_level=settings.log_level,
     )
@@ -288,7 +288,7 @@ def pod(
         own = f"{assignment.namespace}/{assignment.name}"
         results = dataclasses.replace(results, sub_path=own)
     scratch = {"emptyDir": {"sizeLimit": settings.scratch_size}}
-    return port.Workload(
+    return interface.Workload(
         name=name_of(assignment.uid, assignment.name),
         # -P: import modules from the installation, not from the working directory
         argv=(
@@ -306,7 +306,7 @@ def pod(
         },
         resources=resources(assignment, allowed),
         image=assignment.image or settings.default_image,
-        pod=port.Pod(
+        pod=interface.Pod(
             namespace=settings.namespace,
             labels={**LABELS, **labels_of(assignment)},
             annotations={
@@ -316,15 +316,18 @@ def pod(
             },
             mounts=(
                 offer.mount,
-                port.Mount(STATE, prepared.state or scratch, read_only=False),
-                port.Mount(SCRATCH, scratch, read_only=False),
+                interface.Mount(STATE, prepared.state or scratch, read_only=False),
+                interface.Mount(SCRATCH, scratch, read_only=False),
                 *([results] if results is not None else []),
                 *([] if prepared.models is None else [_models(prepared.models[0])]),
             ),
             secret_directories={CREDENTIALS: dict(prepared.credentials)},
             blobs={APP: prepared.bundle} if prepared.bundle is not None else {},
             # Some network plugins see the Service's address, and others the pod behind it.
-            egress=(prepared.gate, port.PodDestination(settings.namespace, AGENT_PODS, prepared.gate.port)),
+            egress=(
+                prepared.gate,
+                interface.PodDestination(settings.namespace, AGENT_PODS, prepared.gate.port),
+            ),
             node_selector=dict(settings.node_selector),
             tolerations=settings.tolerations,
             restarts_in_place=assignment.maximum_restarts,
@@ -337,8 +340,8 @@ def pod(
 
 
 def _network_check(
-    client: config.ClientConfig, settings: Settings, resources: port.Resources
-) -> port.Preparation:
+    client: config.ClientConfig, settings: Settings, resources: interface.Resources
+) -> interface.Preparation:
     """Return the step that checks whether a client's pod reaches more than its gate.
 
     resources: those of the client, which a quota admits and the pod has anyway.
@@ -348,7 +351,7 @@ def _network_check(
         *("--gate", client.aggregator_address, "--nodes", json.dumps(client.node_addresses)),
         *client.closed_addresses,
     )
-    return port.Preparation(settings.agent_image or settings.default_image, argv, resources=resources)
+    return interface.Preparation(settings.agent_image or settings.default_image, argv, resources=resources)
 
 
 def _configuration(assignment: assignments.Assignment, **fields: Any) -> config.ClientConfig:
@@ -365,9 +368,9 @@ def _configuration(assignment: assignments.Assignment, **fields: Any) -> config.
     )
 
 
-def _models(claim: str) -> port.Mount:
+def _models(claim: str) -> interface.Mount:
     source = {"persistentVolumeClaim": {"claimName": claim}}
-    return port.Mount(MODELS, source, read_only=False, one_node=True)
+    return interface.Mount(MODELS, source, read_only=False, one_node=True)
 
 
 def _note(hub: str, assignment: assignments.Assignment) -> str:
@@ -386,7 +389,7 @@ def completed(assignment: assignments.Assignment, client_config: bytes) -> assig
     return dataclasses.replace(assignment, run_config=run_config)
 
 
-def gate_mark(gate: port.Destination, pass_files: Mapping[str, bytes]) -> str:
+def gate_mark(gate: interface.Destination, pass_files: Mapping[str, bytes]) -> str:
     """Return the gate's address and a digest of its authority. A client can use no other gate."""
     authority = hashlib.sha256(pass_files["ca.crt"]).hexdigest()[:16]
     return f"{addresses.join(gate.ip, gate.port)} {authority}"
@@ -401,13 +404,13 @@ def labels_of(assignment: assignments.Assignment) -> dict[str, str]:
     }
 
 
-def resources(assignment: assignments.Assignment, allowed: decision.Allowed) -> port.Resources:
+def resources(assignment: assignments.Assignment, allowed: decision.Allowed) -> interface.Resources:
     return granted(assignment.requests, assignment.limits, allowed)
 
 
 def granted(
     requests: Mapping[str, str], limits: Mapping[str, str], allowed: decision.Allowed
-) -> port.Resources:
+) -> interface.Resources:
     """Return the requests and limits of a pod, given those that the hub asks for.
 
     Kubernetes requires that requests do not exceed limits, and that both are equal for GPUs. If the policy
@@ -420,7 +423,7 @@ def granted(
     for name, amount in requests.items():
         if "/" in name:
             grants[name] = amount
-    return port.Resources(requests=dict(requests), limits=grants)
+    return interface.Resources(requests=dict(requests), limits=grants)
 
 
 def closed_addresses(environment: Mapping[str, str], resolv_conf: str) -> tuple[str, ...]:

@@ -12,7 +12,7 @@ import pydantic
 from edge_agent.agent import kube_objects
 from edge_agent.policy.privacy import budget
 from federation.kube import client, errors
-from federation.runtime import port
+from federation.runtime import interface
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -24,13 +24,13 @@ _COSTS = pydantic.TypeAdapter(dict[str, budget.Cost])
 
 
 async def read(api: client.Client, namespace: str) -> dict[str, float]:
-    """Return the costs by mark. Raises: KubernetesError, port.RuntimeFailure."""
+    """Return the costs by mark. Raises: KubernetesError, interface.RuntimeFailure."""
     try:
         return _COSTS.validate_json((await api.get("ConfigMap", NAME, namespace))["data"][_KEY])
     except errors.NotFound:
         return {}
     except (KeyError, pydantic.ValidationError) as error:
-        raise port.RuntimeFailure(f"ConfigMap {NAME} is damaged; restore or delete it") from error
+        raise interface.RuntimeFailure(f"ConfigMap {NAME} is damaged; restore or delete it") from error
 
 
 async def keep(api: client.Client, namespace: str, witnessed: dict[str, float]) -> None:

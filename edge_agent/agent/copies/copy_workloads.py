@@ -18,7 +18,7 @@ from edge_agent.agent.clients import workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.client import config
 from edge_agent.parts import division
-from federation.runtime import pods, port
+from federation.runtime import interface, pods
 
 SUMMARY_NAME = "summary.json"
 SOURCE = pathlib.Path("/hanse/data-set")
@@ -41,8 +41,8 @@ def client_of(name: str) -> str:
     return match[1] if (match := _NAME.fullmatch(name)) else name
 
 
-def division_process(client: port.Workload, order: division.Order) -> port.Workload:
-    return port.Workload(
+def division_process(client: interface.Workload, order: division.Order) -> interface.Workload:
+    return interface.Workload(
         name=name_of(client.name, None),
         argv=(client.argv[0], *_PROGRAM, _ORDER_NAME, "--summary", SUMMARY_NAME),
         directory=client.directory,
@@ -55,13 +55,13 @@ def division_process(client: port.Workload, order: division.Order) -> port.Workl
 
 
 def copy_process(
-    client: port.Workload,
+    client: interface.Workload,
     order: division.Order,
     copy: int,
     *,
     node_config: Mapping[str, config.Scalar],
     pass_files: Mapping[str, bytes],
-) -> port.Workload:
+) -> interface.Workload:
     directory = pathlib.Path(client.directory, f"copy-{copy}")
     settings = config.ClientConfig.read(client.files[workloads.CONFIG_NAME]).model_copy(
         update={
@@ -79,19 +79,19 @@ def copy_process(
     )
 
 
-def reservation(client: port.Workload, copies: int) -> port.Workload:
+def reservation(client: interface.Workload, copies: int) -> interface.Workload:
     """Return the workload that holds the quota of this many copies. The copies are in no queue themselves.
 
     A copy that waited for quota would count as no change, and spend budget. And the hub could tell from the
     free quota whether a copy has ended, which may depend on a person.
     """
-    return port.Workload(
+    return interface.Workload(
         name=reservation_name(client.name),
         argv=("python3", "-c", ""),
         directory=workloads.CONFIG_DIRECTORY,
         resources=client.resources,
         image=client.image,
-        pod=port.Pod(
+        pod=interface.Pod(
             namespace=client.pod.namespace,
             labels=client.pod.labels,
             egress=(),
@@ -104,33 +104,35 @@ def reservation(client: port.Workload, copies: int) -> port.Workload:
 
 
 def division_pod(
-    client: port.Workload, offer: offers.Offer, order: division.Order, agent_image: str
-) -> port.Workload:
+    client: interface.Workload, offer: offers.Offer, order: division.Order, agent_image: str
+) -> interface.Workload:
     """Return the pod that checks the data.
 
     It also asks for a copy's resources and starts the client's image, without any volume. So the hub learns
     of a wrong image or a full cluster before it spends budget, and before the app has seen data.
     """
-    return port.Workload(
+    return interface.Workload(
         name=name_of(client.name, None),
         argv=("python3", *_PROGRAM, _ORDER_NAME),
         directory=workloads.CONFIG_DIRECTORY,
         files={_ORDER_NAME: order.model_dump_json().encode()},
         image=agent_image,
-        pod=port.Pod(
+        pod=interface.Pod(
             namespace=client.pod.namespace,
             labels=client.pod.labels,
             mounts=(_whole_data(offer),),
             egress=(),
             node_selector=client.pod.node_selector,
             tolerations=client.pod.tolerations,
-            preparation=port.Preparation(client.image, ("python3", "-c", ""), resources=client.resources),
+            preparation=interface.Preparation(
+                client.image, ("python3", "-c", ""), resources=client.resources
+            ),
         ),
     )
 
 
 def copy_pod(
-    client: port.Workload,
+    client: interface.Workload,
     offer: offers.Offer,
     order: division.Order,
     copy: int,
@@ -139,22 +141,22 @@ def copy_pod(
     pass_files: Mapping[str, bytes],
     state: Mapping[str, Any] | None,
     state_key: bytes,
-) -> port.Workload:
+) -> interface.Workload:
     """Return the pod of one copy, which sees only its part of the data set.
 
     state: a claim of this copy alone; None for a volume of its pod.
     """
     assert offer.mount is not None
     scratch = next(mount for mount in client.pod.mounts if mount.path == workloads.SCRATCH)
-    part = port.Mount(offer.mount.path, scratch.source)
+    part = interface.Mount(offer.mount.path, scratch.source)
     own_order = order.model_copy(update={"targets": {copy: pathlib.Path(part.path)}})
-    saved = port.Mount(workloads.STATE, scratch.source, read_only=False)
+    saved = interface.Mount(workloads.STATE, scratch.source, read_only=False)
     if state is not None:
         saved = dataclasses.replace(saved, source=state, sub_path=generation(order))
     # The hub's limits do not apply to the division: it reads all persons, and must not fail for one of them.
-    preparation = port.Preparation(
+    preparation = interface.Preparation(
         agent_image,
-        ("python3", *_PROGRAM, str(port.PREPARATION_FILES / _ORDER_NAME)),
+        ("python3", *_PROGRAM, str(interface.PREPARATION_FILES / _ORDER_NAME)),
         files={_ORDER_NAME: own_order.model_dump_json().encode()},
         mounts=(_whole_data(offer),),
         fills=part.path,
@@ -174,7 +176,7 @@ def copy_pod(
     )
 
 
-def _whole_data(offer: offers.Offer) -> port.Mount:
+def _whole_data(offer: offers.Offer) -> interface.Mount:
     assert offer.mount is not None
     return dataclasses.replace(offer.mount, path=SOURCE)
 

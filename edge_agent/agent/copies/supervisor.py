@@ -26,7 +26,7 @@ from edge_agent.gate.privacy import notes
 from edge_agent.parts import division
 from edge_agent.policy.privacy import budget
 from federation.api import dataset_privacy, reasons
-from federation.runtime import port
+from federation.runtime import interface
 from federation.system import backoff, tasks
 from federation.telemetry import logs
 from federation.wire import assignments
@@ -47,7 +47,7 @@ and begin its turn again, or the new copies would get only the rest of the turn.
 
 @dataclasses.dataclass(slots=True)
 class _Group:
-    client: port.Workload
+    client: interface.Workload
     assignment: assignments.Assignment
     offer: offers.Offer
     protection: budget.Protection
@@ -78,8 +78,8 @@ class Supervisor:
     ) -> None:
         self._backend, self._spawn = backend, spawn
         self._groups: dict[str, _Group] = {}
-        self._exits: dict[str, asyncio.Future[port.Exited]] = {}
-        self._events: asyncio.Queue[port.WorkloadEvent] = asyncio.Queue()
+        self._exits: dict[str, asyncio.Future[interface.Exited]] = {}
+        self._events: asyncio.Queue[interface.WorkloadEvent] = asyncio.Queue()
         self._problems: dict[str, str] = {}
         """Why the last division of a data set failed."""
         self._is_clean = asyncio.Event()
@@ -93,25 +93,25 @@ class Supervisor:
             client = copy_workloads.client_of(event.name)
             if client == event.name:
                 self._events.put_nowait(event)
-            elif isinstance(event, port.Exited):
+            elif isinstance(event, interface.Exited):
                 if (ending := self._exits.pop(event.name, None)) is not None:
                     ending.set_result(event)
             elif event.name == copy_workloads.reservation_name(client):
                 if event.name in self._exits and client in self._groups:  # not that of an earlier agent
                     self._quota_changed(self._groups[client], event)
-            elif isinstance(event, port.Waiting):
+            elif isinstance(event, interface.Waiting):
                 _log.warning("copy waits", name=event.name, reason=event.reason, message=event.message)
                 if event.name == copy_workloads.name_of(client, None):
                     self._events.put_nowait(dataclasses.replace(event, name=client))
 
-    async def events(self) -> AsyncIterator[port.WorkloadEvent]:
+    async def events(self) -> AsyncIterator[interface.WorkloadEvent]:
         while True:
             yield await self._events.get()
 
     async def start(
-        self, client: port.Workload, assignment: assignments.Assignment, offer: offers.Offer
+        self, client: interface.Workload, assignment: assignments.Assignment, offer: offers.Offer
     ) -> None:
-        """Start the client, or on a private data set its copies. Raises: as `port.Runtime.start`."""
+        """Start the client, or on a private data set its copies. Raises: as `interface.Runtime.start`."""
         if offer.protection is None:
             await self._backend.runtime.start(client)
             return
@@ -187,18 +187,18 @@ class Supervisor:
         failures = 0
         while not is_over.is_set():
             reservation = copy_workloads.reservation(group.client, max(map(len, group.protection.turns)))
-            reason, message = port.WAITING_FOR_QUOTA, "Its Job was removed, and enters the queue again."
+            reason, message = interface.WAITING_FOR_QUOTA, "Its Job was removed, and enters the queue again."
             try:
                 await self._run(reservation, is_over, lambda: 0)
-            except port.RuntimeFailure as error:
+            except interface.RuntimeFailure as error:
                 reason, message = reasons.ClusterReason.NOT_ADMITTED, f"It cannot enter its queue: {error}"
             if not is_over.is_set():
-                self._quota_changed(group, port.Waiting(reservation.name, reason, message))
+                self._quota_changed(group, interface.Waiting(reservation.name, reason, message))
             await tasks.at_most(backoff.seconds(failures, 1.0, LONGEST_DELAY_SECONDS), is_over.wait())
             failures += 1
 
-    def _quota_changed(self, group: _Group, event: port.Started | port.Waiting) -> None:
-        if isinstance(event, port.Waiting):
+    def _quota_changed(self, group: _Group, event: interface.Started | interface.Waiting) -> None:
+        if isinstance(event, interface.Waiting):
             group.has_quota.clear()
             self._events.put_nowait(dataclasses.replace(event, name=group.client.name))
         else:
@@ -208,21 +208,21 @@ class Supervisor:
     def _report_start(self, group: _Group) -> None:
         if group.summary is not None and group.has_quota.is_set():
             handle = "a trainer" if group.protection.has_trainer else f"{group.protection.copies} copies"
-            self._events.put_nowait(port.Started(group.client.name, handle))
+            self._events.put_nowait(interface.Started(group.client.name, handle))
 
-    async def _run_copies(self, group: _Group) -> port.Exited:
+    async def _run_copies(self, group: _Group) -> interface.Exited:
         name = group.client.name
-        outcome = port.Exited(name, 0, None)
+        outcome = interface.Exited(name, 0, None)
         if group.stopping.is_set():
             return outcome
         try:
             order = await self._divide(group)
-        except (offers.DatasetUnavailable, port.RuntimeFailure, OSError) as error:
+        except (offers.DatasetUnavailable, interface.RuntimeFailure, OSError) as error:
             _log.warning("data set not divided", dataset=group.offer.name, error=str(error))
             self._problems[group.offer.name] = f"the data cannot be divided: {error}"
             cause = str(error) if self._backend.is_simulated else "its owner finds the cause in its status"
             message = f"data set {group.offer.name} cannot be divided into parts: {cause}."
-            outcome = port.Exited(
+            outcome = interface.Exited(
                 name, 1, None, reason=reasons.ClusterReason.DATASET_UNAVAILABLE, message=message
             )
         else:
@@ -290,7 +290,7 @@ class Supervisor:
                     group.client, group.assignment, group.offer, order, copy
                 )
                 ended = await self._run(workload, is_over, group.grace_seconds)
-            except (port.RuntimeFailure, OSError) as error:
+            except (interface.RuntimeFailure, OSError) as error:
                 _log.warning("copy not started", name=name, error=str(error))
             else:
                 if ended.succeeded:  # the training has probably ended
@@ -301,14 +301,14 @@ class Supervisor:
             await tasks.at_most(delay, is_over.wait())
 
     async def _run(
-        self, workload: port.Workload, is_over: asyncio.Event, grace_seconds: Callable[[], float]
-    ) -> port.Exited:
-        """Run a workload until it ends or `is_over` is set. Raises: port.RuntimeFailure."""
+        self, workload: interface.Workload, is_over: asyncio.Event, grace_seconds: Callable[[], float]
+    ) -> interface.Exited:
+        """Run a workload until it ends or `is_over` is set. Raises: interface.RuntimeFailure."""
         runtime = self._backend.runtime
         ending = self._exits[workload.name] = asyncio.get_running_loop().create_future()
         try:
             await runtime.start(workload)
-        except port.WorkloadExists:  # of an agent that is about to end
+        except interface.WorkloadExists:  # of an agent that is about to end
             await runtime.stop(workload.name, 0)
             raise
         await tasks.together(asyncio.wait({ending}), is_over.wait())
@@ -323,7 +323,7 @@ def _current_turn(group: _Group) -> range:
     return turns[(notes.read(group.directory, notes.TURN) or 0) % len(turns)]
 
 
-def _summary(workload: port.Workload, ended: port.Exited) -> division.Summary:
+def _summary(workload: interface.Workload, ended: interface.Exited) -> division.Summary:
     """Return what a division has written: a pod as its termination message, a process as a file."""
     with contextlib.suppress(OSError, pydantic.ValidationError):
         file = pathlib.Path(workload.directory, copy_workloads.SUMMARY_NAME)

@@ -20,7 +20,7 @@ from edge_agent.agent.datasets import buckets
 from federation.api import dataset as datasets
 from federation.api import reasons
 from federation.kube import client, errors
-from federation.runtime import pods, port
+from federation.runtime import interface, pods
 from federation.system import backoff
 from federation.telemetry import logs
 from federation.wire import addresses, name_resolution, proxies
@@ -70,7 +70,7 @@ class BucketClaims:
     """The claims for all data sets in buckets, in one namespace."""
 
     def __init__(
-        self, api: client.Client, runtime: port.Runtime, settings: Settings, rng: random.Random
+        self, api: client.Client, runtime: interface.Runtime, settings: Settings, rng: random.Random
     ) -> None:
         """`runtime` must be used for fetches only."""
         self._api = api
@@ -100,7 +100,7 @@ class BucketClaims:
 
         Raises: errors.KubernetesError if the API server does not answer.
         """
-        fetch = buckets.of(dataset)
+        fetch = buckets.plan_fetch(dataset)
         assert fetch is not None
         try:
             state = await self._volume(fetch)
@@ -113,7 +113,9 @@ class BucketClaims:
     async def prune(self, objects: owner_objects.Owned) -> None:
         """Delete claims and stop fetches that no data set needs. Those of invalid data sets are kept."""
         fetches = (
-            buckets.of(dataset) for dataset in objects.datasets if dataset.name not in objects.shadowed
+            buckets.plan_fetch(dataset)
+            for dataset in objects.datasets
+            if dataset.name not in objects.shadowed
         )
         needed_names = frozenset(fetch.name for fetch in fetches if fetch is not None)
         if needed_names == self._pruned_for:
@@ -151,7 +153,7 @@ class BucketClaims:
         async def work() -> None:
             try:
                 await self._runtime.stop(name, STOP_GRACE_SECONDS)
-            except port.RuntimeFailure as error:
+            except interface.RuntimeFailure as error:
                 _log.warning("fetch not ended", workload=name, error=str(error))
 
         self._used.set()
@@ -224,22 +226,22 @@ class BucketClaims:
         progress.running, progress.claim_uid, progress.mark = True, claim_uid, ""
         try:
             await self._runtime.start(workload)
-        except port.WorkloadExists:
+        except interface.WorkloadExists:
             return  # an earlier agent started it, and its events are received too
-        except port.RuntimeFailure as error:
+        except interface.RuntimeFailure as error:
             self._failed(progress, str(error))
             return
         _log.info("fetch started", workload=fetch.name, dataset=fetch.dataset, uri=fetch.volume.url)
 
-    def _handle_event(self, event: port.WorkloadEvent) -> None:
+    def _handle_event(self, event: interface.WorkloadEvent) -> None:
         progress = self._progress.get(event.name)
         if progress is None:
             return
-        if isinstance(event, port.Waiting):
+        if isinstance(event, interface.Waiting):
             progress.waiting = event.message
             return
         progress.waiting = ""
-        if isinstance(event, port.Started):
+        if isinstance(event, interface.Started):
             progress.running = True
         elif event.succeeded:
             progress.running, progress.failure, progress.failures = False, "", 0

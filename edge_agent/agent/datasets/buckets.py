@@ -22,7 +22,7 @@ from edge_agent.agent import kube_objects
 from federation.api import dataset as api
 from federation.api import meta, sentences
 from federation.models import object_stores
-from federation.runtime import port
+from federation.runtime import interface
 from federation.wire import addresses, cloud_metadata, proxies
 
 FETCHED_ANNOTATION = "hanse.dev/fetched"
@@ -40,7 +40,7 @@ CLAIM = pathlib.PurePosixPath("/hanse/claim")
 SECRET = pathlib.PurePosixPath("/hanse/secret")
 PROXY_LOGIN = pathlib.PurePosixPath("/hanse/proxy")
 
-RESOURCES = port.Resources(
+RESOURCES = interface.Resources(
     requests={"cpu": "100m", "memory": "128Mi"}, limits={"cpu": "1", "memory": "512Mi"}
 )
 """Objects are written in pieces, so their size does not matter here."""
@@ -86,7 +86,7 @@ class Fetch:
         return number or (443 if parts.scheme == "https" else 80)
 
 
-def of(dataset: api.EdgeDataset) -> Fetch | None:
+def plan_fetch(dataset: api.EdgeDataset) -> Fetch | None:
     """Return the bucket settings of a data set; None if it is not in a bucket."""
     volume = dataset.spec.volume.s3
     if volume is None:
@@ -130,7 +130,7 @@ def workload(
     node_selector: Mapping[str, str],
     tolerations: tuple[Mapping[str, Any], ...] = (),
     proxy: str = "",
-) -> port.Workload:
+) -> interface.Workload:
     """Return the workload that fetches the objects. It can connect only to `ips`, and needs no name server.
 
     ips: the addresses of the storage, or of the HTTP proxy to it if `proxy` is its URL.
@@ -140,17 +140,17 @@ def workload(
     if not image:
         raise NotFetchable("the agent does not know its own image; set HANSE_AGENT_IMAGE in its Deployment")
     host, number = proxies.place(proxy) if proxy else (fetch.host, fetch.port)
-    destinations = tuple(port.Destination(ip, number) for ip in ips)
+    destinations = tuple(interface.Destination(ip, number) for ip in ips)
     if refusal := next(filter(None, map(_why_closed, destinations)), ""):
         raise NotFetchable(f"data set {fetch.dataset} is stored at {fetch.endpoint}, and {refusal}")
     volume = fetch.volume
     secret = volume.secret_name
     claim = {"persistentVolumeClaim": {"claimName": fetch.name}}
-    mounts = [port.Mount(CLAIM, claim, read_only=False, one_node=True)]
+    mounts = [interface.Mount(CLAIM, claim, read_only=False, one_node=True)]
     if secret is not None:
-        mounts.append(port.Mount(SECRET, {"secret": {"secretName": secret, "defaultMode": 0o440}}))
+        mounts.append(interface.Mount(SECRET, {"secret": {"secretName": secret, "defaultMode": 0o440}}))
     login = {key: text.encode() for key, text in proxies.login_of(proxy).items()}
-    return port.Workload(
+    return interface.Workload(
         name=fetch.name,
         # -P: import modules from the installation, not from the working directory
         argv=(
@@ -165,7 +165,7 @@ def workload(
         environment={"PYTHONUNBUFFERED": "1"},
         resources=RESOURCES,
         image=image,
-        pod=port.Pod(
+        pod=interface.Pod(
             namespace=namespace,
             labels={**FETCH_LABELS, DATASET_LABEL: fetch.object_name},
             mounts=tuple(mounts),
@@ -235,7 +235,7 @@ def failed(fetch: Fetch, why: str) -> str:
     )
 
 
-def why_ended(exited: port.Exited) -> str:
+def why_ended(exited: interface.Exited) -> str:
     """Return why the fetching program ended without success."""
     if exited.message:
         return exited.message
@@ -318,7 +318,7 @@ def _is_address(host: str) -> bool:
     return True
 
 
-def _why_closed(destination: port.Destination) -> str:
+def _why_closed(destination: interface.Destination) -> str:
     ip = addresses.ip(destination.ip)
     if cloud_metadata.is_no_peer(ip) or ip.is_loopback:
         return f"no storage has the address {destination.ip}; correct spec.volume.s3.endpoint"

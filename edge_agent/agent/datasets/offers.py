@@ -20,7 +20,7 @@ from edge_agent.policy.privacy import budget, grid
 from federation.api import dataset as api
 from federation.api import dataset_privacy, manifests, meta
 from federation.apps import owner_settings
-from federation.runtime import port
+from federation.runtime import interface
 
 Scalar = bool | int | float | str
 
@@ -49,11 +49,11 @@ class Offer:
     node_config: Mapping[str, Scalar] = dataclasses.field(default_factory=dict)
     directory: pathlib.Path | None = None
     files: Mapping[str, bytes] | None = None
-    mount: port.Mount | None = None
+    mount: interface.Mount | None = None
     unavailable: str | None = None
     pending: bool = False
     results: pathlib.Path | None = None
-    results_mount: port.Mount | None = None
+    results_mount: interface.Mount | None = None
     schema_digest: str | None = None
     protection: budget.Protection | None = None
     mounted_bytes: int | None = None

@@ -9,7 +9,7 @@ from typing import Any
 from edge_agent.agent.datasets import buckets
 from edge_agent.fetch import OBJECTS
 from federation.api import dataset as api
-from federation.runtime import port
+from federation.runtime import interface
 
 RESERVED = ("/hanse", "/proc", "/sys", "/dev")
 """Directories that a client's container needs for other purposes."""
@@ -19,7 +19,7 @@ class NotMountable(Exception):
     """A client's pod cannot mount this volume. The text is a sentence for users."""
 
 
-def mount(dataset: api.EdgeDataset) -> port.Mount:
+def mount(dataset: api.EdgeDataset) -> interface.Mount:
     """Return the read-only mount of a data set.
 
     Raises: NotMountable.
@@ -33,24 +33,24 @@ def mount(dataset: api.EdgeDataset) -> port.Mount:
             f"data set {spec.name} is to be mounted at {path}, which a client needs for itself; "
             "choose another spec.mountPath, such as /data"
         )
-    if (fetch := buckets.of(dataset)) is not None:
-        return port.Mount(path, buckets.mount_source(fetch), sub_path=OBJECTS)
-    return port.Mount(path, _source(spec.name, spec.volume))
+    if (fetch := buckets.plan_fetch(dataset)) is not None:
+        return interface.Mount(path, buckets.mount_source(fetch), sub_path=OBJECTS)
+    return interface.Mount(path, _source(spec.name, spec.volume))
 
 
 RESULTS = pathlib.PurePosixPath("/hanse/results")
 
 
-def results_mount(dataset: api.EdgeDataset) -> port.Mount | None:
+def results_mount(dataset: api.EdgeDataset) -> interface.Mount | None:
     """Return the writable mount for results; None if the owner does not declare a place for them."""
     place = dataset.spec.results
     if place is None:
         return None
     if place.persistent_volume_claim is not None:
         claim = place.persistent_volume_claim.claim_name
-        return port.Mount(RESULTS, {"persistentVolumeClaim": {"claimName": claim}}, read_only=False)
+        return interface.Mount(RESULTS, {"persistentVolumeClaim": {"claimName": claim}}, read_only=False)
     assert place.host_path is not None, "one of the two is there"
-    return port.Mount(
+    return interface.Mount(
         RESULTS, {"hostPath": {"path": place.host_path.path, "type": "Directory"}}, read_only=False
     )
 

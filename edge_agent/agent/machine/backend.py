@@ -27,7 +27,7 @@ from edge_agent.parts import division
 from edge_agent.policy import decision
 from federation.api import approvals, reasons
 from federation.apps import layout
-from federation.runtime import port, processes
+from federation.runtime import interface, processes
 from federation.runtime.sandboxes import runtime as sandboxes
 from federation.telemetry import logs
 from federation.wire import assignments
@@ -90,7 +90,7 @@ class MachineBackend(process_backend.ProcessBackend):
 
     async def workload(
         self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
-    ) -> port.Workload:
+    ) -> interface.Workload:
         await asyncio.to_thread(self._check, offer)
         client = await super().workload(hub, assignment, allowed, offer)
         return await asyncio.to_thread(self._confined, client, assignment, allowed, offer)
@@ -111,11 +111,11 @@ class MachineBackend(process_backend.ProcessBackend):
 
     def _confined(
         self,
-        client: port.Workload,
+        client: interface.Workload,
         assignment: assignments.Assignment,
         allowed: decision.Allowed,
         offer: offers.Offer,
-    ) -> port.Workload:
+    ) -> interface.Workload:
         app = pathlib.Path(client.directory, "bundle")
         files, settings = _reconfigured(
             client, app_directory=None, app_bundle=app, app_digest=assignment.app_digest
@@ -138,12 +138,12 @@ class MachineBackend(process_backend.ProcessBackend):
             files=files,
             environment=environment,
             resources=workloads.resources(assignment, allowed),
-            sandbox=port.Sandbox(tuple(reads), writes),
+            sandbox=interface.Sandbox(tuple(reads), writes),
         )
 
     async def division_workload(
-        self, client: port.Workload, offer: offers.Offer, order: division.Order
-    ) -> port.Workload:
+        self, client: interface.Workload, offer: offers.Offer, order: division.Order
+    ) -> interface.Workload:
         workload = await super().division_workload(client, offer, order)
         source, parts = (
             await asyncio.to_thread(offers.place, offer, self.paths.data),
@@ -151,16 +151,16 @@ class MachineBackend(process_backend.ProcessBackend):
         )
         await asyncio.to_thread(processes.make_private_directory, parts)
         summary = workload.directory / copy_workloads.SUMMARY_NAME
-        return dataclasses.replace(workload, sandbox=port.Sandbox((source,), (parts, summary)))
+        return dataclasses.replace(workload, sandbox=interface.Sandbox((source,), (parts, summary)))
 
     async def copy_workload(
         self,
-        client: port.Workload,
+        client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
         order: division.Order,
         copy: int,
-    ) -> port.Workload:
+    ) -> interface.Workload:
         workload = await super().copy_workload(client, assignment, offer, order, copy)
         # Not below `state`, in which an earlier client of this training may have left links.
         state = pathlib.Path(client.directory, "copies", copy_workloads.generation(order), str(copy))
@@ -173,7 +173,7 @@ class MachineBackend(process_backend.ProcessBackend):
             workload,
             files={**files, workloads.STATE_KEY_NAME: key},
             environment={**workload.environment, "HOME": str(state)},
-            sandbox=port.Sandbox((*client.sandbox.reads, part), (state,)),
+            sandbox=interface.Sandbox((*client.sandbox.reads, part), (state,)),
         )
 
     def follow_log(self, name: str) -> None:
@@ -200,7 +200,7 @@ class MachineBackend(process_backend.ProcessBackend):
 
 
 def _reconfigured(
-    workload: port.Workload, **changes: Any
+    workload: interface.Workload, **changes: Any
 ) -> tuple[Mapping[str, bytes], client_config.ClientConfig]:
     """Return a client's files with a changed configuration, and that configuration."""
     settings = client_config.ClientConfig.read(workload.files[workloads.CONFIG_NAME]).model_copy(

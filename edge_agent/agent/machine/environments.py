@@ -20,7 +20,7 @@ from edge_agent.packages import order as orders
 from federation.api import meta, reasons
 from federation.apps import fetch_progress, image_probe, layout
 from federation.apps import lock as locks
-from federation.runtime import port, processes
+from federation.runtime import interface, processes
 from federation.runtime.sandboxes import runtime as sandboxes
 from federation.system import interpreter
 from federation.wire import addresses, assignments, proxies
@@ -98,16 +98,16 @@ class Environments:
             termination_log=self._directory / _OUTCOME,
         )
 
-    def _workload(self, order: orders.Order, lock: bytes) -> port.Workload:
+    def _workload(self, order: orders.Order, lock: bytes) -> interface.Workload:
         processes.make_private_directory(self._store)
         image = image_probe.Image.here().model_dump_json().encode()
         logins = [order.mirror_secrets] if order.mirror_secrets.is_dir() else []
-        return port.Workload(
+        return interface.Workload(
             name=_NAME,
             argv=interpreter.command("edge_agent.packages", _ORDER, python=sys.executable),
             directory=self._directory,
             files={_ORDER: order.model_dump_json().encode(), locks.FILE: lock, _IMAGE: image, _OUTCOME: b""},
-            sandbox=port.Sandbox(
+            sandbox=interface.Sandbox(
                 (order.credentials, *logins),
                 (self._store, order.termination_log),
                 has_network=True,
@@ -115,7 +115,7 @@ class Environments:
             ),
         )
 
-    async def _run(self, workload: port.Workload, report: backends.Report) -> port.Exited:
+    async def _run(self, workload: interface.Workload, report: backends.Report) -> interface.Exited:
         runtime = sandboxes.Sandboxes(self._directory / "logs", self._settings)
         report(_Reason.FETCHING_PACKAGES, "checking which of the app's packages and files the edge lacks")
         try:

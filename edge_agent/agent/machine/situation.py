@@ -12,7 +12,7 @@ import pydantic
 from edge_agent.agent.machine import abilities as machine_abilities
 from edge_agent.agent.machine import places
 from federation.audit import files as audit_files
-from federation.runtime import port
+from federation.runtime import interface
 
 _LOCK_TRIES, _LOCK_SECONDS = 20, 0.05
 
@@ -62,7 +62,7 @@ def is_running(at: places.Places) -> bool:
 
 @contextlib.contextmanager
 def as_only_agent(at: places.Places) -> Iterator[None]:
-    """Keep a second agent from using the same state during the block. Raises: port.RuntimeFailure."""
+    """Keep a second agent from using the same state during the block. Raises: interface.RuntimeFailure."""
     with at.lock.open("ab") as file:
         for _ in range(_LOCK_TRIES):  # `is_running` holds the lock for a moment
             with contextlib.suppress(BlockingIOError):
@@ -70,5 +70,5 @@ def as_only_agent(at: places.Places) -> Iterator[None]:
                 break
             time.sleep(_LOCK_SECONDS)
         else:
-            raise port.RuntimeFailure(f"another agent uses {at.state}; stop that one first")
+            raise interface.RuntimeFailure(f"another agent uses {at.state}; stop that one first")
         yield

@@ -22,8 +22,8 @@ from edge_agent.policy import decision
 from federation.api import conditions, kept_models, reasons
 from federation.api import server_pods as pod_states
 from federation.kube import client, errors
+from federation.runtime import interface
 from federation.runtime import pods as runtime_pods
-from federation.runtime import port
 from federation.serving import server_objects
 from federation.system import tasks
 from federation.telemetry import logs
@@ -119,7 +119,7 @@ class ModelServers:
 
         environment_key: of the client; empty if its app brings nothing.
 
-        Raises: port.RuntimeFailure; a port.RuntimeUnavailable may be retried.
+        Raises: interface.RuntimeFailure; RuntimeUnavailable may be retried.
         """
         evaluated = assignment.evaluates
         server = None if evaluated is None else self._servers.get((assignment.namespace, evaluated.service))
@@ -139,7 +139,7 @@ class ModelServers:
             )
             if record.is_filtered and len(record.datasets) > 1:
                 # An app could carry rows on the claim to the data set whose rule releases more.
-                raise port.RuntimeFailure(
+                raise interface.RuntimeFailure(
                     "under a release, the models of one service stay with one data set; create another "
                     f"ModelService for {assignment.dataset}"
                 )
@@ -147,7 +147,7 @@ class ModelServers:
             try:
                 await self._ensure_claim(server)
             except errors.KubernetesError as error:
-                raise port.RuntimeUnavailable(f"the model cannot be stored: {error}") from error
+                raise interface.RuntimeUnavailable(f"the model cannot be stored: {error}") from error
         rule = record.wanted.rule
         return _claim_of(record), client_config.KeptModel(
             directory=pathlib.Path(workloads.MODELS),
@@ -293,7 +293,7 @@ class ModelServers:
         if not chosen.serves:
             await self._remove_pods(server)
             return served_models.Status(chosen.state, "", chosen.message, chosen.needs_evaluation)
-        objects = server_pods.of(
+        objects = server_pods.build_objects(
             server.record, chosen.serves, decided, self._settings, await self._completed()
         )
         name = server_pods.name_of(*server.record.wanted.key)

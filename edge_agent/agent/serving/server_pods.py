@@ -12,8 +12,8 @@ from edge_agent.agent.clients import environment_mounts, workloads
 from edge_agent.agent.serving import choice
 from edge_agent.policy import decision
 from federation.api import service
+from federation.runtime import interface
 from federation.runtime import pods as runtime_pods
-from federation.runtime import port
 from federation.serving import server_objects
 from federation.wire import served_models
 
@@ -33,7 +33,7 @@ _OWNERS_PODS = (
 """Excludes Hanse's own pods. A client could pass data to a model server or to a name server."""
 
 CLAIM_SUFFIX = "-models"
-_LONGEST_NAME = port.MAXIMUM_NAME_LENGTH - len(CLAIM_SUFFIX)
+_LONGEST_NAME = interface.MAXIMUM_NAME_LENGTH - len(CLAIM_SUFFIX)
 
 
 def name_of(namespace: str, name: str) -> str:
@@ -45,12 +45,12 @@ def name_of(namespace: str, name: str) -> str:
     return f"{readable[: _LONGEST_NAME - 9].rstrip('-')}-{digest}"
 
 
-def mount(claim: str, name: str) -> port.Mount:
+def mount(claim: str, name: str) -> interface.Mount:
     source = {"persistentVolumeClaim": {"claimName": claim}}
-    return port.Mount(server_objects.MODEL, source, sub_path=name, one_node=True)
+    return interface.Mount(server_objects.MODEL, source, sub_path=name, one_node=True)
 
 
-def of(
+def build_objects(
     record: choice.Record,
     serves: str,
     allowed: decision.Allowed,
@@ -61,14 +61,14 @@ def of(
     model = record.wanted
     name = name_of(*model.key)
     granted = workloads.granted(model.requests, model.limits, allowed)
-    workload = port.Workload(
+    workload = interface.Workload(
         name=name,
         argv=server_objects.command(model.name, choice.version_of(serves), model.predictor),
         directory=server_objects.SCRATCH,
         environment={"PYTHONUNBUFFERED": "1", "PYTHONDONTWRITEBYTECODE": "1"},
         image=image_of(model, settings),
         resources=server_objects.resources(granted.requests, granted.limits),
-        pod=port.Pod(
+        pod=interface.Pod(
             namespace=settings.namespace,
             labels={**server_objects.labels_of(name), **COMPONENT},
             mounts=(mount(name + CLAIM_SUFFIX, serves),),

@@ -15,7 +15,7 @@ import sys
 from collections.abc import Mapping, Sequence
 
 from federation.api import meta
-from federation.runtime import port, variables
+from federation.runtime import interface, variables
 from federation.runtime.sandboxes import system_calls
 from federation.system import interpreter, library_settings
 
@@ -56,7 +56,7 @@ def shared_paths() -> list[pathlib.Path]:
     return [path for path in dict.fromkeys(paths) if path.exists() and not set(path.parents) & set(paths)]
 
 
-def generated_files(sandbox: port.Sandbox) -> dict[str, str]:
+def generated_files(sandbox: interface.Sandbox) -> dict[str, str]:
     """Libraries look up the user's name and localhost. The machine's own files list persons and hosts."""
     files = {
         "/etc/passwd": f"hanse:x:{os.getuid()}:{os.getgid()}::/tmp:/bin/sh\n",
@@ -66,7 +66,7 @@ def generated_files(sandbox: port.Sandbox) -> dict[str, str]:
     return files if sandbox.has_network else files | hosts
 
 
-def enclosure(workload: port.Workload, scratch_bytes: int) -> list[str]:
+def enclosure(workload: interface.Workload, scratch_bytes: int) -> list[str]:
     """Return what precedes bwrap: a mount namespace around the sandbox, for what bwrap cannot do itself.
 
     - It gets no later mount of the machine. In the sandbox, such a mount would be writable.
@@ -78,7 +78,7 @@ def enclosure(workload: port.Workload, scratch_bytes: int) -> list[str]:
     return [*unshare, "/bin/sh", "-c", _ENCLOSE, str(scratch_bytes), *places]
 
 
-def options(workload: port.Workload, devices: Sequence[pathlib.Path]) -> list[str]:
+def options(workload: interface.Workload, devices: Sequence[pathlib.Path]) -> list[str]:
     """Return the namespaces and mounts. A later mount covers an earlier one, so the order matters."""
     sandbox, directory = workload.sandbox, workload.directory
     words = ["--unshare-all", "--unshare-user", "--uid", str(os.getuid()), "--gid", str(os.getgid())]
@@ -105,7 +105,7 @@ def options(workload: port.Workload, devices: Sequence[pathlib.Path]) -> list[st
     return [*words, "--chdir", str(directory)]
 
 
-def environment(workload: port.Workload, inherited: Mapping[str, str]) -> dict[str, str]:
+def environment(workload: interface.Workload, inherited: Mapping[str, str]) -> dict[str, str]:
     """Return the variables of bwrap itself. An app can read them in /proc/1/environ, even with --clearenv."""
     for_libraries = {
         name: value

@@ -1,4 +1,4 @@
-"""Starts and ends sandboxes. See `port.Runtime`.
+"""Starts and ends sandboxes. See `interface.Runtime`.
 
 A sandbox has three processes: bwrap, its child that is PID 1 inside, and the program. If PID 1 ends, the
 kernel kills all others.
@@ -18,11 +18,11 @@ import sys
 from collections.abc import Mapping, Sequence
 
 from federation.api import meta, reasons
-from federation.runtime import gpu_check, port, processes
+from federation.runtime import gpu_check, interface, processes
 from federation.runtime.sandboxes import bubblewrap, cgroups, system_calls
 from federation.system import operating_system
 
-GPU = port.GPU
+GPU = interface.GPU
 MAXIMUM_LOG_BYTES = 8 * 2**20
 """A log of this size is renamed to NAME.log.1, and replaces the one before."""
 
@@ -56,18 +56,18 @@ class Sandboxes(processes.Processes):
         self._settings = settings
         self._used_gpus: set[pathlib.Path] = set()
 
-    async def next_exit(self) -> port.Exited:
+    async def next_exit(self) -> interface.Exited:
         """For a runtime whose events nobody else reads, and which stays open meanwhile."""
-        while not isinstance(event := await self._events.get(), port.Exited):
+        while not isinstance(event := await self._events.get(), interface.Exited):
             pass
         return event
 
-    async def _launch(self, workload: port.Workload) -> processes.Child:
+    async def _launch(self, workload: interface.Workload) -> processes.Child:
         name, limits = workload.name, workload.resources.limits
         pathlib.Path(workload.argv[0]).stat()  # noqa: ASYNC240  (bwrap would report a missing one as an exit)
         cgroup = self._settings.cgroup and self._settings.cgroup / name
         if cgroup is None and limits.keys() & {"cpu", "memory"}:
-            raise port.WorkloadImpossible(name, "without a cgroup, its limits cannot be enforced")
+            raise interface.WorkloadImpossible(name, "without a cgroup, its limits cannot be enforced")
         gpus = self._take_gpus(name, int(meta.quantity(limits.get(GPU, "0"))))
         try:
             if cgroup is not None:
@@ -82,17 +82,19 @@ class Sandboxes(processes.Processes):
     def _take_gpus(self, name: str, count: int) -> list[pathlib.Path]:
         free = [gpu for gpu in self._settings.gpus() if gpu not in self._used_gpus] if count else []
         if count > len(free):
-            raise port.WorkloadNotStarted(name, f"it needs {count} of the GPUs, and {len(free)} are free")
+            raise interface.WorkloadNotStarted(
+                name, f"it needs {count} of the GPUs, and {len(free)} are free"
+            )
         self._used_gpus.update(free[:count])
         return free[:count]
 
     async def _start_bwrap(
-        self, workload: port.Workload, cgroup: pathlib.Path | None, gpus: Sequence[pathlib.Path]
+        self, workload: interface.Workload, cgroup: pathlib.Path | None, gpus: Sequence[pathlib.Path]
     ) -> _Sandbox:
         settings = self._settings
         controls = [path for name in _GPU_CONTROLS if (path := settings.device_directory / name).exists()]
         options = bubblewrap.options(workload, gpus and [*gpus, *controls])
-        granted = {port.GPUS_VARIABLE: str(len(gpus))} if gpus else {}
+        granted = {interface.GPUS_VARIABLE: str(len(gpus))} if gpus else {}
         with contextlib.ExitStack() as passed, contextlib.ExitStack() as on_error:
             descriptors = []
 
@@ -146,7 +148,7 @@ class _Sandbox(processes.Child):
         output: asyncio.StreamReader,
         status: asyncio.StreamReader,
         cgroup: pathlib.Path | None,
-        workload: port.Workload,
+        workload: interface.Workload,
     ) -> None:
         self._output, self._status, self._cgroup = output, status, cgroup
         self._limits: Mapping[str, str] = workload.resources.limits
@@ -154,7 +156,7 @@ class _Sandbox(processes.Child):
         self._has_run = self._lacked_memory = False
         super().__init__(process, log, lifeline)
 
-    async def ended(self, name: str) -> port.Exited:
+    async def ended(self, name: str) -> interface.Exited:
         ended = await super().ended(name)
         if self._lacked_memory:
             limit = self._limits.get("memory")
@@ -212,9 +214,9 @@ async def problem(directory: pathlib.Path, settings: Settings) -> str:
         return lacking
     try:
         ended = await _run_once(
-            port.Workload("trial", (sys.executable, "-I", "-S", "-c", ""), directory), settings
+            interface.Workload("trial", (sys.executable, "-I", "-S", "-c", ""), directory), settings
         )
-    except port.RuntimeFailure as error:
+    except interface.RuntimeFailure as error:
         return f"no sandbox starts: {error}"
     if ended.succeeded:
         return ""
@@ -226,17 +228,17 @@ async def gpu_problem(directory: pathlib.Path, settings: Settings) -> str:
     """Start the driver in a sandbox with all GPUs. Return why that fails, as a sentence; or nothing."""
     if not (count := len(settings.gpus())):
         return ""
-    resources = port.Resources(limits={GPU: str(count)})
-    trial = port.Workload("trial", gpu_check.command(count), directory, resources=resources)
+    resources = interface.Resources(limits={GPU: str(count)})
+    trial = interface.Workload("trial", gpu_check.command(count), directory, resources=resources)
     try:
         async with asyncio.timeout(_GPU_TRIAL_SECONDS):
             return gpu_check.problem_in((await _run_once(trial, settings)).log_tail)
-    except (TimeoutError, port.RuntimeFailure):
+    except (TimeoutError, interface.RuntimeFailure):
         return gpu_check.problem_in(())
 
 
-async def _run_once(trial: port.Workload, settings: Settings) -> port.Exited:
-    """Run a workload to its end, and remove its directory. Raises: port.RuntimeFailure."""
+async def _run_once(trial: interface.Workload, settings: Settings) -> interface.Exited:
+    """Run a workload to its end, and remove its directory. Raises: interface.RuntimeFailure."""
     directory = pathlib.Path(trial.directory)
     runtime = Sandboxes(directory, settings)
     try:

@@ -21,7 +21,7 @@ from hanse.cli.simulation import lab_images
 from hanse.session.errors import Failed, Interrupted, Refused
 
 if TYPE_CHECKING:
-    from hanse.lab import base, port
+    from hanse.lab import base, interface
 
 app = groups.group(
     "lab",
@@ -84,19 +84,21 @@ def up(
     Example: `hanse lab up --edges 3`
     """
     with _refusing():
-        from hanse.lab import choose, cluster_images, port, state
+        from hanse.lab import choose, cluster_images, interface, state
 
         lab = choose.lab(name, requested=_provider(provider))
         before = state.State(name).read()
         previous_plan = (
-            before[0] if before else port.Plan(name, port.numbered(3), choose.kubernetes(lab.provider))
+            before[0]
+            if before
+            else interface.Plan(name, interface.numbered(3), choose.kubernetes(lab.provider))
         )
-        names = tuple(edge or ()) or (previous_plan.edges if edges is None else port.numbered(edges))
-        plan = port.Plan(
+        names = tuple(edge or ()) or (previous_plan.edges if edges is None else interface.numbered(edges))
+        plan = interface.Plan(
             name, names, kubernetes or previous_plan.kubernetes, node_image, ipv6 or previous_plan.ipv6
         )
-        if plan.ipv6 and lab.provider is not port.Provider.BARE:
-            raise port.LabError("only labs of the provider bare have IPv6: add --provider bare")
+        if plan.ipv6 and lab.provider is not interface.Provider.BARE:
+            raise interface.LabError("only labs of the provider bare have IPv6: add --provider bare")
         began = time.monotonic()
         if with_images:
             cluster_images.start_and_load(lab, plan, _Progress(form))
@@ -295,23 +297,25 @@ def _refusing() -> Iterator[None]:
         raise Interrupted("interrupted; `hanse lab down` removes what was created") from None
 
 
-def _provider(text: str | None) -> port.Provider | None:
-    from hanse.lab import port
+def _provider(text: str | None) -> interface.Provider | None:
+    from hanse.lab import interface
 
     if text is None:
         return None
     try:
-        return port.Provider(text)
+        return interface.Provider(text)
     except ValueError as error:
-        raise port.LabError(f"there is no provider {text}; there are bare and kind") from error
+        raise interface.LabError(f"there is no provider {text}; there are bare and kind") from error
 
 
 def _existing_lab(name: str) -> base.Lab:
     """Return the lab with this name. It must exist."""
-    from hanse.lab import choose, port, state
+    from hanse.lab import choose, interface, state
 
     if state.State(name).read() is None:
-        raise port.LabError(f"there is no lab {name}; bring one up with `hanse lab up{_name_option(name)}`")
+        raise interface.LabError(
+            f"there is no lab {name}; bring one up with `hanse lab up{_name_option(name)}`"
+        )
     return choose.lab(name)
 
 
@@ -321,7 +325,7 @@ def _name_option(name: str) -> str:
 
 
 def _show(
-    lab_status: port.LabStatus | None, name: str, form: output.Output, *, up_seconds: float | None = None
+    lab_status: interface.LabStatus | None, name: str, form: output.Output, *, up_seconds: float | None = None
 ) -> None:
     if form.is_document:
         took = {} if up_seconds is None else {"upSeconds": up_seconds}
@@ -348,7 +352,7 @@ def _show(
         console.print(f"up after {up_seconds:g} s", markup=False)
 
 
-def _document(lab_status: port.LabStatus) -> dict[str, Any]:
+def _document(lab_status: interface.LabStatus) -> dict[str, Any]:
     return {
         "name": lab_status.name,
         "provider": lab_status.provider,

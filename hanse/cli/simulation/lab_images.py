@@ -36,7 +36,7 @@ def build(
 
     Example: `hanse lab images build coordinator client`
     """
-    from hanse.lab import images, port
+    from hanse.lab import images, interface
 
     began, is_quiet = time.monotonic(), output.is_set(output.QUIET)
 
@@ -50,7 +50,7 @@ def build(
         archive = images.together(built)
     except ValueError as error:
         raise Refused(str(error)) from error
-    except (images.ImagesMissing, port.LabError) as error:
+    except (images.ImagesMissing, interface.LabError) as error:
         raise Failed(str(error)) from error
     except OSError as error:
         raise Failed(f"{error.filename or 'the images'}: {error.strerror or error}") from error

@@ -7,7 +7,7 @@ import json
 import ssl
 from typing import Any
 
-from hanse.lab import port
+from hanse.lab import interface
 from hanse.lab.bare import pki
 
 _TIMEOUT_SECONDS = 60.0
@@ -41,12 +41,12 @@ class Api:
             connection.close()
 
     def create(self, collection: str, document: dict[str, Any]) -> None:
-        """Create the object, unless it exists. Raises: OSError without a response; port.LabFailed if the
+        """Create the object, unless it exists. Raises: OSError without a response; interface.LabFailed if the
         server refuses.
         """
         status, answer = self.request("POST", collection, document)
         if status not in (200, 201, 409):
-            raise port.LabFailed(
+            raise interface.LabFailed(
                 f"the API server refuses {document['kind']} {document['metadata']['name']}: "
                 f"{answer.get('message', status)}"
             )

@@ -7,7 +7,7 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from hanse.lab import cache, debian, port
+from hanse.lab import cache, debian, interface
 from hanse.lab.images import archive
 
 TEST_IMAGE = "hanse.dev/lab/busybox:1"
@@ -18,7 +18,7 @@ _TOOLS = ("cat", "date", "echo", "env", "grep", "httpd", "id", "ip", "ls", "mkdi
 def read(on_progress: Callable[[str], None]) -> bytes:
     """Return the program's bytes, from the cache or from this machine's package sources.
 
-    Raises: port.LabError.
+    Raises: interface.LabError.
     """
     root = cache.directory(os.environ)
     path = root / "host-busybox" / "busybox"
@@ -31,7 +31,7 @@ def read(on_progress: Callable[[str], None]) -> bytes:
 
 def _fetch(root: Path, path: Path) -> None:
     if not debian.available():
-        raise port.LabError("a bare lab needs a static busybox; install the package busybox-static")
+        raise interface.LabError("a bare lab needs a static busybox; install the package busybox-static")
     try:
         with cache.new_directory(root / "apt-busybox") as partial:
             debian.unpack(debian.download(["busybox-static"], partial, root / "apt"), partial / "root")
@@ -39,7 +39,7 @@ def _fetch(root: Path, path: Path) -> None:
             with cache.new_file(path, mode=0o755) as file:
                 shutil.copyfile(program, file)
     except debian.PackagesMissing as error:
-        raise port.LabError(str(error)) from error
+        raise interface.LabError(str(error)) from error
     shutil.rmtree(root / "apt-busybox")
 
 

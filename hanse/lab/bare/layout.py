@@ -11,7 +11,7 @@ import dataclasses
 import ipaddress
 from pathlib import Path
 
-from hanse.lab import port
+from hanse.lab import interface
 
 _FIRST_ROUTER = 21
 
@@ -178,7 +178,7 @@ class Cluster:
 class Layout:
     """The names, addresses and paths of a lab."""
 
-    plan: port.Plan
+    plan: interface.Plan
     directory: Path
 
     @property
@@ -206,11 +206,11 @@ class Layout:
         return self.directory / "programs"
 
     def cluster(self, name: str) -> Cluster:
-        """Return a cluster by name. Raises: port.LabError if the lab has no such cluster."""
+        """Return a cluster by name. Raises: interface.LabError if the lab has no such cluster."""
         return self.clusters[self.plan.clusters.index(self.plan.cluster(name))]
 
     def edge(self, name: str) -> Cluster:
-        """Return an edge by name. Raises: port.LabError if the lab has no such edge."""
+        """Return an edge by name. Raises: interface.LabError if the lab has no such edge."""
         return self.cluster(self.plan.edge(name))
 
     @property

@@ -18,7 +18,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from hanse.lab import port
+from hanse.lab import interface
 from hanse.lab.bare import api, components, files, layout, network, objects, pki, system
 from hanse.lab.images import archive
 from hanse.lab.together import is_interrupted
@@ -138,12 +138,12 @@ class Node:
             while system.alive(pid):
                 time.sleep(0.02)
 
-    def finish(self, busybox: bytes, progress: port.Progress) -> None:
+    def finish(self, busybox: bytes, progress: interface.Progress) -> None:
         """Wait until pods can run, and create the cluster's initial objects.
 
-        Raises: port.LabFailed with the last problem and the directory of the logs.
+        Raises: interface.LabFailed with the last problem and the directory of the logs.
         """
-        deadline = time.monotonic() + port.READY_TIMEOUT_SECONDS
+        deadline = time.monotonic() + interface.READY_TIMEOUT_SECONDS
         self._wait_for_socket(deadline)
         self._import("pause", lambda target: target.write_bytes(pause_image(busybox)))
         if self.cluster.first is not None:
@@ -156,7 +156,7 @@ class Node:
                 try:
                     client.create(collection, document)
                     break
-                except (OSError, port.LabFailed) as error:
+                except (OSError, interface.LabFailed) as error:
                     self._wait(deadline, str(error))
         progress(self.cluster.name, "waiting for the node")
         while problem := client.problem(self.cluster.name) or self._not_running():
@@ -169,7 +169,7 @@ class Node:
             try:
                 self.ctr("version")
                 return
-            except port.LabFailed as error:
+            except interface.LabFailed as error:
                 if time.monotonic() > runs_from and not self.running():
                     raise self._failed(f"its node has ended: {self._last_log_line('init')}") from error
                 self._wait(deadline, str(error))
@@ -187,8 +187,8 @@ class Node:
         lines = (self.cluster.logs / f"{program}.log").read_text(errors="replace").strip().splitlines()
         return lines[-1][:300] if lines else "it said nothing"
 
-    def _failed(self, problem: str) -> port.LabFailed:
-        return port.LabFailed(f"cluster {self.cluster.name} is not ready: {problem}", self.cluster.logs)
+    def _failed(self, problem: str) -> interface.LabFailed:
+        return interface.LabFailed(f"cluster {self.cluster.name} is not ready: {problem}", self.cluster.logs)
 
     def _write(self, name: str, text: str) -> None:
         path = self.cluster.config / name
@@ -242,16 +242,16 @@ class Node:
     def enter(self, *argv: str) -> tuple[str, ...]:
         """Return the same command for the node's file system, processes and network.
 
-        Raises: port.LabFailed if the node is not running.
+        Raises: interface.LabFailed if the node is not running.
         """
         pid = self.first_process()
         if pid is None:
-            raise port.LabFailed(f"the node of {self.cluster.name} is off")
+            raise interface.LabFailed(f"the node of {self.cluster.name} is off")
         options = ("--mount", "--pid", "--uts", "--ipc", "--net")
         return ("nsenter", f"--target={pid}", *options, *argv)
 
     def run(self, *argv: str) -> str:
-        """Run a command on the node. Raises: port.LabFailed with its output."""
+        """Run a command on the node. Raises: interface.LabFailed with its output."""
         return system.run(network.Command(self.enter(*argv)))
 
     def ctr(self, *argv: str) -> str:
@@ -337,10 +337,10 @@ class Node:
         file.parent.mkdir(parents=True, exist_ok=True)
         log = self.cluster.logs / f"forward-{name}.log"
         pid = system.spawn((*argv, before, str(file)), log=log, mark=self.cluster.lab)
-        deadline = time.monotonic() + port.READY_TIMEOUT_SECONDS
+        deadline = time.monotonic() + interface.READY_TIMEOUT_SECONDS
         while not file.exists():
             if time.monotonic() > deadline or not system.alive(pid):
-                raise port.LabFailed(
+                raise interface.LabFailed(
                     f"no port leads to {address}:{target_port} of {self.cluster.name}; see {log}"
                 )
             time.sleep(0.02)

@@ -15,7 +15,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from hanse.lab import base, port, programs, releases
+from hanse.lab import base, interface, programs, releases
 from hanse.lab.bare import busybox, components, layout, network, node, system
 from hanse.lab.together import together
 
@@ -67,7 +67,7 @@ def too_few_instances(room: int, clusters: int, limit: int) -> str:
 
 
 class Bare(base.Lab):
-    provider = port.Provider.BARE
+    provider = interface.Provider.BARE
     missing = staticmethod(missing)
 
     @property
@@ -77,16 +77,16 @@ class Bare(base.Lab):
 
     # --- up -------------------------------------------------------------------------------------------------
 
-    def _check_version(self, plan: port.Plan) -> None:
+    def _check_version(self, plan: interface.Plan) -> None:
         try:
             releases.kubernetes(plan.kubernetes)
         except ValueError as error:
-            raise port.LabError(str(error)) from error
+            raise interface.LabError(str(error)) from error
 
-    def _up(self, plan: port.Plan, phase: port.Phase | None, progress: port.Progress) -> None:
-        if phase is not port.Phase.UP:
+    def _up(self, plan: interface.Plan, phase: interface.Phase | None, progress: interface.Progress) -> None:
+        if phase is not interface.Phase.UP:
             if phase is None and (strange := system.namespaces(self.name)):
-                raise port.LabError(
+                raise interface.LabError(
                     f"a lab {self.name} is up whose state is not in {self._state.directory} ({strange[0]} is "
                     "there); run `hanse lab down` to remove it, or take another --name"
                 )
@@ -94,16 +94,16 @@ class Bare(base.Lab):
         try:
             tools = programs.ensure(plan.kubernetes, lambda text: progress(self.name, text))
         except (programs.ProgramsMissing, ValueError) as error:
-            raise port.LabError(str(error)) from error
+            raise interface.LabError(str(error)) from error
         shell = busybox.read(lambda text: progress(self.name, text))
         lab = layout.Layout(plan, self._state.directory)
         nodes = [node.Node(lab, cluster) for cluster in lab.clusters]
         starting = sum(cluster_node.first_process() is None for cluster_node in nodes)
         room = system.inotify_room(INOTIFY_INSTANCES * starting)
         if problem := too_few_instances(room, starting, system.inotify_limit()):
-            raise port.LabError(problem)
+            raise interface.LabError(problem)
         # Write the record first, so that `down` finds everything that is created from here on.
-        self._state.write(plan, port.Provider.BARE, phase or port.Phase.STARTING)
+        self._state.write(plan, interface.Provider.BARE, phase or interface.Phase.STARTING)
         self._network(lab, tools, progress)
         node.copy_programs(lab)
         now = dt.datetime.now(dt.UTC)
@@ -117,13 +117,13 @@ class Bare(base.Lab):
             cluster_node.finish(shell, progress)
 
         together(begin, nodes, fail_fast=True)
-        self._state.write(plan, port.Provider.BARE, port.Phase.UP)
+        self._state.write(plan, interface.Provider.BARE, interface.Phase.UP)
 
     def _network(
         self,
         lab: layout.Layout,
         tools: programs.Programs,
-        progress: port.Progress,
+        progress: interface.Progress,
     ) -> None:
         """Create the network, unless it is complete. An incomplete one is deleted first."""
         if set(system.namespaces(self.name)) >= set(lab.namespaces):
@@ -136,7 +136,7 @@ class Bare(base.Lab):
 
     # --- deleting -------------------------------------------------------------------------------------------
 
-    def _remove(self, progress: port.Progress) -> bool:
+    def _remove(self, progress: interface.Progress) -> bool:
         names = system.namespaces(self.name)
         killed = system.kill_all(self.name, names)
         if killed:
@@ -144,7 +144,9 @@ class Bare(base.Lab):
         removed = system.remove_namespaces(self.name)
         groups = system.remove_cgroups(layout.cgroup_root(self.name))
         if left := system.mounts_below(self._state.directory):
-            raise port.LabFailed(f"{left[0]} is still mounted; unmount it and run `hanse lab down` again")
+            raise interface.LabFailed(
+                f"{left[0]} is still mounted; unmount it and run `hanse lab down` again"
+            )
         return self._state.remove() or bool(killed or removed or groups)
 
     # --- state --------------------------------------------------------------------------------------
@@ -157,12 +159,14 @@ class Bare(base.Lab):
         lab = self._lab()
         return node.Node(lab, lab.cluster(cluster))
 
-    def _status(self, cluster: str) -> port.ClusterStatus:
+    def _status(self, cluster: str) -> interface.ClusterStatus:
         cluster_node = self.node(cluster)
         problem = cluster_node.problem()
         version = "" if problem else cluster_node.client().version()
-        link = "" if cluster == port.HUB else _link(cluster_node.lab, cluster_node.cluster)
-        return port.ClusterStatus(cluster, not problem, version, link, self._kubeconfig(cluster), problem)
+        link = "" if cluster == interface.HUB else _link(cluster_node.lab, cluster_node.cluster)
+        return interface.ClusterStatus(
+            cluster, not problem, version, link, self._kubeconfig(cluster), problem
+        )
 
     def _kubeconfig(self, cluster: str) -> Path:
         return self._lab().cluster(cluster).kubeconfig
@@ -183,14 +187,14 @@ class Bare(base.Lab):
 
     # --- second nodes ---------------------------------------------------------------------------------------
 
-    def start_second_node(self, edge: str, progress: port.Progress) -> str:
+    def start_second_node(self, edge: str, progress: interface.Progress) -> str:
         lab = self._lab()
         first = self.node(self._edge_for_nodes(edge))
         second = node.Node(lab, first.cluster.second_node)
         if problem := first.problem():
-            raise port.LabError(f"{edge} does not work ({problem}); first run `hanse lab up`")
+            raise interface.LabError(f"{edge} does not work ({problem}); first run `hanse lab up`")
         if not first.credentials.file(f"{components.kubelet_user(second.cluster)}.token").exists():
-            raise port.LabError(f"an earlier version made lab {self.name}; take it down and up again")
+            raise interface.LabError(f"an earlier version made lab {self.name}; take it down and up again")
         tools = programs.ensure(lab.plan.kubernetes, lambda text: progress(self.name, text))
         shell = busybox.read(lambda text: progress(self.name, text))
         progress(second.cluster.name, "starting")
@@ -205,14 +209,16 @@ class Bare(base.Lab):
         lab = self._lab()
         first = lab.cluster(self._edge_for_nodes(edge))
         if first.second_node.netns not in system.namespaces(self.name):
-            raise port.LabError(f"{edge} has no second node that runs; see `hanse lab start-node --help`")
+            raise interface.LabError(
+                f"{edge} has no second node that runs; see `hanse lab start-node --help`"
+            )
         _run(network.unplug(first))  # first, so that no connection is closed in an orderly way
         node.Node(lab, first.second_node).switch_off()
         return first.second_node.name
 
     def _edge_for_nodes(self, name: str) -> str:
-        if name == port.HUB:
-            raise port.LabError(f"only an edge can have a second node: {' '.join(self._plan.edges)}")
+        if name == interface.HUB:
+            raise interface.LabError(f"only an edge can have a second node: {' '.join(self._plan.edges)}")
         return self._plan.edge(name)
 
     # --- images, files and ports ----------------------------------------------------------------------------
@@ -232,7 +238,7 @@ class Bare(base.Lab):
         cluster_layout = self.node(cluster).cluster
         target = Path(f"{cluster_layout.node}{Path('/', path)}")
         if Path("/", path).parts[1] in _FROM_MACHINE:
-            raise port.LabError(
+            raise interface.LabError(
                 f"a node has {path} from this machine, read-only; place files below /srv or /mnt"
             )
         target.parent.mkdir(parents=True, exist_ok=True)
@@ -265,7 +271,7 @@ def _visible(tools: programs.Programs, lab: layout.Layout) -> tuple[Path, ...]:
 def _link(lab: layout.Layout, edge: layout.Cluster) -> str:
     try:
         links, queues = (json.loads(system.run(command) or "[]") for command in network.show(lab, edge))
-    except port.LabFailed:
+    except interface.LabFailed:
         return "missing"
     return network.link_state(links, queues)
 

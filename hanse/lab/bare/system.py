@@ -15,7 +15,7 @@ import time
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-from hanse.lab import port
+from hanse.lab import interface
 from hanse.lab.bare import layout, network
 
 NETNS = Path("/run/netns")
@@ -32,7 +32,7 @@ def on_a_disk(path: Path) -> bool:
 def run(command: network.Command) -> str:
     """Run the command and return its output.
 
-    Raises: port.LabFailed with the command's error output.
+    Raises: interface.LabFailed with the command's error output.
     """
     try:
         done = subprocess.run(
@@ -43,10 +43,12 @@ def run(command: network.Command) -> str:
             check=False,
         )
     except OSError as error:
-        raise port.LabFailed(f"{command.argv[0]} does not start: {error.strerror}") from error
+        raise interface.LabFailed(f"{command.argv[0]} does not start: {error.strerror}") from error
     if done.returncode:
         lines = (done.stderr or done.stdout).strip().splitlines()
-        raise port.LabFailed(f"{' '.join(command.argv)} failed: {lines[-1] if lines else done.returncode}")
+        raise interface.LabFailed(
+            f"{' '.join(command.argv)} failed: {lines[-1] if lines else done.returncode}"
+        )
     return done.stdout
 
 
@@ -114,13 +116,13 @@ def first_processes() -> Iterator[int]:
 def kill_all(lab: str, namespaces: Sequence[str]) -> int:
     """Kill this lab's processes and wait until they have ended. Return their number.
 
-    Raises: port.LabFailed if one does not end.
+    Raises: interface.LabFailed if one does not end.
     """
     killed: set[int] = set()
     deadline = time.monotonic() + _GONE_SECONDS
     while left := processes(lab, namespaces):
         if time.monotonic() > deadline:
-            raise port.LabFailed(
+            raise interface.LabFailed(
                 f"these processes of lab {lab} do not end: {' '.join(map(str, sorted(left)))}"
             )
         for pid in left:
@@ -250,7 +252,9 @@ def remove_cgroups(path: str) -> int:
                 except OSError as error:
                     # a killed process leaves its group slightly later
                     if error.errno not in (errno.EBUSY, errno.ENOTEMPTY) or time.monotonic() > deadline:
-                        raise port.LabFailed(f"the control group {directory} cannot be removed") from error
+                        raise interface.LabFailed(
+                            f"the control group {directory} cannot be removed"
+                        ) from error
             time.sleep(0.02)
     return count
 

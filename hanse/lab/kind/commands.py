@@ -30,7 +30,7 @@ from typing import IO, Any
 import yaml
 
 from federation.wire import addresses
-from hanse.lab import port
+from hanse.lab import interface
 
 NODE_IMAGES: Mapping[str, str] = {
     "1.37": "kindest/node:v1.37.0@sha256:a1ed56cfb0e7b93589bdf97c8cd566405a265939e3620fc4f5de89adff580ae5",
@@ -54,10 +54,10 @@ _KUBEADM_PATCH = f"""\
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
 timeouts:
-  controlPlaneComponentHealthCheck: {port.READY_TIMEOUT_SECONDS:.0f}s
-  kubeletHealthCheck: {port.READY_TIMEOUT_SECONDS:.0f}s
-  kubernetesAPICall: {port.READY_TIMEOUT_SECONDS:.0f}s
-  tlsBootstrap: {port.READY_TIMEOUT_SECONDS:.0f}s
+  controlPlaneComponentHealthCheck: {interface.READY_TIMEOUT_SECONDS:.0f}s
+  kubeletHealthCheck: {interface.READY_TIMEOUT_SECONDS:.0f}s
+  kubernetesAPICall: {interface.READY_TIMEOUT_SECONDS:.0f}s
+  tlsBootstrap: {interface.READY_TIMEOUT_SECONDS:.0f}s
 """
 """By default kubeadm gives the API server one minute, which is too short on a busy machine."""
 
@@ -89,12 +89,12 @@ def node_name(lab: str, cluster: str) -> str:
 def node_image(kubernetes: str) -> str:
     """Return the node image for a Kubernetes minor version.
 
-    Raises: port.LabError.
+    Raises: interface.LabError.
     """
     try:
         return NODE_IMAGES[kubernetes]
     except KeyError:
-        raise port.LabError(
+        raise interface.LabError(
             f"kind has no node image for Kubernetes {kubernetes} here; choose {' or '.join(NODE_IMAGES)}"
         ) from None
 
@@ -108,11 +108,11 @@ def kind_version(output: str) -> tuple[int, ...]:
 def cluster_config(cluster: str, listen: str) -> str:
     """Return the configuration of one cluster. Only the hub publishes a port, at the address `listen`."""
     node: dict[str, Any] = {"role": "control-plane"}
-    if cluster == port.HUB:
+    if cluster == interface.HUB:
         node["extraPortMappings"] = [
             {
-                "containerPort": port.HUB_NODE_PORT,
-                "hostPort": port.HUB_NODE_PORT,
+                "containerPort": interface.HUB_NODE_PORT,
+                "hostPort": interface.HUB_NODE_PORT,
                 "listenAddress": listen,
                 "protocol": "TCP",
             }
@@ -156,14 +156,14 @@ def inspect_network(lab: str, cluster: str) -> Command:
 def gateway(inspected: str) -> str:
     """Return this machine's IPv4 address in an inspected network.
 
-    Raises: port.LabFailed if it has none.
+    Raises: interface.LabFailed if it has none.
     """
     for network in json.loads(inspected):
         for pool in network.get("IPAM", {}).get("Config") or ():
             address = str(pool.get("Gateway", "")).partition("/")[0]
             if re.fullmatch(r"[0-9.]+", address):
                 return address
-    raise port.LabFailed("Docker's network has no IPv4 gateway; look at `docker network inspect`")
+    raise interface.LabFailed("Docker's network has no IPv4 gateway; look at `docker network inspect`")
 
 
 def operating_system() -> Command:
@@ -172,7 +172,7 @@ def operating_system() -> Command:
 
 def find_host(lab: str) -> Command:
     """Return the command that looks up the address of this machine for containers."""
-    return _inside(lab, port.HUB, "getent", "ahostsv4", HOST)
+    return _inside(lab, interface.HUB, "getent", "ahostsv4", HOST)
 
 
 def clusters() -> Command:
@@ -219,7 +219,7 @@ def of_lab(lab: str, names: Sequence[str], ours: Sequence[str]) -> list[str]:
     """Return the kind clusters that belong to this lab: each has a network with its name and the
     lab's label.
     """
-    return sorted(set(names) & {*ours, cluster_name(lab, port.HUB)})
+    return sorted(set(names) & {*ours, cluster_name(lab, interface.HUB)})
 
 
 # --- state ----------------------------------------------------------------------
@@ -256,7 +256,7 @@ def get_node(lab: str, cluster: str) -> Command:
 def annotate_hub(lab: str, address: str) -> Command:
     """Return the command that tells invitations the hub's address. Edges cannot reach that of its node."""
     annotation = f"{addresses.EXTERNAL_ANNOTATION}={address}"
-    return Command((*kubectl(lab, port.HUB), "annotate", "nodes", "--all", "--overwrite", annotation))
+    return Command((*kubectl(lab, interface.HUB), "annotate", "nodes", "--all", "--overwrite", annotation))
 
 
 def node_state(listed: str, since: str) -> tuple[str, str]:
@@ -339,7 +339,7 @@ def _rules(hub: str) -> tuple[Argv, ...]:
     return (
         ("FORWARD", "-o", _DEVICE, *mark),
         ("FORWARD", "-i", _DEVICE, *mark),
-        ("OUTPUT", "-d", hub, "-p", "tcp", "--dport", str(port.HUB_NODE_PORT), *mark),
+        ("OUTPUT", "-d", hub, "-p", "tcp", "--dport", str(interface.HUB_NODE_PORT), *mark),
     )
 
 

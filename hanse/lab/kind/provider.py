@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import IO
 
-from hanse.lab import base, port
+from hanse.lab import base, interface
 from hanse.lab.kind import commands
 from hanse.lab.kind.commands import Command
 from hanse.lab.together import is_interrupted, together
@@ -60,19 +60,19 @@ def run(command: Command, *, stdin: IO[bytes] | None = None, log: Path | None = 
     """Run a command and return its standard output.
 
     stdin: its standard input. log: a file for its whole output.
-    Raises: port.LabFailed with the errors in the output.
+    Raises: interface.LabFailed with the errors in the output.
     """
     try:
         done = _run_until_interrupted(command, stdin)
     except FileNotFoundError as error:
-        raise port.LabError(missing()) from error
+        raise interface.LabError(missing()) from error
     if log is not None:
         log.parent.mkdir(parents=True, exist_ok=True)
         log.write_text(done.stdout + done.stderr, encoding="utf-8")
     if done.returncode != 0 and not command.may_fail:
         reason = commands.reason(done.stderr) or commands.reason(done.stdout) or f"status {done.returncode}"
         command_start = " ".join(command.argv[:4])
-        raise port.LabFailed(f"`{command_start} …` failed: {reason}", log and log.parent)
+        raise interface.LabFailed(f"`{command_start} …` failed: {reason}", log and log.parent)
     return done.stdout
 
 
@@ -94,7 +94,7 @@ def _run_until_interrupted(command: Command, stdin: IO[bytes] | None) -> subproc
 
 
 class Kind(base.Lab):
-    provider = port.Provider.KIND
+    provider = interface.Provider.KIND
     missing = staticmethod(missing)
 
     @functools.cached_property
@@ -104,29 +104,29 @@ class Kind(base.Lab):
     @property
     def hub_address(self) -> str:
         if not self._in_virtual_machine:
-            return commands.gateway(run(commands.inspect_network(self.name, port.HUB)))
+            return commands.gateway(run(commands.inspect_network(self.name, interface.HUB)))
         addresses = run(commands.find_host(self.name)).split()
         if not addresses:
-            raise port.LabFailed(f"containers do not find this machine under the name {commands.HOST}")
+            raise interface.LabFailed(f"containers do not find this machine under the name {commands.HOST}")
         return addresses[0]
 
     # --- up and down ----------------------------------------------------------------------------------------
 
-    def _check_version(self, plan: port.Plan) -> None:
+    def _check_version(self, plan: interface.Plan) -> None:
         if not plan.node_image:
             commands.node_image(plan.kubernetes)
 
-    def _up(self, plan: port.Plan, phase: port.Phase | None, progress: port.Progress) -> None:
-        if phase is port.Phase.UP and not plan.node_image:
+    def _up(self, plan: interface.Plan, phase: interface.Phase | None, progress: interface.Progress) -> None:
+        if phase is interface.Phase.UP and not plan.node_image:
             plan = self._plan
         image = plan.node_image or commands.node_image(plan.kubernetes)
-        if phase is not port.Phase.UP:
+        if phase is not interface.Phase.UP:
             self._remove(progress)  # an `up` that was interrupted may have left something
-            self._state.write(plan, self.provider, port.Phase.STARTING)
+            self._state.write(plan, self.provider, interface.Phase.STARTING)
         self._start(plan, image, progress)
-        self._state.write(plan, self.provider, port.Phase.UP)
+        self._state.write(plan, self.provider, interface.Phase.UP)
 
-    def _start(self, plan: port.Plan, image: str, progress: port.Progress) -> None:
+    def _start(self, plan: interface.Plan, image: str, progress: interface.Progress) -> None:
         """Make the clusters that are missing, start those that are stopped, and wait until all are ready."""
         networks = run(commands.networks(self.name)).split()
         for cluster in plan.clusters:
@@ -152,11 +152,11 @@ class Kind(base.Lab):
         run(commands.annotate_hub(self.name, self.hub_address))
 
     def _wait(self, cluster: str) -> None:
-        """Wait until the cluster's node is ready. Raises: port.LabFailed when it ends or takes too long."""
-        deadline = time.monotonic() + port.READY_TIMEOUT_SECONDS
+        """Wait until the cluster's node is ready. Raises: LabFailed when it ends or takes too long."""
+        deadline = time.monotonic() + interface.READY_TIMEOUT_SECONDS
         while problem := self._node(cluster)[1]:
             if problem == _STOPPED or time.monotonic() > deadline:
-                raise port.LabFailed(f"cluster {cluster} is not ready: {problem}", self._logs(cluster))
+                raise interface.LabFailed(f"cluster {cluster} is not ready: {problem}", self._logs(cluster))
             time.sleep(_POLL_SECONDS)
 
     def _node(self, cluster: str) -> tuple[str, str]:
@@ -166,10 +166,10 @@ class Kind(base.Lab):
             if not started:
                 return "", _STOPPED
             return commands.node_state(run(commands.get_node(self.name, cluster)), started)
-        except port.LabFailed as failure:
+        except interface.LabFailed as failure:
             return "", str(failure)
 
-    def _remove(self, progress: port.Progress) -> bool:
+    def _remove(self, progress: interface.Progress) -> bool:
         networks = run(commands.networks(self.name)).split()
         existing = commands.of_lab(self.name, run(commands.clusters()).split(), networks)
 
@@ -184,17 +184,19 @@ class Kind(base.Lab):
 
     # --- state --------------------------------------------------------------------------------------
 
-    def _status(self, cluster: str) -> port.ClusterStatus:
+    def _status(self, cluster: str) -> interface.ClusterStatus:
         version, problem = self._node(cluster)
         link = ""
-        if cluster != port.HUB:
+        if cluster != interface.HUB:
             try:
                 link = commands.link_state(
                     *(run(command) for command in commands.show_link(self.name, cluster))
                 )
-            except port.LabFailed:
+            except interface.LabFailed:
                 link = "missing"
-        return port.ClusterStatus(cluster, not problem, version, link, self._kubeconfig(cluster), problem)
+        return interface.ClusterStatus(
+            cluster, not problem, version, link, self._kubeconfig(cluster), problem
+        )
 
     # --- links ----------------------------------------------------------------------------------------------
 
@@ -244,11 +246,11 @@ class Kind(base.Lab):
 
 
 def _all_or_nothing(change: Sequence[Command], undo: Sequence[Command]) -> None:
-    """Change a link. Raises: port.LabFailed when that fails; what was done of it is undone before."""
+    """Change a link. Raises: interface.LabFailed when that fails; what was done of it is undone before."""
     try:
         for command in change:
             run(command)
-    except port.LabFailed:
+    except interface.LabFailed:
         for command in undo:
             run(command)
         raise

@@ -27,7 +27,7 @@ from federation.models.training_view import Training
 from hanse.display import view
 from hanse.hub import package_uploads
 from hanse.lab import base, choose, cluster_images, images, programs, state
-from hanse.lab import port as lab_port
+from hanse.lab import interface as labs
 from hanse.results import live_status, outcomes
 from hanse.session.errors import SimulationError, SimulationFailed
 from hanse.session.session import Session
@@ -54,7 +54,7 @@ class Options:
     """
 
     results: Path
-    provider: lab_port.Provider | None = None
+    provider: labs.Provider | None = None
     kubernetes: str = ""
     node_image: str = ""
     keep_lab: bool = False
@@ -86,7 +86,7 @@ class Simulation:
             lab = choose.lab(LAB, requested=self._options.provider)
             # Clusters take minutes, so all that can refuse comes first, the quickest at the top.
             minor = self._options.kubernetes or choose.kubernetes(lab.provider)
-            lab_plan = lab_port.Plan(LAB, self._edges, minor, self._options.node_image)
+            lab_plan = labs.Plan(LAB, self._edges, minor, self._options.node_image)
             lab.check(lab_plan)
             objects.hub(self._plan)
             built = await _run_uncancelled(self._images)
@@ -100,12 +100,12 @@ class Simulation:
             finally:
                 await self._take_down(lab)
 
-    async def _bring_up(self, lab: base.Lab, lab_plan: lab_port.Plan) -> None:
+    async def _bring_up(self, lab: base.Lab, lab_plan: labs.Plan) -> None:
         try:
             await _run_uncancelled(lab.up, lab_plan, self._progress)
-        except lab_port.LabError:
+        except labs.LabError:
             raise  # the lab already existed, so this run must not delete it
-        except lab_port.LabFailed as failure:
+        except labs.LabFailed as failure:
             where = self._keep_logs(failure)
             await self._take_down(lab)
             raise SimulationFailed(f"{failure.text}{where}") from failure
@@ -117,7 +117,7 @@ class Simulation:
         if not self._options.keep_lab:
             await asyncio.to_thread(lab.down, self._progress)
 
-    def _keep_logs(self, failure: lab_port.LabFailed) -> str:
+    def _keep_logs(self, failure: labs.LabFailed) -> str:
         """Copy the logs of a cluster that did not start, as the lab is deleted. Say where they are."""
         if failure.logs is None:
             return ""
@@ -164,33 +164,33 @@ class Simulation:
         before, manifest = objects.hub(self._plan, names)
         namespace, name = manifest["metadata"]["namespace"], manifest["metadata"]["name"]
         await lab_federation.kubectl(
-            lab_port.HUB, "delete", "federatedtraining", name, "-n", namespace, "--ignore-not-found"
+            labs.HUB, "delete", "federatedtraining", name, "-n", namespace, "--ignore-not-found"
         )
-        await lab_federation.apply(lab_port.HUB, before)
+        await lab_federation.apply(labs.HUB, before)
         self._view.start(f"applying the training {namespace}/{name}")
         async with contextlib.AsyncExitStack() as stack:
             apis = {
                 cluster: await stack.enter_async_context(
                     await client.Client.connect(lab.kubeconfig(cluster), field_manager="hanse-cli")
                 )
-                for cluster in (lab_port.HUB, *self._edges)
+                for cluster in (labs.HUB, *self._edges)
             }
             logs = pod_logs.saving(_sources(apis, namespace, name), self._options.results / outcomes.LOGS)
             await stack.enter_async_context(logs)
-            await lab_federation.apply(lab_port.HUB, [manifest])
-            await package_uploads.upload(Session().with_api(apis[lab_port.HUB]), [manifest])
+            await lab_federation.apply(labs.HUB, [manifest])
+            await package_uploads.upload(Session().with_api(apis[labs.HUB]), [manifest])
             status_writer = live_status.Writer(self._options.results)
             stack.callback(status_writer.close)
-            await stack.enter_async_context(_clusters_copied(apis[lab_port.HUB], status_writer))
-            statuses = _statuses(apis[lab_port.HUB], namespace, name, status_writer)
+            await stack.enter_async_context(_clusters_copied(apis[labs.HUB], status_writer))
+            statuses = _statuses(apis[labs.HUB], namespace, name, status_writer)
             outcome = await self._monitor.follow(
                 statuses,
                 monitor.Limits.of(
                     self._options.timeout_seconds, self._plan.training.spec.round.deadline_seconds
                 ),
-                functools.partial(stop, apis[lab_port.HUB], namespace, name, status_writer),
+                functools.partial(stop, apis[labs.HUB], namespace, name, status_writer),
             )
-            await self._fetch_rounds(apis[lab_port.HUB], namespace, name)
+            await self._fetch_rounds(apis[labs.HUB], namespace, name)
         if outcome.model is not None:
             await self._fetch(lab_federation, namespace, name, outcome)
         outcome.results = str(self._options.results)
@@ -214,7 +214,7 @@ class Simulation:
         """
         self._view.start("fetching the model")
         fetched = self._options.results / "fetched"
-        await lab_federation.hanse(lab_port.HUB, "models", f"{namespace}/{name}", "--to", str(fetched))
+        await lab_federation.hanse(labs.HUB, "models", f"{namespace}/{name}", "--to", str(fetched))
         assert outcome.model is not None
         for file in sorted(fetched.iterdir()):
             shutil.move(file, self._options.results / file.name)
@@ -250,10 +250,10 @@ def _exclusive_lab() -> Iterator[None]:
 def _as_simulation_errors() -> Iterator[None]:
     try:
         yield
-    except lab_port.LabError as error:
+    except labs.LabError as error:
         raise SimulationError(str(error)) from error
     except (
-        lab_port.LabFailed,
+        labs.LabFailed,
         images.ImagesMissing,
         programs.ProgramsMissing,
         kube_errors.KubernetesError,
@@ -277,14 +277,14 @@ def _sources(apis: Mapping[str, client.Client], namespace: str, name: str) -> li
     local processes.
     """
     component = "app.kubernetes.io/name=hanse,app.kubernetes.io/component"
-    hub, system, at_edge = apis[lab_port.HUB], federation.HUB_NAMESPACE, federation.EDGE_NAMESPACE
+    hub, system, at_edge = apis[labs.HUB], federation.HUB_NAMESPACE, federation.EDGE_NAMESPACE
     aggregators = f"{component}=aggregator,hanse.dev/training={name}"
     sources = [
         pod_logs.Source("coordinator", hub, system, f"{component}=coordinator"),
         pod_logs.Source("aggregator", hub, namespace, aggregators, ends=True),
     ]
     for edge, api in apis.items():
-        if edge != lab_port.HUB:
+        if edge != labs.HUB:
             sources += [
                 pod_logs.Source(edge, api, at_edge, f"{component}=agent", container="agent"),
                 pod_logs.Source(f"{edge}.gate", api, at_edge, f"{component}=agent", container="gate"),

@@ -16,7 +16,7 @@ import yaml
 
 from federation.wire import addresses
 from hanse.lab import base
-from hanse.lab import port as labs
+from hanse.lab import interface as labs
 from hanse.session import bundled
 from hanse.session.errors import SimulationFailed
 from hanse.simulation.clusters import commands

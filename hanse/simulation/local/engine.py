@@ -588,7 +588,7 @@ class Simulation:
             request=request.model_copy(update={"directory": str(self._plan.directory.resolve())}),
             results=str(self._options.results),
             round=outcome.rounds,
-            inputs=fingerprints.of(self._plan, packed),
+            inputs=fingerprints.compute(self._plan, packed),
             first_model=None if first is None else first.manifest(),
             participants=tuple(
                 cluster["name"] for cluster in outcome.clusters if cluster["state"] != "Excluded"

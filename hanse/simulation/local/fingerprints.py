@@ -44,7 +44,7 @@ def app_files(plan: scenario.Scenario) -> dict[str, bytes]:
     return {} if plan.app_directory is None else bundle.read(bundle.pack(plan.app_directory).data)
 
 
-def of(plan: scenario.Scenario, packed: Mapping[str, bytes]) -> dict[str, str]:
+def compute(plan: scenario.Scenario, packed: Mapping[str, bytes]) -> dict[str, str]:
     """Return the fingerprint of a scenario. packed: see `app_files`."""
     digests = {
         f"{name} of the app": hashlib.sha256(content).hexdigest()

@@ -14,7 +14,7 @@ from edge_agent.agent.datasets import offers
 from edge_agent.gate import holds, routes
 from edge_agent.policy import decision
 from federation.api import manifests, meta
-from federation.runtime import port
+from federation.runtime import interface
 from federation.wire import assignments
 from hanse.simulation.pool import config
 
@@ -76,7 +76,7 @@ class DirectBackend(PooledBackend):
             allowed, limits={}, policy="", other_rules=(), signed_by=(), queue=None, setup={}
         )
         if restrictions != decision.Allowed(allowed.rule) or offer.protection is not None:
-            raise port.WorkloadImpossible(
+            raise interface.WorkloadImpossible(
                 assignment.name, f"rule {allowed.rule} needs a gate, and this edge has none; use --no-pool"
             )
         return workloads.WayOut(

@@ -19,7 +19,7 @@ import socket
 
 from edge_agent.agent.clients import workloads
 from edge_agent.agent.copies import copy_workloads
-from federation.runtime import port, processes, variables
+from federation.runtime import interface, processes, variables
 from federation.system import forks, interpreter, tasks
 from federation.telemetry import logs
 from hanse.simulation.pool import config, edge_logs
@@ -35,7 +35,7 @@ class _Client:
     number: int
     name: str
     loaded: asyncio.Event = dataclasses.field(default_factory=asyncio.Event)
-    exited: asyncio.Future[port.Exited] = dataclasses.field(default_factory=asyncio.Future)
+    exited: asyncio.Future[interface.Exited] = dataclasses.field(default_factory=asyncio.Future)
     needs_process: bool = False
     must_move: asyncio.Event = dataclasses.field(default_factory=asyncio.Event)
     """Set if it gets no further turn, although it has not ended."""
@@ -55,7 +55,7 @@ class SharedProcess:
         self._is_closing = False
         self.pid = 0
 
-    async def start(self, workload: port.Workload, log: pathlib.Path) -> _Client:
+    async def start(self, workload: interface.Workload, log: pathlib.Path) -> _Client:
         """Return once the client has loaded its app or has ended. Raises: OSError."""
         async with self._starting:
             if self._running is None:
@@ -155,7 +155,7 @@ class SharedProcess:
                 if notice.exit_code is not None:
                     self._end(client, processes.exit_of(client.name, notice.exit_code))
 
-    def _end(self, client: _Client, exited: port.Exited) -> None:
+    def _end(self, client: _Client, exited: interface.Exited) -> None:
         del self._clients[client.number]
         client.exited.set_result(exited)
         client.loaded.set()
@@ -171,20 +171,20 @@ class PooledRuntime(processes.Processes):
         """Each client with the task that follows it until it has ended or moved."""
         self._needs_process = False
 
-    async def start(self, workload: port.Workload) -> None:
+    async def start(self, workload: interface.Workload) -> None:
         name = workload.name
         self._check_open(workload)
         if name in self._hosted:
-            raise port.WorkloadExists(name)
+            raise interface.WorkloadExists(name)
         if not self._needs_process and copy_workloads.client_of(name) == name:
             try:
                 self._prepare(workload)
                 client = await self._shared.start(workload, self.log_path(name))
             except OSError as error:
-                raise port.not_started(name, error) from error
+                raise interface.not_started(name, error) from error
             if not client.needs_process or client.must_move.is_set():
                 self._hosted[name] = client, asyncio.create_task(self._follow(client, workload))
-                self._events.put_nowait(port.Started(name, str(self._shared.pid)))
+                self._events.put_nowait(interface.Started(name, str(self._shared.pid)))
                 return
             self._needs_process = True
         await super().start(workload)
@@ -197,11 +197,11 @@ class PooledRuntime(processes.Processes):
             await asyncio.wait({following})
         await super().stop(name, grace_seconds)
 
-    async def list(self) -> tuple[port.RunningWorkload, ...]:
-        hosted = [port.RunningWorkload(name, str(self._shared.pid)) for name in self._hosted]
+    async def list(self) -> tuple[interface.RunningWorkload, ...]:
+        hosted = [interface.RunningWorkload(name, str(self._shared.pid)) for name in self._hosted]
         return (*hosted, *await super().list())
 
-    async def _follow(self, client: _Client, workload: port.Workload) -> None:
+    async def _follow(self, client: _Client, workload: interface.Workload) -> None:
         try:
             await tasks.together(client.must_move.wait(), asyncio.wait({client.exited}))
             self._needs_process = client.needs_process
@@ -212,18 +212,18 @@ class PooledRuntime(processes.Processes):
         finally:
             del self._hosted[client.name]
 
-    async def _move(self, client: _Client, workload: port.Workload) -> None:
+    async def _move(self, client: _Client, workload: interface.Workload) -> None:
         try:
             await super().start(workload)
-        except port.RuntimeFailure as error:
+        except interface.RuntimeFailure as error:
             self._shared.release(client)
-            self._events.put_nowait(port.Exited(client.name, 1, None, message=str(error)))
+            self._events.put_nowait(interface.Exited(client.name, 1, None, message=str(error)))
         else:  # if the process ends before it has connected, the old link would still look alive
             self._running[client.name][1].add_done_callback(lambda _: self._shared.release(client))
 
     def _report_exit(self, client: _Client) -> None:
         exited = client.exited.result()
         if exited.exit_code != 0 and not exited.message:
-            tail = processes.read_tail(self.log_path(client.name), port.LOG_TAIL_LINES)
+            tail = processes.read_tail(self.log_path(client.name), interface.LOG_TAIL_LINES)
             exited = dataclasses.replace(exited, log_tail=tail)
         self._events.put_nowait(exited)

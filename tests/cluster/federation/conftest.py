@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import choose, images, port
+from hanse.lab import choose, images, interface
 from hanse.lab.bare import provider
 from hanse.simulation.clusters import engine, federation
 from tests.cluster import conftest as cluster
@@ -47,7 +47,7 @@ def federated(
     """Yield a lab with a hub. joins: False leaves the edges without Hanse."""
     name = reused_lab or f"{purpose}-{cluster.CHECKOUT}"
     lab = choose.lab(name)
-    plan = port.Plan(name, edges, cluster.MINOR)
+    plan = interface.Plan(name, edges, cluster.MINOR)
     lab_federation = federation.Federation(lab, lambda text: cluster.print_step("federation", text))
     try:
         with concurrent.futures.ThreadPoolExecutor(1) as thread:
@@ -76,14 +76,14 @@ async def _federate(lab_federation: federation.Federation, edges: tuple[str, ...
         return
     joining = asyncio.create_task(lab_federation.join(BY_HAND, approve=False))
     assert (await _listed_cluster(lab_federation, BY_HAND))["acceptance"] == "Pending"
-    await lab_federation.hanse(port.HUB, "clusters", "approve", BY_HAND)
+    await lab_federation.hanse(interface.HUB, "clusters", "approve", BY_HAND)
     await joining
 
 
 async def _listed_cluster(lab_federation: federation.Federation, name: str) -> dict[str, str]:
     """Return what the hub's operator sees of a cluster, as soon as it is there."""
     while True:
-        listed = json.loads(await lab_federation.hanse(port.HUB, "clusters", "list", "-o", "json"))
+        listed = json.loads(await lab_federation.hanse(interface.HUB, "clusters", "list", "-o", "json"))
         for edge_cluster in listed:
             if edge_cluster["name"] == name:
                 return dict(edge_cluster)

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 import yaml
 
-from hanse.lab import port
+from hanse.lab import interface
 from hanse.simulation.clusters import objects
 from hanse.simulation.local import scenario
 from tests.cluster import labs
@@ -39,7 +39,7 @@ def places(clusters: Clusters, kubectl: Path, tmp_path: Path) -> Iterator[dict[s
         clusters.apply(edge.name, *objects.edge(edge))
     by_name = {
         name: labs.Cluster(name, clusters.lab.kubeconfig(name), kubectl)
-        for name in (port.HUB, *clusters.edges)
+        for name in (interface.HUB, *clusters.edges)
     }
     overlay = {
         "resources": [os.path.relpath(REPOSITORY, tmp_path.resolve())],
@@ -47,7 +47,7 @@ def places(clusters: Clusters, kubectl: Path, tmp_path: Path) -> Iterator[dict[s
     }
     (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump(overlay))
     (tmp_path / "service.yaml").write_text(yaml.safe_dump(AT_EDGES))
-    hub = by_name[port.HUB]
+    hub = by_name[interface.HUB]
     hub.kubectl("delete", "ft", TRAINING, "-n", NAMESPACE, "--ignore-not-found")
     hub.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}})
     hub.kubectl("apply", "--server-side", "--force-conflicts", "-k", str(tmp_path))
@@ -78,7 +78,7 @@ def start_load(clusters: Clusters, cluster: labs.Cluster, service: tuple[str, st
 @pytest.mark.promise("A better model takes over at the hub and at edges without a failed request")
 def test_each_site_answers_with_the_best_model(clusters: Clusters, places: dict[str, labs.Cluster]) -> None:
     """The next model takes over everywhere under load, and a worse one nowhere."""
-    hub = places[port.HUB]
+    hub = places[interface.HUB]
 
     def service() -> dict[str, Any]:
         status: dict[str, Any] = hub.get("modelservice", SERVICE, "-n", NAMESPACE).get("status") or {}
@@ -88,7 +88,7 @@ def test_each_site_answers_with_the_best_model(clusters: Clusters, places: dict[
         """Whether all answer with this version, and the service has this reason."""
         status = service()
         versions = {cluster["name"]: cluster.get("version") for cluster in status.get("clusters") or ()}
-        versions[port.HUB] = (status.get("model") or {}).get("version")
+        versions[interface.HUB] = (status.get("model") or {}).get("version")
         is_ready = condition(status, "Ready").get("reason") == reason
         return is_ready and versions == dict.fromkeys(places, version)
 

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from federation.trust import identity
-from hanse.lab import port
+from hanse.lab import interface
 from hanse.simulation.clusters import objects
 from hanse.simulation.local import scenario
 from tests.cluster import labs, metrics_server
@@ -46,7 +46,7 @@ def hub(clusters: Clusters, kubectl: Path, tmp_path: Path) -> Iterator[labs.Clus
     """The hub's cluster with metrics-server. The owners of the edges offer their patients' data."""
     for edge in scenario.with_edges(scenario.read(HOSPITALS), len(clusters.edges)).edges:
         clusters.apply(edge.name, *objects.edge(edge))
-    hub_cluster = labs.Cluster(port.HUB, clusters.lab.kubeconfig(HUB), kubectl)
+    hub_cluster = labs.Cluster(interface.HUB, clusters.lab.kubeconfig(HUB), kubectl)
     with metrics_server.running(clusters.lab, hub_cluster, tmp_path):
         yield hub_cluster
     hub_cluster.kubectl("delete", "-k", str(REPOSITORY), "--ignore-not-found")

@@ -22,7 +22,7 @@ import yaml
 
 from federation.apps import bundle
 from hanse.lab import base
-from hanse.lab import port as labs
+from hanse.lab import interface as labs
 from hanse.simulation.clusters import federation
 from tests.cluster import labs as cluster_labs
 from tests.process import federations

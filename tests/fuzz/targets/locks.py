@@ -30,7 +30,7 @@ def read(parts: list[bytes]) -> bool:
     try:
         if (locked := lock.parse(inputs.padded(parts, 1)[0])) is None:
             return False
-        lock_summary.of(locked)
+        lock_summary.summarize(locked)
         contents.blobs_for(locked, lock.MACHINES)
         for target in _TARGETS:
             assert contents.choose(locked, target, {"six": "1.16.0"}).key

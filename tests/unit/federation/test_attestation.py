@@ -16,7 +16,7 @@ from coordinator.aggregator.confidential import confinement
 from edge_agent.policy import decision
 from federation.api import gate_terms
 from federation.attestation import coco, guest_policy, snp
-from federation.runtime import port
+from federation.runtime import interface
 from federation.trust import certificates
 from hanse.cli import root
 from tests.fakes import confidential, pretended_chip
@@ -199,5 +199,5 @@ async def test_the_hubs_pod_has_only_what_its_policy_names() -> None:
     (free,) = re.findall("free_variables := `(.*)`", rules)
     for variable in confidential.variables_of(pod):
         assert f'"{variable}"' in rules or re.match(free, variable), variable
-    with pytest.raises(port.WorkloadImpossible, match="NAME@sha256"):
+    with pytest.raises(interface.WorkloadImpossible, match="NAME@sha256"):
         await confidential.pod("hanse/coordinator:1")

@@ -11,7 +11,7 @@ import pytest
 from edge_agent.agent import kubernetes_backend
 from edge_agent.agent.clients import workloads
 from edge_agent.policy import decision
-from federation.runtime import port
+from federation.runtime import interface
 from tests.fakes import client_pods
 
 
@@ -47,7 +47,7 @@ async def test_a_name_without_an_answer_is_an_outage(
         raise answer
 
     monkeypatch.setattr(socket, "getaddrinfo", look_up)
-    with pytest.raises(port.RuntimeUnavailable) as raised:
+    with pytest.raises(interface.RuntimeUnavailable) as raised:
         await backend_at(tmp_path).workload(
             "hub", client_pods.ASSIGNMENT, decision.Allowed("rule", {}), client_pods.OFFER
         )

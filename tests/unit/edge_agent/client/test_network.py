@@ -16,7 +16,7 @@ from edge_agent.client import config as client_config
 from edge_agent.policy import decision
 from federation.api import release
 from federation.apps import bundle, errors
-from federation.runtime import pod_states, pods, port
+from federation.runtime import interface, pod_states, pods
 from federation.wire import addresses
 from tests.fakes import client_pods
 
@@ -172,7 +172,7 @@ def test_under_a_release_an_open_network_stops_the_pod_before_the_trainings_imag
         workload = client_pods.make(
             allowed=decision.Allowed("rule", release=release.Release()),
             settings=workloads.Settings("zurich", "hanse", "client:1", agent_image="agent:1"),
-            gate=port.Destination(*addresses.split(gate)),
+            gate=interface.Destination(*addresses.split(gate)),
             exit_addresses=(hub,),
         )
         (check,) = pods.pod(workload)["spec"]["initContainers"]
@@ -193,12 +193,14 @@ def test_the_same_container_names_a_driver_that_does_not_load(
     with listener() as (_, gate):
         arguments = ["--gate", gate, "--termination-log", str(tmp_path / "words")]
         assert network_check.main(arguments) == 0
-        monkeypatch.setenv(port.GPUS_VARIABLE, "1")
+        monkeypatch.setenv(interface.GPUS_VARIABLE, "1")
         assert network_check.main(arguments) == 1
     assert "GpuNotUsable" in (tmp_path / "words").read_text()
 
 
-_FAILED = {"terminated": {"exitCode": 1, "message": port.termination_message("GpuNotUsable", "no driver")}}
+_FAILED = {
+    "terminated": {"exitCode": 1, "message": interface.termination_message("GpuNotUsable", "no driver")}
+}
 _WAITING = {"waiting": {"reason": "PodInitializing"}}
 
 

@@ -70,7 +70,7 @@ def test_print_columns_point_at_fields() -> None:
     """Every print column's path is a field of the schema, and trainings show what the design lists."""
     for resource in resources.KINDS.values():
         for column in resource.INFO.columns:
-            node = schema.of(resource)
+            node = schema.generate(resource)
             for part in re.sub(r"\[[^]]*\]", "[", column.json_path).removeprefix(".").split("."):
                 if part == "metadata":
                     break

@@ -96,7 +96,7 @@ SPECS = {
 
 
 def spec_schema(kind: str) -> schema.Schema:
-    return schema.of(resources.KINDS[kind])["properties"]["spec"]
+    return schema.generate(resources.KINDS[kind])["properties"]["spec"]
 
 
 def fields(node: schema.Schema, place: Place = ()) -> Iterator[tuple[Place, schema.Schema]]:

@@ -110,7 +110,7 @@ def test_defaults_of_a_training() -> None:
 def test_schema_and_model_agree_on_defaults() -> None:
     """Filling in defaults by the schema gives what the model would have filled in."""
     document = a_training()
-    filled = checking.with_defaults(schema.of(training.FederatedTraining), document)
+    filled = checking.with_defaults(schema.generate(training.FederatedTraining), document)
     direct = training.FederatedTraining.model_validate(document)
     assert training.FederatedTraining.model_validate(filled) == direct
 
@@ -389,7 +389,7 @@ def test_quorum_bounds(minimum: int, maximum: int) -> None:
 @given(values=st.dictionaries(st.sampled_from(["clusters", "round", "client"]), st.just({})))
 def test_defaulting_twice_changes_nothing(values: dict[str, Any]) -> None:
     """Filling in defaults is idempotent."""
-    full = schema.of(training.FederatedTraining)
+    full = schema.generate(training.FederatedTraining)
     document = a_training(**values)
     once = checking.with_defaults(full, document)
     assert checking.with_defaults(full, once) == once

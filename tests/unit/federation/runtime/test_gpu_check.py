@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from federation.runtime import gpu_check, pods, port
+from federation.runtime import gpu_check, interface, pods
 from tests.fakes import gpus
 
 
@@ -79,13 +79,15 @@ def test_its_text_runs_without_hanse_and_finds_a_driver_that_does_not_load(tmp_p
     ],
 )
 def test_a_pod_and_its_check_learn_what_was_granted(limits: dict[str, str], count: list[str]) -> None:
-    workload = port.Workload(
+    workload = interface.Workload(
         "client",
         ("python3",),
         Path("/hanse"),
-        resources=port.Resources(limits=limits),
-        pod=port.Pod(check=port.Preparation("agent", ("python3",))),
+        resources=interface.Resources(limits=limits),
+        pod=interface.Pod(check=interface.Preparation("agent", ("python3",))),
     )
     spec = pods.pod(workload)["spec"]
     for container in (*spec["containers"], *spec["initContainers"]):
-        assert [entry["value"] for entry in container["env"] if entry["name"] == port.GPUS_VARIABLE] == count
+        assert [
+            entry["value"] for entry in container["env"] if entry["name"] == interface.GPUS_VARIABLE
+        ] == count

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 from federation.kube import stores
-from federation.runtime import jobs, pods, port
+from federation.runtime import interface, jobs, pods
 
 
 class Objects:
@@ -44,5 +44,5 @@ async def test_a_workload_that_cannot_be_understood_costs_only_itself() -> None:
     """The runtime still reports the other workloads, and its watches continue."""
     objects = (*running("broken", conditions=["none"]), *running("whole"))
     runtime = jobs.Jobs(Objects(*objects), None, owner="test")  # type: ignore[arg-type]
-    assert await anext(runtime.events()) == port.Started("whole", "whole-x")
+    assert await anext(runtime.events()) == interface.Started("whole", "whole-x")
     await runtime.close(0)

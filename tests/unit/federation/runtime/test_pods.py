@@ -7,24 +7,26 @@ import pathlib
 
 import pytest
 
-from federation.runtime import pods, port
+from federation.runtime import interface, pods
 
 PATH = pathlib.PurePosixPath
 
 
-def workload(**fields: object) -> port.Workload:
+def workload(**fields: object) -> interface.Workload:
     pod = fields.pop("pod", {})
     assert isinstance(pod, dict)
     fields = {"name": "client", "argv": ("python", "-m", "x"), "directory": PATH("/hanse"), **fields}
-    return port.Workload(image="example.org/client:1", pod=port.Pod(namespace="hanse", **pod), **fields)
+    return interface.Workload(
+        image="example.org/client:1", pod=interface.Pod(namespace="hanse", **pod), **fields
+    )
 
 
-def container(planned: port.Workload) -> pods.Object:
+def container(planned: interface.Workload) -> pods.Object:
     main: pods.Object = pods.job(planned)["spec"]["template"]["spec"]["containers"][0]
     return main
 
 
-def by_kind(planned: port.Workload) -> dict[str, list[pods.Object]]:
+def by_kind(planned: interface.Workload) -> dict[str, list[pods.Object]]:
     objects: dict[str, list[pods.Object]] = {}
     for manifest in pods.dependents(planned, "uid-1"):
         objects.setdefault(manifest["kind"], []).append(manifest)
@@ -91,7 +93,7 @@ def test_service_meshes_are_asked_to_add_nothing_to_the_pod() -> None:
 
 def test_the_policy_closes_everything_that_is_not_named() -> None:
     """Nothing in, and out to one address and to labelled pods alone."""
-    out = (port.Destination("192.0.2.1", 443), port.PodDestination("hub", {"app": "door"}, 8443))
+    out = (interface.Destination("192.0.2.1", 443), interface.PodDestination("hub", {"app": "door"}, 8443))
     (policy,) = by_kind(workload(pod={"egress": out}))["NetworkPolicy"]
     assert policy["spec"] == {
         "podSelector": {"matchLabels": {"hanse.dev/workload": "client"}},
@@ -147,7 +149,7 @@ def test_the_policy_closes_everything_that_is_not_named() -> None:
         ),
         ({"egress": (), "ingress_port": 9}, [{"ports": [{"protocol": "TCP", "port": 9}]}], []),
         (
-            {"egress": (port.Destination("2001:db8::1", 1),)},
+            {"egress": (interface.Destination("2001:db8::1", 1),)},
             [],
             [{"to": [{"ipBlock": {"cidr": "2001:db8::1/128"}}], "ports": [{"protocol": "TCP", "port": 1}]}],
         ),
@@ -224,16 +226,20 @@ def test_a_blob_in_parts_is_the_bytes_again() -> None:
 def test_a_blob_that_is_too_large_says_what_to_do() -> None:
     """The message has both sizes and the next step."""
     planned = workload(pod={"blobs": {PATH("/app"): bytes(25 * 2**20)}})
-    with pytest.raises(port.WorkloadNotStarted, match=r"25\.0 MiB, and at most 24 MiB .* into the image"):
+    with pytest.raises(
+        interface.WorkloadNotStarted, match=r"25\.0 MiB, and at most 24 MiB .* into the image"
+    ):
         pods.dependents(planned, "uid")
 
 
 def test_a_read_only_claim_is_read_only_as_a_volume() -> None:
     """Else kubelet would change the group of the owner's files to the pod's."""
     mounts = (
-        port.Mount(PATH("/data"), {"persistentVolumeClaim": {"claimName": "data"}}),
-        port.Mount(PATH("/journal"), {"persistentVolumeClaim": {"claimName": "journal"}}, read_only=False),
-        port.Mount(PATH("/sample"), {"configMap": {"name": "sample"}}),
+        interface.Mount(PATH("/data"), {"persistentVolumeClaim": {"claimName": "data"}}),
+        interface.Mount(
+            PATH("/journal"), {"persistentVolumeClaim": {"claimName": "journal"}}, read_only=False
+        ),
+        interface.Mount(PATH("/sample"), {"configMap": {"name": "sample"}}),
     )
     volumes = pods.job(workload(pod={"mounts": mounts}))["spec"]["template"]["spec"]["volumes"]
     assert [{k: v for k, v in volume.items() if k != "name"} for volume in volumes[-3:]] == [
@@ -243,8 +249,8 @@ def test_a_read_only_claim_is_read_only_as_a_volume() -> None:
     ]
 
 
-def claimed(claim: str, **fields: bool) -> port.Workload:
-    mount = port.Mount(PATH("/data"), {"persistentVolumeClaim": {"claimName": claim}}, **fields)
+def claimed(claim: str, **fields: bool) -> interface.Workload:
+    mount = interface.Mount(PATH("/data"), {"persistentVolumeClaim": {"claimName": claim}}, **fields)
     return workload(pod={"mounts": (mount,)})
 
 
@@ -287,7 +293,7 @@ def test_whose_claim_is_for_one_node(spec: list[str], status: list[str] | None, 
 def test_the_working_directory_exists_without_files() -> None:
     """The directory is a separate volume, or an existing mount."""
     assert "/hanse" in [m["mountPath"] for m in container(workload())["volumeMounts"]]
-    mount = port.Mount(PATH("/hanse"), {"emptyDir": {}}, read_only=False)
+    mount = interface.Mount(PATH("/hanse"), {"emptyDir": {}}, read_only=False)
     paths = [m["mountPath"] for m in container(workload(pod={"mounts": (mount,)}))["volumeMounts"]]
     assert sorted(paths) == ["/dev/shm", "/hanse", "/tmp"]
 
@@ -322,7 +328,7 @@ def test_threads_follow_the_limit_of_processors(
     """Without a limit the math library's default applies. Libraries that ignore OpenMP have their own
     variables.
     """
-    planned = workload(resources=port.Resources({}, limits), environment=environment)
+    planned = workload(resources=interface.Resources({}, limits), environment=environment)
     variables = {variable.pop("name"): variable for variable in container(planned)["env"]}
     assert variables.get("OMP_NUM_THREADS") == want
     assert ("RAYON_NUM_THREADS" in variables) == ("cpu" in limits)
@@ -330,7 +336,7 @@ def test_threads_follow_the_limit_of_processors(
 
 def test_libraries_know_that_a_pod_without_a_way_out_is_offline() -> None:
     """They use what is on the disk instead of asking the internet for minutes, and names fail at once."""
-    closed = workload(pod={"egress": (port.Destination("192.0.2.1", 443),)})
+    closed = workload(pod={"egress": (interface.Destination("192.0.2.1", 443),)})
     spec = pods.job(closed)["spec"]["template"]["spec"]
     assert {"name": "HF_HUB_OFFLINE", "value": "1"} in container(closed)["env"]
     assert (spec["dnsPolicy"], spec["dnsConfig"]["nameservers"]) == ("None", ["127.0.0.1"])
@@ -365,13 +371,13 @@ def test_a_limit_reserves_nothing(
     requests: dict[str, str], limits: dict[str, str], want: dict[str, str]
 ) -> None:
     """Kubernetes takes the limit where a pod has no request, so each pod has one, within its limit."""
-    planned = workload(resources=port.Resources(requests, limits))
+    planned = workload(resources=interface.Resources(requests, limits))
     assert container(planned)["resources"] == {"requests": want, "limits": limits}
 
 
 def test_resources_nodes_and_account_are_as_asked() -> None:
     """They reach the pod unchanged."""
-    resources = port.Resources({"cpu": "1"}, {"memory": "1Gi", "nvidia.com/gpu": "1"})
+    resources = interface.Resources({"cpu": "1"}, {"memory": "1Gi", "nvidia.com/gpu": "1"})
     taint = {"key": "gpu", "value": "yes", "effect": "NoSchedule"}
     pod = {"node_selector": {"gpu": "yes"}, "tolerations": (taint,), "service_account": "none"}
     planned = workload(resources=resources, pod=pod)

@@ -7,10 +7,12 @@ import pathlib
 import pytest
 
 from federation.api import queues
-from federation.runtime import pods, port, queued_jobs
+from federation.runtime import interface, pods, queued_jobs
 
-POD = port.Pod(queue_labels=queues.Queue(name="oncology", priority_class="urgent").labels)
-JOB = queued_jobs.held(pods.job(port.Workload("client", ("run",), pathlib.PurePath("/hanse"), pod=POD)), POD)
+POD = interface.Pod(queue_labels=queues.Queue(name="oncology", priority_class="urgent").labels)
+JOB = queued_jobs.held(
+    pods.job(interface.Workload("client", ("run",), pathlib.PurePath("/hanse"), pod=POD)), POD
+)
 
 
 def test_a_job_enters_its_queue_only_when_it_is_complete() -> None:

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from federation.runtime import port
+from federation.runtime import interface
 from federation.runtime.sandboxes import bubblewrap, cgroups, runtime
 from tests.fakes import disks, sandbox_host, waiting
 
@@ -30,10 +30,10 @@ async def sandboxes(tmp_path: Path) -> AsyncIterator[runtime.Sandboxes]:
     await made.close(0)
 
 
-def workload(place: Path, name: str, program: str, **limits: str) -> port.Workload:
+def workload(place: Path, name: str, program: str, **limits: str) -> interface.Workload:
     limits = {runtime.GPU if key == "gpus" else key: value for key, value in limits.items()}
-    return port.Workload(
-        name, (sys.executable, "-c", program), place / name, resources=port.Resources(limits=limits)
+    return interface.Workload(
+        name, (sys.executable, "-c", program), place / name, resources=interface.Resources(limits=limits)
     )
 
 
@@ -47,9 +47,9 @@ async def test_each_gpu_goes_to_one_sandbox_at_a_time(sandboxes: runtime.Sandbox
     await sandboxes.start(workload(tmp_path, "holds", "import time; time.sleep(600)", gpus="1"))
     assert await devices("0") == ""
     assert await devices("1") == "nvidia1 nvidiactl"
-    with pytest.raises(port.WorkloadNotStarted, match="1 are free") as raised:
+    with pytest.raises(interface.WorkloadNotStarted, match="1 are free") as raised:
         await devices("2")
-    assert not isinstance(raised.value, port.WorkloadImpossible), "the agent tries again"
+    assert not isinstance(raised.value, interface.WorkloadImpossible), "the agent tries again"
     await sandboxes.stop("holds", 0)
     await sandboxes.next_exit()
     assert await devices("2") == "nvidia0 nvidia1 nvidiactl"
@@ -60,9 +60,13 @@ async def test_nothing_runs_if_a_protection_cannot_be_set_up(
     sandboxes: runtime.Sandboxes, tmp_path: Path
 ) -> None:
     prints = workload(tmp_path, "prints", "print('it ran')")
-    with pytest.raises(port.WorkloadImpossible, match="cannot be enforced"):
-        await sandboxes.start(dataclasses.replace(prints, resources=port.Resources(limits={"memory": "1Gi"})))
-    await sandboxes.start(dataclasses.replace(prints, sandbox=port.Sandbox(reads=(tmp_path / "absent",))))
+    with pytest.raises(interface.WorkloadImpossible, match="cannot be enforced"):
+        await sandboxes.start(
+            dataclasses.replace(prints, resources=interface.Resources(limits={"memory": "1Gi"}))
+        )
+    await sandboxes.start(
+        dataclasses.replace(prints, sandbox=interface.Sandbox(reads=(tmp_path / "absent",)))
+    )
     ended = await sandboxes.next_exit()
     assert (
         ended.reason == "ClientStartFailed" and "absent" in ended.message and "it ran" not in ended.log_tail
@@ -174,7 +178,9 @@ async def test_a_share_that_is_mounted_later_is_absent(sandboxes: runtime.Sandbo
             "while not os.path.exists('mounted'): time.sleep(0.05)\n"
             "print(os.listdir('shares/disk'), os.access('shares/disk', os.W_OK))"
         )
-        reads = dataclasses.replace(workload(tmp_path, "reads", program), sandbox=port.Sandbox((data.path,)))
+        reads = dataclasses.replace(
+            workload(tmp_path, "reads", program), sandbox=interface.Sandbox((data.path,))
+        )
         await sandboxes.start(reads)
         await until_it_prints(sandboxes, "reads")
         with disks.mounted(data.path / "shares", 1) as share:
@@ -208,7 +214,9 @@ def test_user_namespaces_are_blamed_only_for_their_errors(error: str, is_blamed:
 
 
 def test_a_sandbox_with_the_network_gets_trusted_roots_and_no_keys(tmp_path: Path) -> None:
-    fetching = port.Workload("packages", ("true",), tmp_path, sandbox=port.Sandbox(has_network=True))
+    fetching = interface.Workload(
+        "packages", ("true",), tmp_path, sandbox=interface.Sandbox(has_network=True)
+    )
     mounted = [Path(word) for word in bubblewrap.options(fetching, []) if word.startswith("/etc")]
 
     def is_visible(path: str) -> bool:

@@ -5,12 +5,14 @@ from __future__ import annotations
 from typing import Any
 
 from federation.api import service
-from federation.runtime import pods, port
+from federation.runtime import interface, pods
 from federation.serving import server_objects
 
 
 def spec_of(kind: str) -> Any:
-    workload = port.Workload(name="heart", argv=("serve",), directory=server_objects.SCRATCH, image="app")
+    workload = interface.Workload(
+        name="heart", argv=("serve",), directory=server_objects.SCRATCH, image="app"
+    )
     pod, policy = server_objects.pod(workload, pods.Platform()), server_objects.network_policy(workload, [])
     manifests = server_objects.around(workload, service.Replicas(), pod, policy)
     return next(manifest["spec"] for manifest in manifests if manifest["kind"] == kind)

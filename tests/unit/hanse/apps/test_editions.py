@@ -54,10 +54,10 @@ def test_an_edge_without_a_gpu_takes_the_builds_for_cpus(
     assert locks.of_directory(app) == lock
 
     # An owner decides about all editions. An older agent reads the first, and is told only of that.
-    summary, document = lock_summary.of(lock), tomllib.loads((app / locks.FILE).read_text())
+    summary, document = lock_summary.summarize(lock), tomllib.loads((app / locks.FILE).read_text())
     del document["tool"]["hanse"]["variants"]
     assert summary is not None and "xgboost-cpu" in summary.names
-    assert summary.without_variants == lock_summary.of(locks.parse(tomli_w.dumps(document).encode()))
+    assert summary.without_variants == lock_summary.summarize(locks.parse(tomli_w.dumps(document).encode()))
 
 
 def test_exclude_newer_does_not_hide_the_builds_of_an_index_without_dates(

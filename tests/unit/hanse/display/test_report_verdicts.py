@@ -54,7 +54,7 @@ def compared(directory: Path, rows: int, metric: str = "accuracy") -> Matrix:
 
 
 def test_the_first_sentence_says_what_is_predicted_and_who_gains(tmp_path: Path) -> None:
-    assert report_sentence.of(compared(tmp_path, 100)) == (
+    assert report_sentence.summarize(compared(tmp_path, 100)) == (
         "The model predicts kind (one of 2 classes) from beak and wing, with accuracy 0.900 (95 % interval "
         "0.851 to 0.934) on 200 evaluation rows of all clusters; on these rows it is better than the own "
         "model of bern, and bern gains on its own rows, while chur loses on its own rows."
@@ -63,14 +63,14 @@ def test_the_first_sentence_says_what_is_predicted_and_who_gains(tmp_path: Path)
 
 @pytest.mark.promise("A report claims no gain that its intervals do not support")
 def test_the_same_figures_from_few_rows_prove_nothing(tmp_path: Path) -> None:
-    assert report_sentence.of(compared(tmp_path, 5)).endswith(
+    assert report_sentence.summarize(compared(tmp_path, 5)).endswith(
         "it is not clearly better than any cluster's own model, and no cluster clearly gains or loses on its "
         "own rows."
     )
 
 
 def test_a_lower_error_is_better(tmp_path: Path) -> None:
-    sentence = report_sentence.of(compared(tmp_path, 2000, "mae"))
+    sentence = report_sentence.summarize(compared(tmp_path, 2000, "mae"))
     assert sentence.endswith("chur gains on its own rows, while bern loses on its own rows.")
 
 
@@ -102,7 +102,7 @@ def test_missing_cells_have_their_reasons_and_stay_out_of_sums(tmp_path: Path) -
 def test_an_own_model_that_a_gate_has_held_back_is_named_in_the_first_sentence(tmp_path: Path) -> None:
     own = {"bern": Model(replies(100, bern=0.5, chur=0.5), limits=("Clipped",))}
     matrix = Matrix(run_of(tmp_path, replies(100, bern=0.9, chur=0.9)), Rivals(own))
-    assert report_sentence.of(matrix).endswith("; the rules of bern have held back its own model.")
+    assert report_sentence.summarize(matrix).endswith("; the rules of bern have held back its own model.")
     assert "“bern alone” could be better without its gate: updates reach release.clipNorm" in words(matrix)
 
 
@@ -141,7 +141,7 @@ def test_the_first_sentence_compares_with_the_commonest_class(
     tmp_path: Path, counts: tuple, clause: str
 ) -> None:
     run = run_of(tmp_path, {"bern": confusion(*counts), "chur": confusion(*counts)})
-    assert clause in report_sentence.of(Matrix(run, Rivals()))
+    assert clause in report_sentence.summarize(Matrix(run, Rivals()))
 
 
 def test_the_top_names_who_has_failed_and_what_has_changed_the_figures(tmp_path: Path) -> None:

@@ -39,7 +39,7 @@ EXAMPLES: list[tuple[dict[str, Any], str]] = [
 
 
 def text_of(fields: dict[str, Any]) -> str:
-    words = rule_words.of(policy.PolicyRule.model_validate({"name": "a", **fields}))
+    words = rule_words.describe(policy.PolicyRule.model_validate({"name": "a", **fields}))
     return " ".join((*words.scope, *words.conditions, *words.leaves))
 
 

@@ -20,12 +20,12 @@ from typer.testing import CliRunner
 from hanse.cli import root
 from hanse.cli.common import output
 from hanse.cli.simulation import lab as command
-from hanse.lab import images, machine, port, releases
+from hanse.lab import images, interface, machine, releases
 from hanse.lab.kind import Kind, commands, missing
 from tests.fakes import waiting
 
 HOSPITALS = Path(__file__).parents[4] / "simulations" / "hospitals"
-PLAN = port.Plan("try", ("edge-1", "edge-2"), "1.36")
+PLAN = interface.Plan("try", ("edge-1", "edge-2"), "1.36")
 
 
 # --- commands and files ----------------------------------------------------------------------
@@ -55,7 +55,7 @@ def test_every_supported_minor_has_a_node_image_by_digest() -> None:
     for minor, image in commands.NODE_IMAGES.items():
         assert image.startswith(f"kindest/node:v{minor}.")
         assert len(image.rpartition("@sha256:")[2]) == 64
-    with pytest.raises(port.LabError, match=r"no node image for Kubernetes 1\.20"):
+    with pytest.raises(interface.LabError, match=r"no node image for Kubernetes 1\.20"):
         commands.node_image("1.20")
 
 
@@ -74,7 +74,7 @@ def test_the_gateway_is_the_ipv4_one() -> None:
         {"Subnet": "172.20.0.0/16", "Gateway": "172.20.0.1"},
     ]
     assert commands.gateway(json.dumps([{"IPAM": {"Config": pools}}])) == "172.20.0.1"
-    with pytest.raises(port.LabFailed, match="no IPv4 gateway"):
+    with pytest.raises(interface.LabFailed, match="no IPv4 gateway"):
         commands.gateway(json.dumps([{"IPAM": {"Config": None}}]))
 
 
@@ -328,20 +328,22 @@ def test_up_fails_when_a_node_does_not_become_ready(
     world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """kind itself only prints a warning."""
-    monkeypatch.setattr(port, "READY_TIMEOUT_SECONDS", 0.0)
+    monkeypatch.setattr(interface, "READY_TIMEOUT_SECONDS", 0.0)
     (world.directory / "unready").touch()
     lab = Kind("try", tmp_path / "state")
-    with pytest.raises(port.LabFailed, match="is not ready: network plugin is not ready; its logs are in"):
+    with pytest.raises(
+        interface.LabFailed, match="is not ready: network plugin is not ready; its logs are in"
+    ):
         lab.up(PLAN, quiet)
     status = lab.status()
     assert status is not None
-    assert status.phase is port.Phase.STARTING
+    assert status.phase is interface.Phase.STARTING
 
 
 def test_what_kind_says_of_a_failure_is_kept(world: World, tmp_path: Path) -> None:
     """The message has the error, and a file all else."""
     (world.directory / "broken").touch()
-    with pytest.raises(port.LabFailed, match="failed to create: no space; its logs are in") as raised:
+    with pytest.raises(interface.LabFailed, match="failed to create: no space; its logs are in") as raised:
         Kind("try", tmp_path / "state").up(PLAN, quiet)
     assert raised.value.logs is not None
     assert "trace" in (raised.value.logs / "kind.log").read_text()
@@ -390,7 +392,7 @@ def test_a_simulation_refuses_before_it_creates_a_cluster(
 def test_the_node_image_can_be_named(world: World, tmp_path: Path) -> None:
     """For a mirror. A cluster that is made again later has the same."""
     lab = Kind("try", tmp_path / "state")
-    lab.up(port.Plan(PLAN.name, PLAN.edges, PLAN.kubernetes, "mirror.example/node:1"), quiet)
+    lab.up(interface.Plan(PLAN.name, PLAN.edges, PLAN.kubernetes, "mirror.example/node:1"), quiet)
     (world.directory / "clusters" / "hanse-try-edge-1").unlink()
     lab.up(PLAN, quiet)
     assert len(world.calls("kind create")) == 4
@@ -432,7 +434,7 @@ def test_down_says_what_it_removes(world: World, tmp_path: Path, monkeypatch: py
 def test_down_cleans_up_after_an_up_that_failed(world: World, tmp_path: Path) -> None:
     """Even when the record is lost: Docker's networks say what belongs to the lab."""
     (world.directory / "broken").touch()
-    with pytest.raises(port.LabFailed, match="no space"):
+    with pytest.raises(interface.LabFailed, match="no space"):
         Kind("try", tmp_path / "state").up(PLAN, quiet)
     assert world.networks
     assert Kind("try", tmp_path / "elsewhere").down(quiet)
@@ -441,8 +443,8 @@ def test_down_cleans_up_after_an_up_that_failed(world: World, tmp_path: Path) ->
 
 def test_another_plan_needs_another_name(lab: Kind) -> None:
     """An existing lab is not changed, because it may be in use."""
-    with pytest.raises(port.LabError, match="take another --name"):
-        lab.up(port.Plan("try", ("edge-1",), "1.36"), quiet)
+    with pytest.raises(interface.LabError, match="take another --name"):
+        lab.up(interface.Plan("try", ("edge-1",), "1.36"), quiet)
 
 
 def test_links_are_cut_limited_and_restored(world: World, lab: Kind) -> None:
@@ -453,16 +455,16 @@ def test_links_are_cut_limited_and_restored(world: World, lab: Kind) -> None:
     node = "docker exec hanse-try-edge-1-control-plane"
     assert len(world.calls(f"{node} iptables -I")) == 3
     assert len(world.calls(f"{node} tc qdisc replace")) == 1
-    with pytest.raises(port.LabError, match="the hub has no link"):
+    with pytest.raises(interface.LabError, match="the hub has no link"):
         lab.cut("hub")
-    with pytest.raises(port.LabError, match="has no cluster edge-7; it has hub edge-1 edge-2"):
+    with pytest.raises(interface.LabError, match="has no cluster edge-7; it has hub edge-1 edge-2"):
         lab.cut("edge-7")
 
 
 def test_a_limit_that_fails_leaves_no_half(world: World, lab: Kind) -> None:
     """A kernel may lack what holds the way in."""
     (world.directory / "no-police").touch()
-    with pytest.raises(port.LabFailed, match="qdisc kind is unknown"):
+    with pytest.raises(interface.LabFailed, match="qdisc kind is unknown"):
         lab.limit("edge-1", 8)
     last = (world.directory / "calls").read_text().splitlines()[-2:]
     assert [line.partition(" tc ")[2] for line in last] == [
@@ -566,7 +568,7 @@ def test_what_is_missing_is_said(world: World, tmp_path: Path) -> None:
     )
     (world.directory / "off").touch()
     assert "its daemon cannot be reached" in missing()
-    with pytest.raises(port.LabError, match="daemon cannot be reached"):
+    with pytest.raises(interface.LabError, match="daemon cannot be reached"):
         Kind("try", tmp_path / "state").up(PLAN, quiet)
     (world.directory / "bin" / "kind").unlink()
     assert "needs the program kind" in missing()

@@ -9,9 +9,9 @@ import pytest
 from typer import testing
 
 from hanse.cli import root
-from hanse.lab import machine, port
+from hanse.lab import interface, machine
 
-KIND, BARE = port.Provider.KIND, port.Provider.BARE
+KIND, BARE = interface.Provider.KIND, interface.Provider.BARE
 
 
 @pytest.mark.parametrize(

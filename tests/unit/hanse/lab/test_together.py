@@ -7,7 +7,7 @@ import threading
 
 import pytest
 
-from hanse.lab import port
+from hanse.lab import interface
 from hanse.lab.together import is_interrupted, together
 from tests.fakes import waiting
 
@@ -16,7 +16,7 @@ def beside_a_failure(work, **options) -> None:
     """Run `work` in one thread after `together` has seen the failure of the other thread."""
     both_run, is_seen = threading.Barrier(2), threading.Event()
 
-    class NoSpace(port.LabError):
+    class NoSpace(interface.LabError):
         def __bool__(self) -> bool:
             is_seen.set()
             return True
@@ -33,18 +33,18 @@ def beside_a_failure(work, **options) -> None:
 
 def fail_when_interrupted() -> None:
     waiting.until(is_interrupted, lambda: "the interrupt")
-    raise port.LabError("not ready")
+    raise interface.LabError("not ready")
 
 
 def test_running_calls_finish() -> None:
     interrupts = []
-    with pytest.raises(port.LabError, match="no space left"):
+    with pytest.raises(interface.LabError, match="no space left"):
         beside_a_failure(lambda: interrupts.append(is_interrupted()))
     assert interrupts == [False]
 
 
 def test_failing_fast_names_the_cause_and_not_an_interrupted_call() -> None:
-    with pytest.raises(port.LabError, match="no space left"):
+    with pytest.raises(interface.LabError, match="no space left"):
         beside_a_failure(fail_when_interrupted, fail_fast=True)
 
 

@@ -31,7 +31,7 @@ def plan(uri: str) -> service_objects.Plan:
 
 def test_kserve_runs_the_pods_of_a_model_service() -> None:
     """The container that answers has KServe's name, and its limits are those of a ModelService."""
-    manifest = inference_service.of(plan("pvc://hanse-models/cardiology/hospitals/20"), SETTINGS)
+    manifest = inference_service.build_manifest(plan("pvc://hanse-models/cardiology/hospitals/20"), SETTINGS)
     predictor = manifest["spec"]["predictor"]
     assert (predictor["minReplicas"], predictor["maxReplicas"]) == (2, 5)
     assert [container["name"] for container in predictor["containers"]] == ["kserve-container"]
@@ -39,7 +39,7 @@ def test_kserve_runs_the_pods_of_a_model_service() -> None:
 
 
 def test_the_mode_has_the_name_that_kserve_knew_before_0_16() -> None:
-    manifest = inference_service.of(plan("s3://models/hospitals/20"), SETTINGS)
+    manifest = inference_service.build_manifest(plan("s3://models/hospitals/20"), SETTINGS)
     assert manifest["metadata"]["annotations"]["serving.kserve.io/deploymentMode"] == "RawDeployment"
 
 
@@ -47,7 +47,7 @@ def test_the_mode_has_the_name_that_kserve_knew_before_0_16() -> None:
 def test_only_the_hubs_image_writes_the_packages_and_it_sees_the_model(uri: str) -> None:
     model = plan(uri).model.model_copy(update={"package_claim": "hanse-models"})
     planned = dataclasses.replace(plan(uri), model=model, image="theirs")
-    pod = inference_service.of(planned, SETTINGS)["spec"]["predictor"]
+    pod = inference_service.build_manifest(planned, SETTINGS)["spec"]["predictor"]
 
     def access(container: dict[str, Any], path: object) -> list[bool]:
         return [not m["readOnly"] for m in container["volumeMounts"] if m["mountPath"] == str(path)]
@@ -72,7 +72,7 @@ def test_the_classes_of_kserve_know_every_field(uri: str) -> None:
     """KServe's controller has the same fields as its Python package."""
     if not PYTHON.exists():
         pytest.skip("python3 tools/environment.py .venv-model-clients model-clients")
-    manifest = inference_service.of(plan(uri), SETTINGS)
+    manifest = inference_service.build_manifest(plan(uri), SETTINGS)
     done = subprocess.run(
         [PYTHON, ROOT / "tests" / "fakes" / "kserve_types.py"],
         input=json.dumps(manifest), capture_output=True, text=True, check=False,

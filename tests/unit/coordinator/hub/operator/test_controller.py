@@ -19,7 +19,7 @@ from coordinator.hub.operator import controller
 from coordinator.hub.planning import prerequisites, snapshot
 from coordinator.hub.trainings import aggregator_state, exports, workloads
 from federation.kube import errors, stores
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.trust import authorisation
 from federation.trust import identity as identities
 from federation.wire import denials

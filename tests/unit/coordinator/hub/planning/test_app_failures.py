@@ -64,7 +64,7 @@ def test_a_running_training_has_one_traceback_and_one_warning() -> None:
 
 
 def test_a_failed_training_has_its_cause_once() -> None:
-    status = status_with(final_report.of("ClientAppFailed", "Too few replied.", (f"bonn, kiel: {ERROR}",)))
+    status = status_with(final_report.build("ClientAppFailed", "Too few replied.", (f"bonn, kiel: {ERROR}",)))
 
     assert (
         sum(ERROR in event.message for event in status_events.between(read_status({}), read_status(status)))
@@ -80,7 +80,7 @@ def test_a_failed_training_has_its_cause_once() -> None:
 
 def test_errors_of_clients_come_before_the_exception_that_they_cause_at_the_hub() -> None:
     traceback = ('  File "ward/server.py", line 3, in main', "    reply.content", "ValueError: no content")
-    status = status_with(final_report.of("ServerAppFailed", "The ServerApp raised ValueError.", traceback))
+    status = status_with(final_report.build("ServerAppFailed", "The ServerApp raised ValueError.", traceback))
 
     training = Training({"metadata": {"name": "ward"}, "status": status})
     headline, *errors = (line for line in trainings.ending(Session(), training) if "Error: " in line)

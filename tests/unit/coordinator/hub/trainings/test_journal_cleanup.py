@@ -10,7 +10,7 @@ import pytest
 import structlog
 
 from coordinator.hub.trainings import journal_cleanup, workloads
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from tests.fakes.runtime import FakeRuntime
 from tests.unit.coordinator.hub.trainings import test_workloads
 

@@ -11,7 +11,7 @@ from coordinator.hub import config
 from coordinator.hub.planning import prerequisites, snapshot
 from coordinator.hub.trainings import pod_launcher, workloads
 from federation.api.training import read_status
-from federation.runtime import port
+from federation.runtime import interface
 from tests.fakes import specs
 
 SETTINGS = config.CoordinatorConfig(state_directory=pathlib.Path("/state"))
@@ -39,7 +39,7 @@ async def test_no_app_runs_beside_the_federations_keys(namespace: str) -> None:
     training = snapshot.Training(
         namespace, "thief", "uid", 1, spec, read_status({}), snapshot.App("sha256:" + "0" * 64)
     )
-    with pytest.raises(port.WorkloadNotStarted, match=f"namespace {namespace} is not for trainings"):
+    with pytest.raises(interface.WorkloadNotStarted, match=f"namespace {namespace} is not for trainings"):
         await launcher().launch(training, 1)
 
 

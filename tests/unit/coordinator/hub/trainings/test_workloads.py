@@ -13,7 +13,7 @@ from coordinator.hub.planning import desired, snapshot
 from coordinator.hub.sessions import links
 from coordinator.hub.trainings import workloads
 from federation.api.training import read_status
-from federation.runtime import port as runtimes
+from federation.runtime import interface as runtimes
 from federation.wire import denials
 from tests.fakes import specs
 from tests.fakes.runtime import FakeRuntime

@@ -16,7 +16,7 @@ from edge_agent.parts import division
 from edge_agent.policy import decision
 from edge_agent.policy.privacy import budget
 from federation.api import dataset_privacy
-from federation.runtime import pods, port
+from federation.runtime import interface, pods
 from tests.fakes import waiting
 from tests.fakes.client_pods import ASSIGNMENT, OFFER, make
 from tests.fakes.runtime import FakeRuntime
@@ -76,7 +76,7 @@ async def started(tmp_path, request):
         OFFER, directory=tmp_path, protection=budget.Protection(privacy=PRIVACY, marks=())
     )
     client = await backend.workload("hub", ASSIGNMENT, decision.Allowed("rule"), offer)
-    client = dataclasses.replace(client, pod=port.Pod(queue_labels=getattr(request, "param", {})))
+    client = dataclasses.replace(client, pod=interface.Pod(queue_labels=getattr(request, "param", {})))
     backend.runtime.running[copy_workloads.name_of(client.name, 2)] = client  # of an earlier agent
     running = []
     copies = supervisor.Supervisor(backend, lambda work: running.append(asyncio.create_task(work)))
@@ -91,7 +91,7 @@ async def end_division(runtime: FakeRuntime, problem: str = "") -> None:
     name = (await runtime.started.get()).name
     del runtime.running[name]
     summary = division.Summary(problem=problem).model_dump_json()
-    runtime.happened.put_nowait(port.Exited(name, int(bool(problem)), None, termination_message=summary))
+    runtime.happened.put_nowait(interface.Exited(name, int(bool(problem)), None, termination_message=summary))
 
 
 @pytest.mark.promise("Each copy of an app sees only its own persons, and the hub sees none of its failures")
@@ -99,16 +99,16 @@ async def test_copies_take_turns_and_restart_without_an_event(started) -> None:
     copies, backend, name = started
     runtime, events = backend.runtime, copies.events()
     await end_division(runtime)
-    assert await anext(events) == port.Started(name, "3 copies")
+    assert await anext(events) == interface.Started(name, "3 copies")
     first_turn = {(await runtime.started.get()).name for _ in range(2)}
     assert first_turn == set(runtime.running) == {f"{name}-0", f"{name}-1"}
-    runtime.happened.put_nowait(port.Waiting(f"{name}-0", "Unschedulable", "no room"))
+    runtime.happened.put_nowait(interface.Waiting(f"{name}-0", "Unschedulable", "no room"))
     runtime.end(f"{name}-1", 42, "a person's row")
     assert (await runtime.started.get()).name == f"{name}-1"
     notes.write(routes.locate_state(backend.gate.state_directory, name), notes.TURN, 1)
     assert [(await runtime.started.get()).name] == list(runtime.running) == [f"{name}-2"]
     await copies.stop(name, 5)
-    assert await anext(events) == port.Exited(name, 0, None)
+    assert await anext(events) == interface.Exited(name, 0, None)
     assert not runtime.running
 
 
@@ -146,11 +146,11 @@ async def test_copies_run_only_while_their_reservation_has_quota(started) -> Non
     assert reservation.pod.reserved_pods == 2
     await end_division(runtime)
     for _ in range(2):
-        assert await anext(events) == port.Started(name, "3 copies")
+        assert await anext(events) == interface.Started(name, "3 copies")
         assert {(await runtime.started.get()).name for _ in range(2)} == {f"{name}-0", f"{name}-1"}
-        runtime.happened.put_nowait(port.Waiting(reservation.name, "WaitingForQuota", "It waits."))
-        assert await anext(events) == port.Waiting(name, "WaitingForQuota", "It waits.")
+        runtime.happened.put_nowait(interface.Waiting(reservation.name, "WaitingForQuota", "It waits."))
+        assert await anext(events) == interface.Waiting(name, "WaitingForQuota", "It waits.")
         await waiting.until_async(lambda: list(runtime.running) == [reservation.name])
-        runtime.happened.put_nowait(port.Started(reservation.name, ""))
+        runtime.happened.put_nowait(interface.Started(reservation.name, ""))
     await copies.stop(name, 5)
     assert not runtime.running

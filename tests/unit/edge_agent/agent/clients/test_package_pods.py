@@ -14,7 +14,7 @@ from edge_agent.policy import decision
 from federation.api import app_packages, reasons
 from federation.apps import bundle
 from federation.apps import lock as locks
-from federation.runtime import pods, port
+from federation.runtime import interface, pods
 from tests.fakes import client_pods, wheels
 from tests.process import federations
 
@@ -34,7 +34,7 @@ SETTINGS = workloads.Settings(
 )
 
 
-def fetching_pod(settings: workloads.Settings = SETTINGS, proxy: str = "") -> port.Workload:
+def fetching_pod(settings: workloads.Settings = SETTINGS, proxy: str = "") -> interface.Workload:
     prepared = package_pods.Prepared(b"lock", {"tls.key": b"key"}, ["192.0.2.1:3128"], proxy)
     return package_pods.workload(
         "packages-1", ASSIGNMENT, prepared, settings, needed=(), last_uses={}, limit_bytes=1
@@ -55,11 +55,11 @@ def test_the_pod_connects_only_to_the_host_with_which_the_edge_joined() -> None:
     assert direct.pod.host_names == {"hub.example": "192.0.2.1"}
     behind = fetching_pod(dataclasses.replace(SETTINGS, exit_address="proxy:3128"), "http://proxy:3128")
     assert json.loads(behind.files["order.json"])["address"] == "hub.example:443"
-    assert behind.pod.egress[0] == port.Destination("192.0.2.1", 3128)
+    assert behind.pod.egress[0] == interface.Destination("192.0.2.1", 3128)
 
 
 def test_a_client_mounts_one_environment_read_only() -> None:
-    client = port.Workload("client", ("python3",), pathlib.PurePosixPath("/hanse/config"))
+    client = interface.Workload("client", ("python3",), pathlib.PurePosixPath("/hanse/config"))
     job = pods.job(environment_mounts.with_environment(client, "a" * 64))
     mount = job["spec"]["template"]["spec"]["containers"][0]["volumeMounts"][-1]
     assert (mount["subPath"], mount["readOnly"]) == (f"environments/{'a' * 64}", True)

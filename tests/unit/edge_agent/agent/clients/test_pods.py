@@ -13,12 +13,12 @@ from edge_agent.agent.datasets import offers, volumes
 from edge_agent.client import config as client_config
 from edge_agent.policy import decision
 from federation.api import dataset as api
-from federation.runtime import port
+from federation.runtime import interface
 from federation.wire import assignments
 from tests.fakes.client_pods import ASSIGNMENT, BROUGHT, DIGEST, GPU_NODES, OFFER, SETTINGS, make
 
 
-def read(workload: port.Workload) -> client_config.ClientConfig:
+def read(workload: interface.Workload) -> client_config.ClientConfig:
     return client_config.ClientConfig.model_validate_json(workload.files["config.json"])
 
 
@@ -67,9 +67,9 @@ def test_results_stay_where_the_owner_wants_them(results: object, source: object
 @pytest.mark.parametrize(("ip", "address"), [("10.96.0.7", "10.96.0.7:8444"), ("fd00::7", "[fd00::7]:8444")])
 def test_its_only_way_out_is_the_gate(ip: str, address: str) -> None:
     """By IP address, so that no name server is needed; and it checks that the hub is closed."""
-    gate = port.Destination(ip, 8444)
+    gate = interface.Destination(ip, 8444)
     workload = make(gate=gate, exit_addresses=("192.0.2.1:443",))
-    assert workload.pod.egress == (gate, port.PodDestination("hanse", workloads.AGENT_PODS, 8444))
+    assert workload.pod.egress == (gate, interface.PodDestination("hanse", workloads.AGENT_PODS, 8444))
     assert workload.pod.ingress_port is None
     config = read(workload)
     assert config.aggregator_address == address
@@ -134,7 +134,9 @@ def test_what_it_may_use(case: str) -> None:
     """As Kubernetes takes it."""
     requests, limits, allowed, want = RESOURCES[case]
     assignment = dataclasses.replace(ASSIGNMENT, requests=requests, limits=limits)
-    assert workloads.resources(assignment, decision.Allowed("r", allowed)) == port.Resources(requests, want)
+    assert workloads.resources(assignment, decision.Allowed("r", allowed)) == interface.Resources(
+        requests, want
+    )
 
 
 def test_data_that_no_pod_can_mount_start_no_client() -> None:

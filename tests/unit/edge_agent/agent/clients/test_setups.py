@@ -12,7 +12,7 @@ from edge_agent.agent.datasets import offers, volumes
 from edge_agent.policy import decision
 from federation.api.release import Release
 from federation.kube import client
-from federation.runtime import jobs, port
+from federation.runtime import interface, jobs
 from tests.fakes import api_server
 from tests.fakes.client_pods import ASSIGNMENT, BROUGHT, OFFER, SETTINGS
 from tests.unit.edge_agent.agent.test_lifecycle import kinds
@@ -20,7 +20,7 @@ from tests.unit.edge_agent.agent.test_lifecycle import kinds
 UID = ASSIGNMENT.uid
 DATA = pathlib.PurePosixPath("/data")
 LIMITS = {"memory": "2048Mi"}
-RESULTS = port.Mount(volumes.RESULTS, {"persistentVolumeClaim": {"claimName": "out"}}, read_only=False)
+RESULTS = interface.Mount(volumes.RESULTS, {"persistentVolumeClaim": {"claimName": "out"}}, read_only=False)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -39,7 +39,7 @@ class Owner:
 
 OWNER = Owner()
 IN_THE_JOB = {
-    "volume": OWNER.change("offer", mount=port.Mount(DATA, {"configMap": {"name": "clean"}})),
+    "volume": OWNER.change("offer", mount=interface.Mount(DATA, {"configMap": {"name": "clean"}})),
     "mount path": OWNER.change("offer", mount=dataclasses.replace(OFFER.mount, path=DATA / "new")),
     "node config": OWNER.change("offer", node_config={**OFFER.node_config, "fold": 4}),
     "results": OWNER.change("offer", results_mount=None),
@@ -128,10 +128,10 @@ async def test_a_restarted_agent_replaces_only_outdated_pods(
         if not is_annotated:
             del pod.pod.annotations[setups.ANNOTATION]
             # These two are as a real API server stores them.
-            defaulted = port.Mount(DATA, {"configMap": {"name": "rows", "defaultMode": 420}})
+            defaulted = interface.Mount(DATA, {"configMap": {"name": "rows", "defaultMode": 420}})
             pod = dataclasses.replace(
                 pod,
-                resources=port.Resources(limits={"memory": "2Gi"}),
+                resources=interface.Resources(limits={"memory": "2Gi"}),
                 pod=dataclasses.replace(pod.pod, mounts=(defaulted, *pod.pod.mounts[1:])),
             )
         await runtime.start(pod)

@@ -13,7 +13,7 @@ from edge_agent.agent.clients import workloads
 from edge_agent.client import config as client_config
 from edge_agent.policy import decision
 from federation.api import training as training_api
-from federation.runtime import port
+from federation.runtime import interface
 from federation.wire import assignments, hanse_pb2
 
 DIGEST = "sha256:" + "9f" * 32
@@ -32,7 +32,7 @@ PLACES = workloads.AgentPaths(pathlib.Path("/state"))
 KEY = b"k" * workloads.STATE_KEY_BYTES
 
 
-def make(assignment: assignments.Assignment = ASSIGNMENT) -> port.Workload:
+def make(assignment: assignments.Assignment = ASSIGNMENT) -> interface.Workload:
     return workloads.process(
         assignment,
         decision.Allowed("rule", {"memory": "2Gi"}),
@@ -72,7 +72,7 @@ def test_a_run_config_with_other_than_scalars_is_refused() -> None:
 @hypothesis.given(st.text(max_size=80), st.text(max_size=300))
 def test_law_every_uid_and_name_make_a_valid_name(uid: str, name: str) -> None:
     """Names come from the hub and become files here."""
-    port.Workload(name=workloads.name_of(uid, name), argv=("x",), directory=pathlib.Path("/x"))
+    interface.Workload(name=workloads.name_of(uid, name), argv=("x",), directory=pathlib.Path("/x"))
 
 
 def test_two_trainings_of_one_name_have_two_workloads() -> None:

@@ -10,7 +10,7 @@ import pytest
 from edge_agent.agent import owner_objects
 from edge_agent.agent.datasets import buckets
 from federation.models import object_stores
-from federation.runtime import pods, port
+from federation.runtime import interface, pods
 from tests.unit.edge_agent.agent import test_owner_objects
 
 S3 = {"url": "s3://cardiology/heart", "endpoint": "https://10.0.0.5:9000", "secretName": "heart-keys"}
@@ -20,12 +20,12 @@ def fetch(uid: str = "uid-1", **volume: Any) -> buckets.Fetch:
     s3 = {name: value for name, value in {**S3, **volume}.items() if value is not None}
     manifest = test_owner_objects.dataset(volume={"s3": s3}, metadata={"uid": uid})
     (dataset,) = owner_objects.read([manifest], []).datasets
-    planned = buckets.of(dataset)
+    planned = buckets.plan_fetch(dataset)
     assert planned is not None
     return planned
 
 
-def pod_of(workload: port.Workload) -> dict[str, Any]:
+def pod_of(workload: interface.Workload) -> dict[str, Any]:
     return dict(pods.job(workload)["spec"]["template"]["spec"])
 
 
@@ -41,7 +41,7 @@ def test_every_change_is_another_claim() -> None:
     names = {fetch(**change).name for change in changes}
     assert len(names) == len(changes)
     assert same.name not in names
-    assert len(same.name) <= port.MAXIMUM_NAME_LENGTH
+    assert len(same.name) <= interface.MAXIMUM_NAME_LENGTH
 
 
 def test_the_claim_goes_with_its_data_set() -> None:
@@ -123,7 +123,7 @@ def test_where_a_proxy_leads_out_what_fetches_reaches_only_that() -> None:
     """A storage in the edge's own network needs none."""
     proxy = "http://proxy.hospital.example:3128"
     workload = buckets.workload(fetch(endpoint=None), "hanse", "agent:1", ["10.0.0.9"], {}, (), proxy)
-    assert workload.pod.egress == (port.Destination("10.0.0.9", 3128),)
+    assert workload.pod.egress == (interface.Destination("10.0.0.9", 3128),)
     assert pod_of(workload)["hostAliases"] == [{"ip": "10.0.0.9", "hostnames": ["proxy.hospital.example"]}]
     assert workload.argv[-2:] == ("--proxy", proxy)
     assert buckets.is_nearby(["10.0.0.5", "fd00::5"])
@@ -148,7 +148,7 @@ def test_a_client_sees_the_objects_and_no_more() -> None:
     assert offer.mount is not None
     assert offer.mount.source == {"persistentVolumeClaim": {"claimName": fetch().name, "readOnly": True}}
     assert (offer.mount.sub_path, offer.mount.read_only) == ("objects", True)
-    workload = port.Workload("c", ("x",), offer.mount.path, pod=port.Pod(mounts=(offer.mount,)))
+    workload = interface.Workload("c", ("x",), offer.mount.path, pod=interface.Pod(mounts=(offer.mount,)))
     mounts = pod_of(workload)["containers"][0]["volumeMounts"]
     assert mounts[-1] == {"name": "mount-0", "mountPath": "/data", "readOnly": True, "subPath": "objects"}
 
@@ -257,9 +257,11 @@ def test_a_filled_claim_says_how_much_it_has(words: str) -> None:
 
 def test_why_a_fetch_failed_is_the_programs_sentence() -> None:
     """Or how it ended, where it left none."""
-    refusal = port.Exited("n", 1, None, reason="StorageRefused", message="there is no bucket x; create it")
+    refusal = interface.Exited(
+        "n", 1, None, reason="StorageRefused", message="there is no bucket x; create it"
+    )
     assert "there is no bucket x; create it; it is tried again" in buckets.failed(
         fetch(), buckets.why_ended(refusal)
     )
-    assert "exit code 3" in buckets.why_ended(port.Exited("n", 3, None))
-    assert "SIGKILL" in buckets.why_ended(port.Exited("n", None, "SIGKILL"))
+    assert "exit code 3" in buckets.why_ended(interface.Exited("n", 3, None))
+    assert "SIGKILL" in buckets.why_ended(interface.Exited("n", None, "SIGKILL"))

@@ -9,7 +9,7 @@ import pytest
 from edge_agent.agent.clients import workloads
 from edge_agent.policy import decision
 from federation.api.release import Release
-from federation.runtime import port, processes
+from federation.runtime import interface, processes
 from federation.wire import assignments
 from hanse.simulation.pool import backends, config
 from tests.process import federations
@@ -35,5 +35,5 @@ async def test_a_restricted_client_does_not_start(tmp_path: Path, restriction: d
     (offer,) = (await backend.declared()).offers
     await backend.workload("hub", ASSIGNMENT, decision.Allowed("lax", {"cpu": "1"}, "policy"), offer)
 
-    with pytest.raises(port.WorkloadImpossible, match="rule strict needs a gate"):
+    with pytest.raises(interface.WorkloadImpossible, match="rule strict needs a gate"):
         await backend.workload("hub", ASSIGNMENT, decision.Allowed("strict", **restriction), offer)
