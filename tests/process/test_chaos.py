@@ -40,10 +40,10 @@ REGRESSIONS = [
 
 
 @pytest.mark.promise("Random faults change no model and repeat no finished work")
-@pytest.mark.parametrize("runs", [1, pytest.param(RUNS, marks=pytest.mark.full)])
-def test_injured_federations_end_as_undisturbed_ones(runs: int, tmp_path: Path) -> None:
+@pytest.mark.parametrize("seed", [1, *(pytest.param(n, marks=pytest.mark.full) for n in range(2, RUNS + 1))])
+def test_injured_federations_end_as_undisturbed_ones(seed: int, tmp_path: Path) -> None:
     """Each with the same model or a documented reason, and no finished work is done again."""
-    command = ["--runs", str(runs), "--keep", str(tmp_path / "kept"), "-o", "json"]
+    command = ["--seed", str(seed), "--runs", "1", "--keep", str(tmp_path / "kept"), "-o", "json"]
     done = subprocess.run(
         [sys.executable, "-m", "tests.chaos", *command],
         cwd=running.ROOT,
