@@ -52,10 +52,9 @@ def tidy(table: pd.DataFrame) -> pd.DataFrame:
     table = table.rename(columns=lambda name: re.sub(r"^(?=\d)|\W", "_", str(name).lower()))
     table = table.loc[:, ~table.columns.duplicated()].replace([np.inf, -np.inf], np.nan)
     texts = [name for name in table if table[name].dtype.kind not in "if"]
-    spelled = {
-        name: table[name].map(lambda cell: str(cell).strip().lower(), na_action="ignore") for name in texts
-    }
-    return table.assign(**spelled).replace(["", "na", "nan", "n/a", "?", "-", "."], np.nan)
+    for name in texts:
+        table[name] = table[name].map(lambda cell: str(cell).strip().lower(), na_action="ignore")
+    return table.replace(["", "na", "nan", "n/a", "?", "-", "."], np.nan)
 
 
 def study_of(table: pd.DataFrame) -> Study | None:
