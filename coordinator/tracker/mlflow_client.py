@@ -24,6 +24,8 @@ from coordinator.tracker import mlflow_answers
 from federation import http_requests
 from federation.api import reasons
 
+IDLE_SECONDS: Final = 1.0
+"""An idle connection is used again only this long. gunicorn closes it after 2 s, and uvicorn after 5 s."""
 CONNECT_SECONDS: Final = 5.0
 ANSWER_SECONDS: Final = 60.0
 """How long a request may take, up to the last byte of its answer."""
@@ -268,7 +270,7 @@ async def connect(url: str, credentials: Mapping[str, str]) -> AsyncIterator[Cli
         why = f"{CA} has no certificate; save it as PEM" if isinstance(error, ssl.SSLError) else error
         sentence = f"The settings for MLflow cannot be used: {why}."
         raise TrackerFailed(reasons.TrainingReason.TRACKER_REFUSED, sentence) from error
-    connector = aiohttp.TCPConnector(ssl=trusted)
+    connector = aiohttp.TCPConnector(ssl=trusted, keepalive_timeout=IDLE_SECONDS)
     async with aiohttp.ClientSession(proxy=proxy, connector=connector) as session:
         yield Client(session, url, headers)
     await asyncio.sleep(0)  # let the connections close
