@@ -611,7 +611,7 @@ class Agent:
 
 
 def _as_given(offer: offers.Offer, allowed: decision.Allowed) -> offers.Offer:
-    demands_masks = bool(allowed.masks and allowed.masks.known_members)
+    demands_masks = bool(allowed.masks and allowed.masks.is_demanded)
     return offers.adapt_to_training(offer, allowed.privacy, demands_masks=demands_masks)
 
 

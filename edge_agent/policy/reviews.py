@@ -87,7 +87,7 @@ def _describe_check(
         node_config.get(owner_settings.COLUMNS),
         node_config.get(owner_settings.MINIMUM_PERSONS),
     )
-    demands_masks = bool(allowed and allowed.masks and allowed.masks.known_members)
+    demands_masks = bool(allowed and allowed.masks and allowed.masks.is_demanded)
     return approvals.CheckSettings(
         columns=None if columns is None else dataset.Columns.model_validate_json(str(columns)),
         minimum_persons=None if minimum is None else approvals.bounded(str(minimum)),

@@ -46,6 +46,11 @@ class Masks:
     has_all_metrics: bool = False
 
     @property
+    def is_demanded(self) -> bool:
+        """Whether the owner demands the masks. Otherwise the hub may have invented the other members."""
+        return self.known_keys is not None
+
+    @property
     def description(self) -> str:
         which = "that you know"
         if self.known_keys is None:

@@ -88,6 +88,29 @@ def test_the_hub_stores_only_masked_updates(start: Starter, tmp_path: Path) -> N
     assert card["protection"] == {"masks": True, "noise_at": []}
 
 
+RECORDING_MOD = """
+def record(message, context, call_next):
+    import pathlib
+    name = f"{context.node_id}.{context.node_config.get('hanse.masked', False)}"
+    pathlib.Path(context.run_config["signals"], f"told-{name}").touch()
+    return call_next(message, context)
+app = ClientApp(mods=[record])
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.promise("Masks that only the hub asks for lift no limit of the check of disclosure")
+@pytest.mark.parametrize(("rule", "told"), [({"name": "all"}, ".False"), (masked.RULE, ".True")])
+def test_an_app_relies_only_on_masks_that_its_owner_demands(
+    rule: dict[str, Any], told: str, start: Starter, tmp_path: Path
+) -> None:
+    client_app = masked.CLIENT_APP.replace("app = ClientApp()", RECORDING_MOD)
+    directory = scenario(tmp_path, 3, 1, client_app=client_app, policies={edge: [rule] for edge in EXAMPLES})
+    run = start("simulate", directory, "-o", "json")
+    assert run.wait() == 0, run.diagnostics()
+    assert [path.suffix for path in tmp_path.glob("told-*")] == [told] * 3
+
+
 @pytest.mark.full
 def test_aggregator_and_gate_resume_in_each_step(start: Starter, tmp_path: Path) -> None:
     pauses = [f"2-{step}" for step in masked.STEPS]
