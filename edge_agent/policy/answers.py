@@ -33,7 +33,7 @@ def summarise(allowed: decision.Allowed, *, dataset_bytes: int | None, examples:
             f"{sentences.size(most_bytes)} in this "
             f"training{_compare_with_data(most_bytes, dataset_bytes, examples)}."
         )
-    if masks is not None and masks.known_keys is None:
+    if masks is not None and not masks.is_demanded:
         answer.append("Masks hide your numbers in a sum, but the hub could invent the other edges in it.")
     elif masks is not None:
         answer.append(
@@ -62,7 +62,7 @@ def _with_noise(allowed: decision.Allowed, terms: budget.Terms) -> list[str]:
             effect,
             "You have to trust that the app does not signal in other ways, such as by the machine's load.",
         ]
-    if allowed.masks is not None and allowed.masks.known_keys is not None:
+    if allowed.masks is not None and allowed.masks.is_demanded:
         answer.append("The edges that you know may add a part of the noise, so you have to trust them too.")
     return [*answer, _NEIGHBOURS]
 

@@ -53,7 +53,7 @@ class Masks:
     @property
     def description(self) -> str:
         which = "that you know"
-        if self.known_keys is None:
+        if not self.is_demanded:
             which = "that the hub may have invented (privacy.secureAggregation in the rule prevents that)"
         return (
             f"Arrays leave masked, for a sum with those of at least {self.known_members - 1} gates {which}. "

@@ -75,7 +75,7 @@ class PrivacyStep:
         """Return the noise of the next update; None if masks cannot share it. Raises: replies.Refused."""
         rule, masks = self._route.release, self._route.masks
         # Strangers may add no noise. Rounding is private only after all noise was added.
-        if masks is None or masks.known_keys is None or rule is None or rule.round_to:
+        if masks is None or not masks.is_demanded or rule is None or rule.round_to:
             return None
         try:
             cost = self._compute_cost(self._budgets.read(self._terms), "arrays", rule)
