@@ -6,6 +6,7 @@ and the `rng` fixture. In CI the seed is fixed, so that a change fails for what 
 
 from __future__ import annotations
 
+import ast
 import asyncio
 import functools
 import gc
@@ -15,6 +16,7 @@ import secrets
 import shutil
 import signal
 import sys
+import threading
 from collections.abc import AsyncIterator, Generator, Iterator
 from pathlib import Path
 
@@ -65,6 +67,17 @@ typer.testing._get_command = functools.cache(typer.main.get_command)
 
 # By default, structlog takes half a second to draw a traceback with all local variables.
 structlog.get_config()["processors"][-1].exception_formatter = structlog.dev.plain_traceback
+
+# Two threads that parse at once can get a SystemError (CPython's gh-106905). Tests run several clients as
+# threads of one process, and numpy parses the header of each array.
+if sys.version_info < (3, 11, 8):
+    _parse, _parser_lock = ast.parse, threading.RLock()
+
+    def _parse_in_turn(*arguments, **options):
+        with _parser_lock:
+            return _parse(*arguments, **options)
+
+    ast.parse = _parse_in_turn
 
 SHARED_MEMORY = Path("/dev/shm")
 MARKS_BY_FIXTURE = {
