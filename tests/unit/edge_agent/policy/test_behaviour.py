@@ -165,3 +165,18 @@ def test_replies_are_counted_under_one_name_until_the_owner_approves_again() -> 
     later = rule.verdicts[0].model_copy(update={"at": trainers.NOW + dt.timedelta(seconds=1)})
     assert approval(request, dataclasses.replace(rule, verdicts=(later,))) not in (None, first)
     assert approval(request, dataclasses.replace(rule, manual_approval=False)) is None
+
+
+@pytest.mark.parametrize(
+    ("demand", "is_masked"), [({}, False), ({"privacy": {"secureAggregation": {"knownMembers": 3}}}, True)]
+)
+def test_a_review_checks_disclosure_with_masks_only_if_the_owner_demands_them(
+    demand: dict[str, Any], is_masked: bool
+) -> None:
+    keys = {f"gate-{index}": "sha256:" + str(index) * 64 for index in range(3)}
+    assignment = dataclasses.replace(ASSIGNMENT, privacy=OTHER_VALUES["privacy"])
+    request = request_of(assignment, config_maps={gate_terms.KNOWN_MEMBERS: keys})
+    owners = [trainers.policy_of({"name": "read", "approval": "Manual"} | demand)]
+    review = reviews.build_approval_request(request, "read", owners, trainers.NOW)
+    assert any(sentence.startswith("Masks") for sentence in review.answer)
+    assert review.check.masked is is_masked
