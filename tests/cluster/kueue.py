@@ -15,7 +15,8 @@ from tests.fakes import fast_yaml
 from tests.programs import KUEUE
 
 IMAGE = "hanse.dev/lab/kueue:1"
-GPU = "nvidia.com/gpu"
+GPU = "amd.com/gpu"
+"""A client with a GPU from NVIDIA would check its driver, and a lab has none."""
 NODE_LABELS = {"kubernetes.io/os": "linux"}
 """Those of the only ResourceFlavor."""
 

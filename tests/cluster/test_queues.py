@@ -55,10 +55,11 @@ def until_queued(clusters: Clusters, name: str, team: str, cause: str = "") -> N
 
 
 def until_held(clusters: Clusters, name: str, team: str) -> None:
-    eventually(
-        lambda: "round 2 after 1 calls" in counting.Victim(clusters, EDGE, name).log(),
-        lambda: f"the second round of {clusters.status(name, team)}",
-    )
+    def is_held(status: trainings.Manifest) -> bool:
+        assert not trainings.over(status), status
+        return "round 2 after 1 calls" in counting.Victim(clusters, EDGE, name).log()
+
+    clusters.until(name, is_held, team, every=1.0)
 
 
 def finish(clusters: Clusters, name: str, team: str) -> str:
