@@ -23,6 +23,7 @@ import datetime as dt
 import decimal
 import hashlib
 import json
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from edge_agent.policy import behaviour, rules, run_configs
@@ -738,6 +739,30 @@ def _check_limits(request: Request, rule: rules.Rule, now: dt.datetime) -> _Find
     return None
 
 
+def _check_gpus(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
+    """Count GPUs under all their names, because the hub chooses the name."""
+    ceiling = rule.ceilings.get(rules.GPU_RESOURCE)
+    if ceiling is None:
+        return None
+    amounts: dict[str, decimal.Decimal] = collections.defaultdict(decimal.Decimal)
+    try:
+        for name, wish in (*request.requests.items(), *request.limits.items()):
+            if app_packages.asks_for_gpu({name: wish}):
+                amounts[name] = max(amounts[name], meta.quantity(wish))
+    except ValueError as error:
+        return _Finding(_Reason.LIMIT_EXCEEDED, f"limits GPUs, and {error}; correct spec.client.resources")
+    # A name such as nvidia.com/gpumem measures a part of a GPU. Alone, it still gives access to one.
+    devices = sum(amount for name, amount in amounts.items() if not re.search("/.*(mem|core)", name))
+    count = devices or int(any(amounts.values()))
+    if count <= meta.quantity(ceiling):
+        return None
+    return _Finding(
+        _Reason.LIMIT_EXCEEDED,
+        f"limits GPUs to {ceiling}, and the training asks for {count} ({', '.join(sorted(amounts))}); "
+        "lower spec.client.resources or ask its owner",
+    )
+
+
 def _check_examples(request: Request, rule: rules.Rule, now: dt.datetime) -> _Finding | None:
     return (
         None
@@ -863,6 +888,7 @@ _CHECKS: tuple[_Check, ...] = (
     _check_run_config,
     _check_privacy,
     _check_limits,
+    _check_gpus,
     _check_examples,
     _check_schedule,
     _check_approval,

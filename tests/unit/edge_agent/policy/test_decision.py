@@ -380,6 +380,29 @@ def test_law_no_policy_refuses_all(request: policy.Request) -> None:
     assert decision.reason == Reason.NO_POLICY
 
 
+@pytest.mark.parametrize(
+    ("requests", "limits", "count"),
+    [
+        ({}, {"nvidia.com/mig-1g.5gb": "3"}, 3),
+        ({"amd.com/gpu": "2"}, {}, 2),
+        ({"gpu.intel.com/i915": "1"}, {"gpu.intel.com/i915": "1", "rdma/hca": "4"}, 1),
+        ({"nvidia.com/gpu": "1"}, {"nvidia.com/gpu.shared": "1"}, 2),
+        ({}, {"nvidia.com/gpu": "2", "nvidia.com/gpumem": "3000", "nvidia.com/gpucores": "30"}, 2),
+        ({}, {"aliyun.com/gpu-mem": "8"}, 1),
+    ],
+)
+def test_the_limit_of_gpus_counts_them_under_each_name(requests: dict, limits: dict, count: int) -> None:
+    assert isinstance(decide({"limits": {"gpus": count}}, requests=requests, limits=limits), policy.Allowed)
+    refused = decide({"limits": {"gpus": count - 1}}, requests=requests, limits=limits)
+    assert isinstance(refused, policy.Refused)
+    assert refused.reason == Reason.LIMIT_EXCEEDED
+    assert f"asks for {count}" in refused.message
+
+
+def test_a_limit_of_gpus_refuses_an_amount_that_is_no_number() -> None:
+    assert isinstance(decide({"limits": {"gpus": 1}}, limits={"amd.com/gpu": "1e3"}), policy.Refused)
+
+
 def test_a_limit_of_zero_lifts_no_ceiling() -> None:
     """To Kubernetes it would be no limit at all; of GPUs it is none."""
     ceilings = {"limits": {"cpu": "2", "memory": "4Gi", "gpus": 1}}
