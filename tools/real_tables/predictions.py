@@ -153,7 +153,10 @@ def _models(template: str, has_classes: bool) -> list:
         trees = ensemble.HistGradientBoostingRegressor
     own = {
         "torch": network(hidden_layer_sizes=(32,), learning_rate_init=0.01, max_iter=20, random_state=0),
-        "xgboost": trees(learning_rate=0.3, max_iter=10, max_depth=4, min_samples_leaf=2),
+        # Without XGBoost's penalty, these trees diverge if there are many classes.
+        "xgboost": trees(
+            learning_rate=0.3, max_iter=10, max_depth=4, min_samples_leaf=2, l2_regularization=1
+        ),
     }
     if template == "torch" and not has_classes:
         return [
