@@ -5,7 +5,7 @@ import warnings
 
 from federation.wire import hanse_pb2 as federation_dot_wire_dot_hanse__pb2
 
-GRPC_GENERATED_VERSION = '1.81.1'
+GRPC_GENERATED_VERSION = '1.81.2'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
