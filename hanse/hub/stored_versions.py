@@ -11,8 +11,9 @@ from typing import Any
 
 from coordinator.operator.planning import runs
 from coordinator.operator.storage import finished_records
-from federation.api import conditions, meta, sentences
+from federation.api import meta, sentences
 from federation.kube import client, errors
+from federation.models import model_uses
 from federation.models.training_view import KIND, Training
 from hanse.apps import on_clusters
 from hanse.hub import downloads, team_stores, trainings
@@ -132,37 +133,26 @@ class Users:
 
     def of(self, model: Version) -> list[str]:
         """Return why a model must stay, one sentence for each user."""
-        uses = [_use_by_training(training, model) for training in self.trainings]
-        uses += [
-            f"ModelService {service['metadata']['name']} serves it"
-            for service in self.services
-            if _serves(service, model)
-        ]
-        return [use for use in uses if use]
+        resources = [*(training.resource for training in self.trainings), *self.services]
+        is_in_claim = model.uri.startswith("pvc://")
+        return sorted(
+            {
+                use.sentence
+                for resource in resources
+                # In another namespace, the same URL names another claim.
+                if not is_in_claim or resource["metadata"]["namespace"] == model.namespace
+                for use in model_uses.of(resource)
+                if _is_use_of(use, model)
+            }
+        )
 
 
-def _use_by_training(training: Training, model: Version) -> str:
-    if training.namespace != model.namespace and model.uri.startswith("pvc://"):
-        return ""
-    first = (training.spec.get("model") or {}).get("from") or {}
-    may_start = not training.has_ended or training.spec.get("retrainPolicy") == "OnChange"
-    is_named = training.namespace == model.namespace and first.get("training") == model.training
-    if may_start and (is_named or f"{first.get('url')}/".startswith(f"{model.uri}/")):
-        return f"training {training.name} starts from it"
-    if training.model_uri == model.uri:
-        return f"the status of training {training.name} names it"
-    return ""
-
-
-def _serves(service: client.Object, model: Version) -> bool:
-    requested, status = service["spec"]["model"], service.get("status") or {}
-    if any((status.get(field) or {}).get("uri") == model.uri for field in ("model", "offered")):
-        return True
-    if model.training not in (requested["training"], (status.get("model") or {}).get("training")):
-        return False
-    versions = [requested.get("version"), *(edge.get("version") for edge in status.get("clusters") or ())]
-    # Until a rollout is complete, older pods answer with versions that the status no longer names.
-    return model.version in versions or not conditions.is_true(service, "Ready")
+def _is_use_of(use: model_uses.Use, model: Version) -> bool:
+    return (
+        (use.namespace, use.training) == (model.namespace, model.training)
+        and use.version in (model.version, model_uses.EVERY_VERSION)
+        and use.uri in (model.uri, "")
+    )
 
 
 # ---- deleting ----
