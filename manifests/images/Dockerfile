@@ -90,6 +90,11 @@ RUN echo 'hanse:x:65532:65532:hanse:/tmp:/sbin/nologin' >> /etc/passwd && \
 # The base image has Python's own modules uncompiled. On a read-only root each start would compile them again.
 RUN python -m compileall -q -j 0 --invalidation-mode unchecked-hash -x site-packages /usr/local/lib/python${PYTHON}
 COPY --from=packages-edge /packages-edge /usr/local/lib/python${PYTHON}/site-packages
+# certifi's roots replace Debian's, whose bundle keeps a distrusted root for years. The last step
+# makes that last when a derived image runs update-ca-certificates.
+RUN rm -rf /etc/ssl/certs /usr/share/ca-certificates/mozilla && \
+    install -D -m 0644 /usr/local/lib/python${PYTHON}/site-packages/certifi/cacert.pem $SSL_CERT_FILE && \
+    install -D -m 0644 $SSL_CERT_FILE /usr/local/share/ca-certificates/certifi.crt
 COPY --from=packages-edge /tools/uv /usr/local/bin/uv
 LABEL org.opencontainers.image.licenses="Apache-2.0"
 WORKDIR /

@@ -33,7 +33,7 @@ address = "{root}/socket"
 
 LOOKS = """
 import ctypes, importlib.metadata, importlib.util, json, os, pathlib
-import uv
+import certifi, uv
 import edge_agent.agent.app, edge_agent.gate.app, grpc, kubernetes, numpy
 
 if runs_apps := importlib.util.find_spec("hanse") is not None:
@@ -54,7 +54,7 @@ print(json.dumps({
     "compiled": pathlib.Path(edge_agent.agent.app.__cached__).exists(),
     "runs_apps": runs_apps,
     "layout": [str(pathlib.Path(path).resolve().parent) for path in (uv.find_uv_bin(), grpc.__path__[0])],
-    "root_certificates": pathlib.Path(os.environ["SSL_CERT_FILE"]).stat().st_size > 100_000,
+    "root_certificates": pathlib.Path(os.environ["SSL_CERT_FILE"]).read_text() == certifi.contents(),
 }))
 """
 

@@ -23,7 +23,7 @@ from hanse.apps import image_locks
 from hanse.lab import cache, debian, programs
 from hanse.lab.images import archive, source, wheels
 from hanse.lab.images.sbom import Component, distributions
-from hanse.lab.images.targets import MODELS, PROGRAMS, USER, Layer, site_packages
+from hanse.lab.images.targets import ENVIRONMENT, MODELS, PROGRAMS, USER, Layer, site_packages
 from hanse.session import bundled
 
 RECIPE = "2"
@@ -36,7 +36,7 @@ KEPT_ARCHIVES = 2
 
 PYTHONS = contents.IMAGE_PYTHONS
 """The versions for which the locks have wheels."""
-PACKAGES = ("python3", "libstdc++6", "libgomp1", "ca-certificates")
+PACKAGES = ("python3", "libstdc++6", "libgomp1")
 NOT_IN_IMAGES = (
     "cdebconf", "debconf", "dpkg", "install-info", "libdb5*", "libdebian-installer4", "libgdbm*", "libnewt*",
     "libperl*", "libslang2", "libtextwrap1", "netbase", "openssl", "perl*", "readline-common", "tar",
@@ -191,6 +191,8 @@ class Builder:
             if (uv := target / "bin" / "uv").exists():
                 commands.mkdir(parents=True)
                 uv.rename(commands / "uv")
+            if (roots := target / "certifi" / "cacert.pem").exists():
+                _trust(roots, root)
             for pattern in (*unused, *DROPPED_OF_WHEELS):
                 _remove(target, pattern)
             wheels.compile_all(target, f"/{place}", python)
@@ -309,11 +311,6 @@ def _settle(root: Path, packages: list[debian.Package]) -> None:
     )
     (root / "etc" / "group").write_text(f"root:x:0:\nhanse:x:{USER}:\n")
     (root / "etc" / "nsswitch.conf").write_text("hosts: files dns\n")
-    bundle = root / "etc" / "ssl" / "certs" / "ca-certificates.crt"
-    bundle.parent.mkdir(parents=True, exist_ok=True)
-    bundle.write_text(
-        "".join(f.read_text() for f in sorted(root.glob("usr/share/ca-certificates/mozilla/*.crt")))
-    )
     status = root / "var" / "lib" / "dpkg" / "status.d"
     status.mkdir(parents=True)
     for package in packages:
@@ -321,6 +318,13 @@ def _settle(root: Path, packages: list[debian.Package]) -> None:
         (status / package.name).write_bytes(done.stdout)
     (root / "tmp").mkdir(exist_ok=True)
     (root / "tmp").chmod(0o1777)
+
+
+def _trust(roots: Path, root: Path) -> None:
+    """Make certifi's roots those of the image. Debian's bundle keeps a distrusted root for years."""
+    bundle = root / ENVIRONMENT["SSL_CERT_FILE"].lstrip("/")
+    bundle.parent.mkdir(parents=True)
+    shutil.copyfile(roots, bundle)
 
 
 def _lay_out(root: Path, python: str) -> None:
