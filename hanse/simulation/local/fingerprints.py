@@ -11,7 +11,7 @@ import hashlib
 import itertools
 import json
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -28,6 +28,9 @@ READ_BYTES = 64 * 1024 * 1024
 
 DATA_FILE = "data-digests.json"
 """Among a run's results: for each edge, the digest of its data set's files at the run's end."""
+
+_Contents = list[tuple[str, object]]
+"""The name of each file, with its digest or else its size and time."""
 
 _MAY_CHANGE = (
     "spec.app.source",  # the app's files are compared
@@ -55,10 +58,11 @@ def compute(plan: scenario.Scenario, packed: Mapping[str, bytes]) -> dict[str, s
     for path, value in _fields("spec", plan.training.manifest(defaults=False)["spec"]):
         if not path.startswith(_MAY_CHANGE):
             digests[path] = _digest(value)
+    read_once = functools.cache(_contents)  # copies of an edge share their files
     for edge in plan.edges:
-        digests[f"the data of {edge.name}"] = _digest(list(_data(edge)))
+        digests[f"the data of {edge.name}"] = _digest(list(_data(edge, read_once)))
     if plan.data_directory is not None:
-        digests["the files of spec.server.data"] = _digest(list(_contents(plan.data_directory)))
+        digests["the files of spec.server.data"] = _digest(_contents(plan.data_directory))
     return digests
 
 
@@ -83,7 +87,7 @@ def _data_digests(plan: scenario.Scenario) -> dict[str, str]:
 
     @functools.cache
     def of_directory(path: str) -> str:
-        return _digest(list(_contents(Path(path))))
+        return _digest(_contents(Path(path)))
 
     def parts(edge: scenario.Edge) -> Iterator[object]:
         for volume in (
@@ -109,7 +113,7 @@ def _fields(path: str, value: object) -> Iterator[tuple[str, object]]:
         yield path, value
 
 
-def _data(edge: scenario.Edge) -> Iterator[object]:
+def _data(edge: scenario.Edge, read_contents: Callable[[Path], _Contents]) -> Iterator[object]:
     for resource in edge.resources:
         if isinstance(resource, manifests.ConfigMap):
             yield dict(resource.data), dict(resource.binary_data)
@@ -118,10 +122,11 @@ def _data(edge: scenario.Edge) -> Iterator[object]:
         if dataset.spec.privacy is not None:
             yield dataset.spec.privacy.manifest()
         if dataset.spec.volume.host_path is not None:
-            yield from _contents(Path(dataset.spec.volume.host_path.path))
+            yield from read_contents(Path(dataset.spec.volume.host_path.path))
 
 
-def _contents(directory: Path) -> Iterator[tuple[str, object]]:
+def _contents(directory: Path) -> _Contents:
+    contents: _Contents = []
     bytes_left = READ_BYTES
     for path in itertools.islice(_files(directory), MAXIMUM_FILES):
         name = str(path.relative_to(directory))
@@ -129,11 +134,12 @@ def _contents(directory: Path) -> Iterator[tuple[str, object]]:
             details = path.stat()
             if path.is_file() and details.st_size <= bytes_left:
                 bytes_left -= details.st_size
-                yield name, hashlib.sha256(path.read_bytes()).hexdigest()
+                contents.append((name, hashlib.sha256(path.read_bytes()).hexdigest()))
             else:
-                yield name, (details.st_size, int(details.st_mtime))
+                contents.append((name, (details.st_size, int(details.st_mtime))))
         except OSError:
-            yield name, None
+            contents.append((name, None))
+    return contents
 
 
 def _files(directory: Path) -> Iterator[Path]:
