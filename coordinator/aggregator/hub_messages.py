@@ -155,10 +155,7 @@ def progress_to_wire(report: Progress) -> pb.ProgressReport:
         unevaluated_round=report.unevaluated_round,
         round_started_at=report.round_started_at,
         clusters=[
-            pb.ClusterProgress(
-                cluster=name,
-                **vars(cluster) | {"transfer": cluster.transfer and dataclasses.asdict(cluster.transfer)},
-            )
+            pb.ClusterProgress(cluster=name, **dataclasses.asdict(cluster))
             for name, cluster in report.clusters.items()
         ],
         metrics=[

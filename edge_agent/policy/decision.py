@@ -24,6 +24,7 @@ import decimal
 import hashlib
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Any
 
 from edge_agent.policy import behaviour, rules, run_configs
 from edge_agent.policy.privacy import budget
@@ -95,7 +96,8 @@ class Request:
     @property
     def terms(self) -> approvals.Terms:
         """What an approval of this request covers. An upgrade of the edge's own image does not change it."""
-        values = {part.term: getattr(self, part.term) for part in behaviour.PARTS} | {
+        values: dict[str, Any] = {part.term: getattr(self, part.term) for part in behaviour.PARTS}
+        values |= {
             "training": f"{self.namespace}/{self.training}",
             "image": "" if self.image == self.own_image else self.image,
             "predictor": self.predictor or None,  # so earlier approvals keep their ids

@@ -198,8 +198,10 @@ def from_wire(message: hanse_pb2.Assignment, hub_address: str = "") -> Assignmen
     sent = {field.name: _plain(value) for field, value in message.ListFields()}
     if message.same_address:
         sent.setdefault("aggregator_address", hub_address)
+    copied: dict[str, Any] = {"app_digest": ""}
+    copied |= {name: sent[wire] for name, wire in _COPIED.items() if wire in sent}
     return Assignment(
-        **{"app_digest": ""} | {name: sent[wire] for name, wire in _COPIED.items() if wire in sent},
+        **copied,
         client_app=message.app.installed.client_app if installed else None,
         evaluates=_evaluated(message, title),
         packages=_packages(message, title),

@@ -192,7 +192,7 @@ def bits_of(integers: npt.NDArray[Any]) -> npt.NDArray[Any]:
     """Undo `ordered`. Both invert the other bits where the sign bit is set."""
     bits = _signs(integers)
     bits >>= 1
-    bits ^= integers
+    np.bitwise_xor(bits, integers, out=bits)
     return bits
 
 

@@ -151,7 +151,9 @@ def _find_run(plan: scenario.Scenario, runs: Sequence[Path]) -> Path:
 
 def _derive_training(plan: scenario.Scenario, members: int, *, masks: bool, purpose: str) -> dict[str, Any]:
     """Return the training for the hub. Its data set has its name, so that projects do not share one."""
-    spec = plan.training.spec.manifest(defaults=False) | ({"purpose": purpose} if purpose else {})
+    spec = plan.training.spec.manifest(defaults=False)
+    if purpose:
+        spec["purpose"] = purpose
     if "purpose" not in spec:
         raise Refused("owners decide by a training's purpose; state it with --purpose TEXT")
     spec["app"]["source"] = {"path": "app"}

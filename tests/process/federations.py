@@ -243,7 +243,7 @@ def honest(number: int) -> dict[str, dict[str, Any]]:
 
 def training_manifest(spec: Mapping[str, Any] | None = None) -> dict[str, Any]:
     """The FederatedTraining of a simulation. Each field in `spec` replaces the default for that field."""
-    defaults = {
+    defaults: dict[str, Any] = {
         "app": {"source": {"path": "app"}},
         "dataset": "numbers",
         "clusters": {"minimum": 2},

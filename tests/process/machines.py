@@ -73,7 +73,8 @@ def write_training(
     **spec: Any,
 ) -> Path:
     """After n rounds of CLIENT_APP, each value of the model is 1 + ... + n."""
-    strategy = federations.strategy(rounds) | {"name": "FedAvg"}
+    strategy = federations.strategy(rounds)
+    strategy["name"] = "FedAvg"
     strategy["parameters"]["fraction-evaluate"] = 0.0
     defaults = {
         "app": {"source": {"path": "app"}, "runConfig": {"hold": hold}},

@@ -140,7 +140,7 @@ class Run:
     @property
     def report(self) -> dict[str, Any]:
         """The one object of `-o json`."""
-        document = json.loads(self.stdout)
+        document: dict[str, Any] = json.loads(self.stdout)
         assert isinstance(document, dict)
         return document
 

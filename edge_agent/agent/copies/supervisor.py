@@ -305,7 +305,8 @@ class Supervisor:
     ) -> interface.Exited:
         """Run a workload until it ends or `is_over` is set. Raises: interface.RuntimeFailure."""
         runtime = self._backend.runtime
-        ending = self._exits[workload.name] = asyncio.get_running_loop().create_future()
+        ending: asyncio.Future[interface.Exited] = asyncio.get_running_loop().create_future()
+        self._exits[workload.name] = ending
         try:
             await runtime.start(workload)
         except interface.WorkloadExists:  # of an agent that is about to end

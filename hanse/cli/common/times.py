@@ -12,7 +12,7 @@ from hanse.session import time_spans
 from hanse.session.errors import Refused
 
 
-class Duration(click.ParamType):
+class Duration(click.ParamType):  # type: ignore[type-arg]  # generic only in newer versions of click
     """The type of an option that takes a time: a plain number is in seconds."""
 
     name = "duration"
