@@ -35,7 +35,7 @@ def of(resource: Mapping[str, Any]) -> frozenset[Use]:
 
 def _of_training(training: Training) -> frozenset[Use]:
     """`spec.model.from.training` needs no entry: it means the model that the other's status names."""
-    urls = {f"the status of training {training.name} names it": training.model_uri}
+    urls = {f"the status of training {training.name} names it": training.model_uri or ""}
     may_start = not training.has_ended or training.spec.get("retrainPolicy") == "OnChange"
     if may_start:
         first_model = (training.spec.get("model") or {}).get("from") or {}
