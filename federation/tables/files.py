@@ -60,16 +60,19 @@ def read(
     how: table_formats.Layout,
     on_rows: Callable[[int], None] = lambda _: None,
     levels: Mapping[int, Collection[str]] | None = None,
+    unused: Collection[int] = (),
 ) -> Content:
     """Read a file. Raises: Unreadable, OSError.
 
     on_rows: receives how many rows have been read. levels: by column, words such as NA that are no gaps.
+    unused: the columns whose numbers do not matter. One with two meanings is no error there.
     """
+    parse = functools.partial(_content, path, how, on_rows=on_rows, levels=levels or {}, unused=unused)
     try:
-        return _content(path, how, batches.by_library(path, how), on_rows, None, levels or {})
+        return parse(batches.by_library(path, how), totals=None)
     except batches.Irregular:
         totals: list[list[str]] = []
-        return _content(path, how, batches.by_rows(path, how, totals.append), on_rows, totals, levels or {})
+        return parse(batches.by_rows(path, how, totals.append), totals=totals)
 
 
 def texts_of(path: Path, how: table_formats.Layout, content: Content) -> Iterator[batches.Batch]:
@@ -93,6 +96,7 @@ def _content(
     on_rows: Callable[[int], None],
     totals: list[list[str]] | None,
     levels: Mapping[int, Collection[str]],
+    unused: Collection[int],
 ) -> Content:
     """Parse the batches of a file into columns.
 
@@ -114,7 +118,8 @@ def _content(
     reader = row_reader.NumberReader(path, how, [parser.forms for parser in parsers])
     columns = []
     for place, parser in enumerate(parsers):
-        column = parser.column(functools.partial(reader.read, position=place))
+        read_number = notation.number if place in unused else functools.partial(reader.read, position=place)
+        column = parser.column(read_number)
         columns.append(column if has_value.all() else column[has_value])
     return Content(
         columns,

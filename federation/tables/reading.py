@@ -177,7 +177,8 @@ def read(path: str | Path, settings: table_settings.Settings, *, keeps_all_rows:
     originals, parts = [], []
     for file in table.used:
         layout = layouts[file]
-        content = files.read(file, layout, levels=_find_mapped_words(layout, settings))
+        unused = [place for place, name in enumerate(layout.header) if not limits.permits(notation.key(name))]
+        content = files.read(file, layout, levels=_find_mapped_words(layout, settings), unused=unused)
         originals.append(
             Table(columns=dict(zip(map(notation.key, layout.header), content.columns, strict=True)))
         )

@@ -191,6 +191,14 @@ def test_a_row_of_rare_words_is_no_header_if_it_lacks_the_owners_columns(tmp_pat
         read(tmp_path, lines, {"hanse.columns": json.dumps(columns)}, label="y")
 
 
+def test_an_ambiguous_number_does_not_name_a_column_that_the_owner_keeps(tmp_path: Path) -> None:
+    lines = ["y\tAnna Meier", *(f"{row % 2}\t1,250" for row in range(20))]
+    with pytest.raises(ValueError, match="column anna meier: a number such as"):
+        read(tmp_path, lines, label="y")
+    table, _ = read(tmp_path, lines, {"hanse.columns": json.dumps({"allow": ["y"]})}, label="y")
+    assert len(table) == 20
+
+
 def test_an_edge_replaces_rare_cells_says_so_and_holds_out_five_persons(tmp_path: Path) -> None:
     ages = [3000, "", 50.001, *range(40, 77)]
     lines = [
