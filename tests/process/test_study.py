@@ -259,7 +259,7 @@ def with_three_events() -> dict[str, str]:
 
 @pytest.mark.promise("A refusal names the site, and each step that it names gives a result")
 def test_each_step_after_a_site_with_three_events_works(study) -> None:
-    sites, config = with_three_events(), {"formula": "died ~ age + site", "family": "binomial"}
+    sites, config = with_three_events(), {"formula": "died ~ age", "family": "binomial"}
 
     error = study(sites, **config)["error"]
 
@@ -287,6 +287,18 @@ def test_each_step_after_a_site_with_three_events_works(study) -> None:
 def test_masks_lift_nothing_for_a_sum_that_may_be_one_sites(study, config: dict) -> None:
     result = study(with_three_events(), {"hanse.masked": True}, family="binomial", **config)
     assert result["error"].startswith("site sion refused")
+
+
+@pytest.mark.promise("Masks hide nothing in a cell to which only one site adds")
+def test_the_term_site_would_show_a_sites_three_events_under_masks(study) -> None:
+    config = {"formula": "died ~ age + site", "family": "binomial"}
+    step = "leave out each term that has one value at that site"
+
+    masked = study(with_three_events(), {"hanse.masked": True}, **config)["error"]
+    plain = study(with_three_events(), **config)["error"]
+
+    assert masked.startswith(f"site sion refused: died singles out too few persons; {step}")
+    assert f"enough persons with that value, and {step}" in plain
 
 
 @pytest.mark.parametrize("values", ["age: 93=3000", "age: 93=60.001"])

@@ -73,6 +73,7 @@ class Remedy(enum.Flag):
     LOGARITHM = enum.auto()
     MISSING_CODES = enum.auto()
     TRUE_PERSON = enum.auto()
+    NO_SITE_TERM = enum.auto()
 
 
 class Refusal(Exception):
@@ -218,14 +219,18 @@ class Check:
 
         all_terms = [term.with_implied_levels() for term in (outcome, *terms, *others)]
         # Under masks, the threshold remains for the terms that are more than one category.
-        remaining = all_terms
-        if not any(map(self._is_divided_by_site, terms)):
-            remaining = [term for term in all_terms if not term.is_one_category]
-        refusal = self._judge_terms(remaining if self.is_pooled else all_terms)
+        checked_under_masks = [term for term in all_terms if not term.is_one_category]
+        # A model has the sums of each term's product with each other. Those with `site` are this site's.
+        has_site_term = any(self.is_constant(name) for term in terms for name in term.columns)
+        is_hidden = self.is_pooled and not has_site_term
+        refusal = self._judge_terms(checked_under_masks if is_hidden else all_terms)
         if refusal is None:
             return
-        if self._could_pool and self._judge_terms(remaining) is None:
-            refusal.remedies |= Remedy.MASKS
+        if (self.is_pooled or self._could_pool) and self._judge_terms(checked_under_masks) is None:
+            if self._could_pool:
+                refusal.remedies |= Remedy.MASKS
+            if has_site_term:
+                refusal.remedies |= Remedy.NO_SITE_TERM
         raise refusal
 
     def judge_origin(self, name: str) -> str:
@@ -262,11 +267,6 @@ class Check:
 
     def _refuse_size(self, reason: Reason, subject: str) -> Refusal:
         return Refusal(reason, subject, Remedy.TRUE_PERSON if self.table.has_guessed_persons else Remedy.NONE)
-
-    def _is_divided_by_site(self, term: Term) -> bool:
-        """Whether a term such as site:age has sums of this site alone. `site` by itself has only its rows."""
-        input_count = sum(len(self._find_origin(name).inputs) for name in term.columns)
-        return input_count > 1 and any(map(self.is_constant, term.columns))
 
     def _judge_terms(self, terms: Sequence[Term]) -> Refusal | None:
         """Apply the rules of threshold, dominance and leverage, and return the first finding."""

@@ -47,6 +47,7 @@ _MASKS = (
     "have the owners demand secure aggregation, as `hanse simulate --masks` does, which works if another "
     "site has enough persons with that value"
 )
+_NO_SITE_TERM = "leave out each term that has one value at that site, as `site` has"
 
 
 @dataclasses.dataclass(frozen=True)
@@ -90,7 +91,13 @@ def explain(sums: Mapping[str, Any], plan: plans.Plan, federation: Federation) -
     has_members = len(federation.metrics) >= gate_terms.MINIMUM_MEMBERS
     could_mask = Remedy.MASKS in remedies and not federation.left_out
 
-    steps = [_MASKS] if could_mask and has_members else []
+    steps = []
+    if could_mask and has_members:
+        # A site that refuses a rare level has not looked at the model's terms yet.
+        has_site_term = Remedy.NO_SITE_TERM in remedies or _adjusts_for_site(plan)
+        steps.append(f"{_MASKS}, and {_NO_SITE_TERM}" if has_site_term else _MASKS)
+    elif Remedy.NO_SITE_TERM in remedies and Remedy.MASKS not in remedies and not federation.left_out:
+        steps.append(f"{_NO_SITE_TERM}, because secure aggregation cannot hide its sums")
     steps += [step for remedy, step in _REMEDIES.items() if remedy in remedies]
     if reason in _STEPS:
         steps.append(_STEPS[reason])
@@ -113,6 +120,10 @@ def _list_subjects(plan: plans.Plan) -> list[str]:
     terms = [designs.label_of(term) for model in plan.models for term in designs.list_terms(model.formula)]
     others = [*dict(plan.derived), *(condition.label for condition in plan.conditions)]
     return list(dict.fromkeys([*(factor.label for factor in plan.factors), *terms, *others]))
+
+
+def _adjusts_for_site(plan: plans.Plan) -> bool:
+    return any(factor.column == plans.SITE for factor in plan.main.factors)
 
 
 def _is_response(subject: str, plan: plans.Plan) -> bool:
