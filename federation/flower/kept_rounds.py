@@ -33,6 +33,8 @@ STRATEGY_METHODS: Final = frozenset(
 """The methods that Flower's loop calls on a strategy. If a version of Flower calls others, no rounds are
 recorded.
 """
+SHOULD_STOP: Final = "should_stop"
+"""Since Flower 1.43, `start` calls this argument after each round, and ends if it returns True."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -91,6 +93,8 @@ class Rounds:
         self._metrics: dict[str, dict[int, Any]] = past.roots.get(
             "metrics", {"train": {}, "evaluate": {}, "server": {}}
         )
+        self.is_stopped = False
+        """Whether the app's `should_stop` has ended the loop."""
 
     def summary(self) -> None:
         self._strategy.summary()
@@ -151,6 +155,12 @@ class Rounds:
             self._record("server", server_round, evaluate_fn(server_round, arrays))
         return self._metrics["server"].get(server_round)
 
+    def should_stop(self, callback: Callable[[int, Result], bool], server_round: int, result: Result) -> bool:
+        """The app has seen the skipped rounds before, and a snapshot has what it remembers of them."""
+        if server_round > self._last_skipped:
+            self.is_stopped = callback(server_round, result)
+        return self.is_stopped
+
     def _record(self, kind: str, server_round: int, metrics: object) -> None:
         if metrics is not None:
             self._metrics[kind][server_round] = metrics
@@ -183,12 +193,16 @@ def start(
     rounds: Rounds = type(type(strategy).__name__, (Rounds,), {})(strategy, keeper, past)
     if arguments["evaluate_fn"]:
         arguments["evaluate_fn"] = functools.partial(rounds.evaluate, arguments["evaluate_fn"])
+    if arguments.get(SHOULD_STOP):
+        arguments[SHOULD_STOP] = functools.partial(rounds.should_stop, arguments[SHOULD_STOP])
     arguments["self"] = rounds
     while True:
         try:
             result = method(*bound.args, **bound.kwargs)
         except RoundsOver:
             return rounds.result()
+        if rounds.is_stopped:
+            return result
         played = arguments["num_rounds"]
         arguments["num_rounds"] = keeper.after(played)
         if arguments["num_rounds"] == played:
@@ -201,7 +215,9 @@ def roots_of(arguments: dict[str, Any], evaluate_fn: object) -> dict[str, object
     for name in ("train_config", "evaluate_config"):
         if name in arguments and arguments[name] is None:
             arguments[name] = ConfigRecord()
-    names = ("train_config", "evaluate_config", "initial_arrays")
+    names = ["train_config", "evaluate_config", "initial_arrays"]
+    if arguments.get(SHOULD_STOP):  # without it, the roots are those of earlier snapshots
+        names.append(SHOULD_STOP)
     return {
         "strategy": arguments["self"],
         "evaluate_fn": evaluate_fn,

@@ -82,9 +82,8 @@ class Compaction:
         self, roots: Mapping[str, object], num_rounds: int, *, sends_again: bool = False
     ) -> kept_rounds.Past | None:
         self._start = None
-        arguments = {
-            name: roots[name] for name in ("strategy", "train_config", "evaluate_config", "evaluate_fn")
-        }
+        names = ("strategy", "train_config", "evaluate_config", "evaluate_fn", kept_rounds.SHOULD_STOP)
+        arguments = {name: roots[name] for name in names if name in roots}
         origins, outside, why = self._inspect(arguments | {"initial_arrays": roots["initial_arrays"]})
 
         def restore(snapshot: entries.Snapshot, attachment: bytes) -> dict[str, Any]:

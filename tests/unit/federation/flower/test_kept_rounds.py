@@ -4,6 +4,7 @@ uninterrupted one. All of Flower's strategies are tested.
 
 from __future__ import annotations
 
+import inspect
 import json
 import random
 from collections.abc import Mapping
@@ -222,3 +223,43 @@ def test_flowers_loop_is_known() -> None:
     """What is done in the strategy's place is all that Flower's loop does with it; others are left alone."""
     assert kept_rounds.is_flowers(strategies.Strategy.start)
     assert not kept_rounds.is_flowers(Halving.configure_train)
+
+
+def start_with_should_stop(self, grid, initial_arrays, num_rounds, evaluate_fn=None, should_stop=None):
+    """A loop that calls `should_stop` after each round, as Flower 1.43 documents it."""
+    result, arrays = strategies.Result(), initial_arrays
+    for number in range(1, num_rounds + 1):
+        messages = self.configure_train(number, arrays, ConfigRecord(), grid)
+        aggregate, _ = self.aggregate_train(number, grid.send_and_receive(messages))
+        if aggregate is not None:
+            result.arrays = arrays = aggregate
+        if should_stop(number, result):
+            break
+    return result
+
+
+def play_until_stopped(keeper: MemoryKeeper, rounds: int) -> tuple[list[float], list[float]]:
+    """Return the last model, and the sums of the models that the callback has seen. It stops at the third."""
+    seen = []
+
+    def should_stop(number, result):
+        seen.append(float(result.arrays["w"].numpy().sum()))
+        return len(seen) == 3
+
+    arguments = strategies.FedAvg(), Grid(False), ArrayRecord({"w": Array(np.zeros(2))}), rounds
+    bound = inspect.signature(start_with_should_stop).bind(*arguments, should_stop=should_stop)
+    bound.apply_defaults()
+    generators = randomness.Randomness(b"secret", is_promised=False)
+    with generators.installed():
+        generators.seed(3, None)
+        result = kept_rounds.start(start_with_should_stop, bound, keeper, None)
+    return result.arrays["w"].numpy().tolist(), seen
+
+
+def test_should_stop_sees_each_round_once_after_a_restart_and_with_more_rounds() -> None:
+    keeper = MemoryKeeper()
+    want = play_until_stopped(keeper, ROUNDS)
+    assert len(want[1]) == 3
+
+    assert play_until_stopped(MemoryKeeper(2, keeper.kept), ROUNDS) == want
+    assert play_until_stopped(MemoryKeeper(raised={2: 4, 4: ROUNDS}), 2) == want
