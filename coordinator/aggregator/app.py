@@ -145,6 +145,7 @@ class Aggregator:
         self._watcher = observer.Watcher(
             self._progress, self._service.driver, self._spec.model, lambda: self._history.is_replaying
         )
+        self._watcher.traps.adds_noise = self._spec.privacy.differential_privacy is not None
         self._progress.recorder.add_sink(lambda _: self._service.driver.changed())
         # The callback is set only now, because unreadable parts of earlier replies must not end the process.
         self._journal.when_broken(functools.partial(self._end_at_once, final_report.BROKEN))

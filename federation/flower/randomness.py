@@ -43,7 +43,7 @@ log = logs.get_logger(__name__)
 
 SECRET_BYTES: Final = 32
 
-_PROTECTIONS: Final = (
+NOISY_STRATEGIES: Final = (
     dp_fixed_clipping.DifferentialPrivacyFixedClippingBase,
     dp_adaptive_clipping.DifferentialPrivacyAdaptiveBase,
     older_strategies.DifferentialPrivacyClientSideAdaptiveClipping,
@@ -51,8 +51,8 @@ _PROTECTIONS: Final = (
     older_strategies.DifferentialPrivacyServerSideAdaptiveClipping,
     older_strategies.DifferentialPrivacyServerSideFixedClipping,
     older_strategies.DPFedAvgFixed,
-    SecAggPlusWorkflow,
 )
+_PROTECTIONS: Final = (*NOISY_STRATEGIES, SecAggPlusWorkflow)
 _NOISES: Final = (differential_privacy.add_gaussian_noise_inplace, older_dp.add_gaussian_noise)
 
 _WORDS: Final = 624

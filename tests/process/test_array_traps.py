@@ -8,6 +8,7 @@ import numpy as np
 import pytest
 from flwr.app import Array, ArrayRecord, MetricRecord, RecordDict
 from flwr.serverapp.strategy.strategy_utils import aggregate_arrayrecords
+from flwr.supercore import differential_privacy
 
 import hanse
 from coordinator.aggregator.updates import array_traps
@@ -85,3 +86,16 @@ def test_counts_that_differ_between_edges_get_no_warning() -> None:
     traps = array_traps.Traps()
     traps.record_sent(ArrayRecord({"counts": Array(np.zeros(2, int))}))
     assert not traps.check(ArrayRecord({"counts": Array(np.array([2.5, 7.0]))}), 1)
+
+
+@pytest.mark.parametrize(("dtype", "warnings"), [(int, 1), (float, 0)])
+def test_integers_under_differential_privacy_get_a_warning(dtype: type, warnings: int) -> None:
+    counts, traps = np.full(1000, 7, dtype), array_traps.Traps()
+    sent = ArrayRecord({"counts": Array(counts)})
+    differential_privacy.add_gaussian_noise_inplace([counts], 0.1)
+    assert (counts == 7).all() == bool(warnings), "Flower's noise leaves integers as they are"
+
+    traps.adds_noise = True
+    traps.record_sent(sent)
+    assert len(traps.check(sent, 0)) == warnings
+    assert all("integers, such as counts;" in sentence for sentence in traps.warnings)

@@ -18,7 +18,7 @@ from coordinator.aggregator.serverapp import first_model, round_choice, round_me
 from coordinator.aggregator.updates import array_traps, consistency
 from federation.api import reasons, training
 from federation.flower import messages as flower_messages
-from federation.flower import model_files
+from federation.flower import model_files, randomness
 from federation.models import app_metrics, round_history
 from federation.telemetry import logs
 
@@ -131,6 +131,7 @@ class Watcher:
         and then tune.
         """
         self.check_strategy(strategy)
+        self.traps.adds_noise |= isinstance(strategy, randomness.NOISY_STRATEGIES)
         self.numbering.starts()
         self.strategy_runs = True
         self.has_flowers_loop = not any(
@@ -339,7 +340,7 @@ class Watcher:
 
     def _check_traps(self, arrays: ArrayRecord, number: int) -> None:
         for sentence in self.traps.check(arrays, number):
-            log.warning("array of the model is damaged", detail=sentence)
+            log.warning("array of the model needs attention", detail=sentence)
 
     def evaluate_aggregated(self, server_round: int, values: Mapping[str, Any] | None) -> None:
         self._progress.recorder.aggregated(self.numbering.through(server_round), "Evaluate")

@@ -26,11 +26,13 @@ class Traps:
 
     def __init__(self) -> None:
         self._integer_names: set[str] = set()
-        self._about_integers = self._about_variance = ""
+        self._about_integers = self._about_variance = self._about_noise = ""
+        self.adds_noise = False
+        """Whether the training promises differential privacy, or has one of Flower's strategies for it."""
 
     @property
     def warnings(self) -> list[str]:
-        return [sentence for sentence in (self._about_integers, self._about_variance) if sentence]
+        return list(filter(None, (self._about_integers, self._about_variance, self._about_noise)))
 
     @property
     def has_negative_variance(self) -> bool:
@@ -45,6 +47,12 @@ class Traps:
     def check(self, aggregate: ArrayRecord, number: int) -> list[str]:
         """Return the warnings that this round's aggregate adds. Each trap has one, for its first array."""
         earlier = self.warnings
+        if self.adds_noise and self._integer_names and not self._about_noise:
+            shown = untrusted_text.one_line(min(self._integer_names)[:_LONGEST_NAME])
+            self._about_noise = (
+                f"Warning: Flower's differential privacy does not protect arrays of integers, such as "
+                f"{shown}; send values that depend on the data as floats."
+            )
         for name, array in aggregate.items():
             if array.stype != stored_models.NUMPY or not array.dtype.startswith("float"):
                 continue
