@@ -111,14 +111,16 @@ def server_options(clusters: int) -> list[tuple[str, int]]:
 
 def traffic_settings(
     communication: training.Communication, listen_address: str, advertised_host: str
-) -> traffic.Settings:
+) -> traffic.TrafficSettings:
     """Auto is Plain for clients that connect over loopback. A busy machine would look like a slow line."""
     encoding = communication.encoding or training.Encoding.AUTO
     host = addresses.split(listen_address)[0]
     is_local = host in ("127.0.0.1", "::1", "localhost") and advertised_host in ("", host)
     if encoding is training.Encoding.AUTO and is_local:
         encoding = training.Encoding.PLAIN
-    return traffic.Settings(encoding, communication.update_precision is training.UpdatePrecision.ROUNDED)
+    return traffic.TrafficSettings(
+        encoding, communication.update_precision is training.UpdatePrecision.ROUNDED
+    )
 
 
 class Service:

@@ -196,7 +196,7 @@ class Replica:
 
     def _model_services(self, api: client.Client) -> reconciler.ModelServices:
         kubernetes = self._kubernetes
-        settings = service_objects.Settings(
+        settings = service_objects.ServiceSettings(
             _platform(kubernetes),
             cluster_objects.AGGREGATOR_ACCOUNT,
             kubernetes.aggregator_image,
@@ -232,7 +232,7 @@ class Replica:
             new_launcher=functools.partial(
                 pod_launcher.PodLauncher, kubernetes=kubernetes, api=api, images=self._images
             ),
-            terms=agents.Terms(self._router is not None, kubernetes.client_image),
+            terms=agents.AssignmentSettings(self._router is not None, kubernetes.client_image),
             feed=lambda controller: informer.Informer(
                 api, controller.observe, services.observe, kubeconfig=kubernetes.kubeconfig
             ).run(),

@@ -108,7 +108,7 @@ class Parts:
     apps: app_bundles.Apps
     new_launcher: NewLauncher
     histories: round_histories.HistoryStorage
-    terms: agents.Terms = agents.ONE_ADDRESS_EACH
+    terms: agents.AssignmentSettings = agents.ONE_ADDRESS_EACH
     feed: Feed | None = None
     on_routes: Callable[[Mapping[str, str], bool], None] = lambda routes, is_complete: None
     fetches: index_fetches.IndexFetches | None = None

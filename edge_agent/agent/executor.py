@@ -85,7 +85,7 @@ class Agent:
         """Connect the lifecycle to the hub link, without starting anything."""
         self._settings = settings
         self._backend = settings.backend
-        self._table = lifecycle.Table()
+        self._table = lifecycle.AssignmentStateMachine()
         self._decision_log = decision_log.DecisionLog(
             writer.AuditLog(self._backend.gate.state_directory, settings.cluster)
         )

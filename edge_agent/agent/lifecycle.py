@@ -294,7 +294,7 @@ class _Entry:
         return has_app and self.supplies.has_certificate
 
 
-class Table:
+class AssignmentStateMachine:
     """The agent's assignments and their states.
 
     Law: repeating AssignmentsReceived or Decided returns no further instructions.

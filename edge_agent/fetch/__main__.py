@@ -41,7 +41,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         proxy = options.proxy
         if options.proxy_login:
             proxy = proxies.with_mounted_login(proxy, options.proxy_login)
-        place = storage.Place(options.url, options.endpoint, options.region, options.secret, proxy)
+        place = storage.BucketLocation(options.url, options.endpoint, options.region, options.secret, proxy)
         summary = disk.download(functools.partial(storage.Bucket, place), options.to, options.at_most_bytes)
         outcome, exit_code = summary.text(), 0
     except storage.NotFetched as error:

@@ -40,7 +40,7 @@ class NotFetched(Exception):
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Place:
+class BucketLocation:
     """Where the objects are. `secret` is a directory with a Secret's files; None for a public bucket."""
 
     url: str
@@ -71,7 +71,7 @@ class Object:
 class Bucket:
     """The objects below one prefix. Every method raises NotFetched."""
 
-    def __init__(self, place: Place) -> None:
+    def __init__(self, place: BucketLocation) -> None:
         """Read the Secret."""
         import obstore.store  # an optional dependency: hanse[s3]
 

@@ -63,7 +63,7 @@ class Route(pydantic.BaseModel):
     """Bounds the replies of a route that filters, beside `release`."""
     approval: Annotated[str, pydantic.Field(pattern=r"^[0-9a-f]{64}$")] | None = None
     """All routes with this approval, also earlier ones, share the bound of their replies."""
-    privacy: budget.Terms | None = None
+    privacy: budget.PrivateTraining | None = None
     """Set for a private data set, always together with `release`."""
     examples: int | None = None
     """The data set's declared count, for a route that filters."""

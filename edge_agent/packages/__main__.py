@@ -16,7 +16,7 @@ from federation.trust import tls
 def main() -> int:
     lifeline.exit_on_sigterm()
     tls.require()
-    order = orders.Order.model_validate_json(pathlib.Path(sys.argv[1]).read_bytes())
+    order = orders.BuildRequest.model_validate_json(pathlib.Path(sys.argv[1]).read_bytes())
     if order.proxy:
         os.environ["HTTPS_PROXY"] = order.proxy
     try:

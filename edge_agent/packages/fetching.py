@@ -62,7 +62,7 @@ class _Arrivals:
         return time.monotonic() < self._last_at + HANDOVER_SECONDS
 
 
-def build(order: orders.Order) -> str:
+def build(order: orders.BuildRequest) -> str:
     """Return the key of the app's environment, which is then in the store. Raises: NotBuilt."""
     store = package_store.Store(order.store)
     try:
@@ -88,13 +88,13 @@ def build(order: orders.Order) -> str:
     return needed.key
 
 
-def left(order: orders.Order) -> list[str]:
+def left(order: orders.BuildRequest) -> list[str]:
     """Return the keys of `order.last_uses` whose environments are in the store."""
     return list(filter(package_store.Store(order.store).has_environment, order.last_uses))
 
 
 def _unvouched(
-    order: orders.Order, store: package_store.Store, needed: contents.Contents
+    order: orders.BuildRequest, store: package_store.Store, needed: contents.Contents
 ) -> list[locks.Blob]:
     """Return the wheels that a mirror has yet to give, even if the store has them or their environment.
 
@@ -113,7 +113,9 @@ def _unvouched(
     return wheels
 
 
-def _fill(order: orders.Order, store: package_store.Store, needed: contents.Contents, kept: set[str]) -> None:
+def _fill(
+    order: orders.BuildRequest, store: package_store.Store, needed: contents.Contents, kept: set[str]
+) -> None:
     # Wheels with modules come first, so that they are compiled while libraries and files arrive.
     lacking = sorted(
         store.lacking(needed.blobs),
@@ -137,7 +139,7 @@ def _fill(order: orders.Order, store: package_store.Store, needed: contents.Cont
 
 
 async def _fetch(
-    order: orders.Order,
+    order: orders.BuildRequest,
     store: package_store.Store,
     blobs: Sequence[locks.Blob],
     mirrored: Sequence[locks.Blob],
@@ -168,7 +170,7 @@ async def _fetch(
 
 
 async def _from_mirrors(
-    order: orders.Order, store: package_store.Store, wheel: locks.Blob, advance: Callable[[int], None]
+    order: orders.BuildRequest, store: package_store.Store, wheel: locks.Blob, advance: Callable[[int], None]
 ) -> None:
     """Store a wheel, unless the hub may give it instead. Raises: NotBuilt, OSError."""
     from federation import index_downloads  # an edge without mirrors does not wait for aiohttp

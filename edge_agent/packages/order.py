@@ -1,8 +1,8 @@
 """What the agent tells the pod that builds an environment, and what the pod answers.
 
 The pod writes its progress to its log, with `fetch_progress`. Its termination message has the reason BUILT,
-or a ClusterReason with a sentence. BUILT has the environment's key, and then the keys of `Order.last_uses`
-that the store still has, separated by spaces.
+or a ClusterReason with a sentence. BUILT has the environment's key, and then the keys of
+`BuildRequest.last_uses` that the store still has, separated by spaces.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ TRY_AGAIN = 75
 """The exit code after a failure that may pass: a lost link, a missing blob or a full disk."""
 
 
-class Order(pydantic.BaseModel):
+class BuildRequest(pydantic.BaseModel):
     """Tells the pod which environment to build.
 
     lock: the app's pylock.toml. image: the file that `image_probe` has written.

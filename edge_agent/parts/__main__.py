@@ -24,7 +24,7 @@ def main() -> int:
     hardening.restrict_process()
     logs.configure("parts")
     try:
-        summary = division.divide(division.Order.model_validate_json(options.order.read_bytes()))
+        summary = division.divide(division.PartitionRequest.model_validate_json(options.order.read_bytes()))
     except (persons.NotDivisible, OSError) as error:
         _log.error("data set not divided", error=str(error))
         problem = str(error).encode(errors="replace").decode()

@@ -26,7 +26,7 @@ MAXIMUM_TEXT_CHARACTERS = 900
 _LITTER = frozenset({"lost+found", "Thumbs.db", "desktop.ini", "__MACOSX", "_SUCCESS"})
 
 
-class Order(pydantic.BaseModel):
+class PartitionRequest(pydantic.BaseModel):
     """What to divide, and which parts to write."""
 
     model_config = pydantic.ConfigDict(extra="forbid", frozen=True)
@@ -64,7 +64,7 @@ class Summary(pydantic.BaseModel):
     problem: str = ""
 
 
-def divide(order: Order) -> Summary:
+def divide(order: PartitionRequest) -> Summary:
     """Write the parts. After an error they must not be used. Raises: persons.NotDivisible, OSError."""
     privacy = order.privacy
     part_of: Callable[[str], int]
@@ -110,12 +110,12 @@ def divide(order: Order) -> Summary:
 
 
 def _divide_table(
-    order: Order,
+    order: PartitionRequest,
     name: PurePosixPath,
     part_of: Callable[[str], int],
     numbered: _NumberedTables,
     lines: person_lines.Persons | None,
-) -> table_parts.Table:
+) -> table_parts.AssignedTable:
     _check_is_table(order, name)
     path, has_key = order.source / name, order.privacy.record_key is not None
     version, prefix = _digest(path), "" if has_key else numbered.prefix(name)
@@ -143,7 +143,7 @@ class _NumberedTables:
 
     def __init__(self) -> None:
         self._hash = hashlib.sha256()
-        self._first_of_length: dict[int, table_parts.Table] = {}
+        self._first_of_length: dict[int, table_parts.AssignedTable] = {}
         self._titles: dict[tuple[int, str | bytes], str] = {}
         """The tables by their number of rows together with their stem, and with their digest."""
 
@@ -151,7 +151,7 @@ class _NumberedTables:
         """Return what precedes a row's number in its key. A single table is divided as in release 0.2.0."""
         return f"{os.fsencode(name).hex()}/" if self._titles else ""
 
-    def add(self, table: table_parts.Table, version: bytes) -> None:
+    def add(self, table: table_parts.AssignedTable, version: bytes) -> None:
         """Record a table whose rows count as persons by their numbers.
 
         Raises: persons.NotDivisible if its rows may be the persons of an earlier table, in their order.
@@ -213,7 +213,7 @@ def _person(name: PurePosixPath, folders: Iterable[str]) -> str | None:
         raise persons.NotDivisible(f"{name}: {error}") from None
 
 
-def _check_is_table(order: Order, name: PurePosixPath) -> None:
+def _check_is_table(order: PartitionRequest, name: PurePosixPath) -> None:
     if not name.name.lower().endswith(table_files.TEXT_SUFFIXES + table_files.PARQUET_SUFFIXES):
         raise persons.NotDivisible(
             f"{name} is no CSV or Parquet file; list its folder in spec.privacy.personFolders, or list it in "
@@ -225,7 +225,7 @@ def _check_is_table(order: Order, name: PurePosixPath) -> None:
         )
 
 
-def _targets(order: Order, name: PurePosixPath, parts: Iterable[int]) -> dict[int, Path]:
+def _targets(order: PartitionRequest, name: PurePosixPath, parts: Iterable[int]) -> dict[int, Path]:
     targets = {part: order.targets[part] / name for part in parts if part in order.targets}
     for target in targets.values():
         target.parent.mkdir(parents=True, exist_ok=True)

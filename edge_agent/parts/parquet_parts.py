@@ -59,7 +59,7 @@ class _Form:
 
 def assign(
     path: Path, title: str, privacy: dataset_privacy.DatasetPrivacy, part_of: Callable[[str], int]
-) -> table_parts.Table:
+) -> table_parts.AssignedTable:
     """Assign each row by its key; without a key, by its number. Raises: persons.NotDivisible, OSError."""
     key = privacy.record_key
     try:
@@ -79,7 +79,7 @@ def assign(
     form, row_parts = _form(path, title, schema, row_persons), list(map(part_of, row_persons))
     write = functools.partial(_write, path, form, row_parts)
     read = functools.partial(_cells, path, layout)
-    return table_parts.Table(title, layout.header, row_parts, _notes(schema, form), write, read)
+    return table_parts.AssignedTable(title, layout.header, row_parts, _notes(schema, form), write, read)
 
 
 def _cells(path: Path, layout: table_formats.Layout) -> Iterator[list[str]]:

@@ -37,7 +37,7 @@ class Persons:
     def add_file(self, person: int, name: PurePosixPath) -> None:
         self._files[person].append(str(name))
 
-    def add_table(self, table: table_parts.Table) -> None:
+    def add_table(self, table: table_parts.AssignedTable) -> None:
         """Add each row of a table to its person.
 
         table: was assigned with `number_of`. Raises: persons.NotDivisible, OSError.

@@ -14,7 +14,7 @@ RENUMBERED = "each part renumbers its rows"
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Table:
+class AssignedTable:
     """A table whose rows are assigned.
 
     title: the file's path within the volume.

@@ -25,7 +25,7 @@ _ROW_NUMBER = re.compile(r'\A *("?)[0-9]+\1(?=[,;\t| ])')
 
 def assign(
     path: Path, title: str, privacy: dataset_privacy.DatasetPrivacy, part_of: Callable[[str], int]
-) -> table_parts.Table:
+) -> table_parts.AssignedTable:
     """Assign each row by its key; without a key, by its number. Raises: persons.NotDivisible, OSError."""
     file, key = text_records.text_file(path, title), privacy.record_key
     header = text_headers.find(file, privacy)
@@ -57,7 +57,7 @@ def assign(
     if is_numbered:
         notes.append(table_parts.RENUMBERED)
     write = functools.partial(_write, file, header, row_parts, is_numbered=is_numbered)
-    return table_parts.Table(
+    return table_parts.AssignedTable(
         title,
         header.columns,
         row_parts,

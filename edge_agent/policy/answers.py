@@ -44,7 +44,7 @@ def summarise(allowed: decision.Allowed, *, dataset_bytes: int | None, examples:
     return [*answer, f"You have to trust that {_CODE} hide no rows{partners}.", _NEIGHBOURS, _MODEL]
 
 
-def _with_noise(allowed: decision.Allowed, terms: budget.Terms) -> list[str]:
+def _with_noise(allowed: decision.Allowed, terms: budget.PrivateTraining) -> list[str]:
     effect = (
         "Your gate adds noise to all that leaves. Whoever tries to tell two versions of one person apart is "
         f"right at most {accountant.compute_best_guess(terms.allowance):.0%} of the time; a coin is right "

@@ -137,7 +137,7 @@ class Allowed:
     release: release_api.Release | None = None
     masks: members.Masks | None = None
     attestation: aggregators.Demand | None = None
-    privacy: budget.Terms | None = None
+    privacy: budget.PrivateTraining | None = None
     other_rules: tuple[str, ...] = ()
     queue: queues.Queue | None = None
     signed_by: tuple[signatures.Verified, ...] = ()

@@ -67,7 +67,7 @@ def restrict(
         allowed,
         # The minimum is about the whole data set. Each copy reports only the examples of its part.
         release=rule.model_copy(update={"metric_names": names, "minimum_examples": None}),
-        privacy=budget.Terms(
+        privacy=budget.PrivateTraining(
             privacy=protection.privacy,
             marks=protection.marks,
             trainer_persons=request.declared_examples if allowed.trusts_trainer else None,
@@ -77,7 +77,7 @@ def restrict(
     )
 
 
-def describe(terms: budget.Terms, rule: release.Release) -> list[str]:
+def describe(terms: budget.PrivateTraining, rule: release.Release) -> list[str]:
     """Return what leaves, as sentences for the owner."""
     privacy, epsilon = terms.privacy, accountant.format_spent(terms.allowance, terms.delta)
     source = (

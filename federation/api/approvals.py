@@ -23,7 +23,7 @@ import pydantic
 from pydantic import Field
 
 from federation.api import dataset, meta
-from federation.api.meta import Change, Doc, Model
+from federation.api.meta import ApiModel, Change, Doc
 
 ANNOTATION = f"{meta.GROUP}/approvals"
 """An annotation of an EdgePolicy: a JSON list of verdicts, oldest first."""
@@ -62,7 +62,7 @@ class Use(StrEnum):
     SERVICE = "Service"
 
 
-class Terms(Model):
+class Terms(ApiModel):
     """What an approval covers. All of it is the hub's word; the edge enforces app, image and run config."""
 
     training: Annotated[_Text, Doc("is the training, as NAMESPACE/NAME.", _AGENT)]
@@ -101,7 +101,7 @@ class Mirror(StrEnum):
     FIRST = "First"
 
 
-class Installed(Model):
+class Installed(ApiModel):
     """What an edge's clients have without a wheel from the hub or a mirror."""
 
     image: Annotated[_Text, Doc("is the edge's own client image, on a cluster.", _AGENT)] = ""
@@ -113,7 +113,7 @@ class Installed(Model):
     ] = Field(default_factory=dict)
 
 
-class CheckSettings(Model):
+class CheckSettings(ApiModel):
     """What the edge's check of disclosure would get for a training."""
 
     columns: Annotated[dataset.Columns | None, Doc("is spec.columns of the data set.", _AGENT)] = None
@@ -122,7 +122,7 @@ class CheckSettings(Model):
     private: Annotated[bool, Doc("is true if the gate adds noise.", _AGENT)] = False
 
 
-class ApprovalRequest(Model):
+class ApprovalRequest(ApiModel):
     """A training that waits for the owner's approval."""
 
     terms: Annotated[Terms, Doc("are what an approval would cover.", _AGENT)]
@@ -165,7 +165,7 @@ class Result(StrEnum):
     REJECTED = "Rejected"
 
 
-class Verdict(Model):
+class Verdict(ApiModel):
     """An approval or a rejection. by: the owner's Kubernetes user. reason: the hub receives it."""
 
     result: Result

@@ -9,7 +9,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from federation.api import meta
-from federation.api.meta import Change, Doc, Model
+from federation.api.meta import ApiModel, Change, Doc
 
 DEFAULT_MAXIMUM_TRAININGS = 10
 DEFAULT_MAXIMUM_WAITING = 10
@@ -23,7 +23,7 @@ class Acceptance(StrEnum):
     EXPELLED = "Expelled"
 
 
-class EdgeClusterSpec(Model):
+class EdgeClusterSpec(ApiModel):
     """The settings of the hub's operator for a cluster."""
 
     acceptance: Annotated[
@@ -67,7 +67,7 @@ MAXIMUM_PATTERNS = 64
 _Patterns = Annotated[tuple[meta.ShortText, ...], Field(max_length=MAXIMUM_PATTERNS)] | None
 
 
-class Requirements(Model):
+class Requirements(ApiModel):
     """What one published rule asks of a training's image, signatures and packages."""
 
     signature: Annotated[bool, Doc("is true if the app must be signed.", Change.BY_HUB)] = False
@@ -87,7 +87,7 @@ class Requirements(Model):
     ] = False
 
 
-class ClusterDataset(Model):
+class ClusterDataset(ApiModel):
     """A data set that the cluster offers."""
 
     name: Annotated[meta.DnsLabel, Doc("is the name by which trainings select the data set.", Change.BY_HUB)]
@@ -116,7 +116,7 @@ class ClusterDataset(Model):
     ] = False
 
 
-class AgentStatus(Model):
+class AgentStatus(ApiModel):
     """The edge agent that is connected, or was connected last."""
 
     version: Annotated[meta.Word, Doc("is the agent's version of Hanse.", Change.BY_HUB)]
@@ -136,7 +136,7 @@ class AgentStatus(Model):
     ] = None
 
 
-class CertificateStatus(Model):
+class CertificateStatus(ApiModel):
     """The cluster's current certificate."""
 
     sha256: Annotated[meta.Sha256, Doc("is the certificate's fingerprint.", Change.BY_HUB)]
@@ -164,21 +164,21 @@ class CertificateStatus(Model):
     ] = None
 
 
-class TrainingReference(Model):
+class TrainingReference(ApiModel):
     """A training that ran on the cluster, as earlier versions listed it."""
 
     namespace: Annotated[meta.DnsLabel, Doc("is the training's namespace.", Change.BY_HUB)]
     name: Annotated[meta.DnsLabel, Doc("is the training's name.", Change.BY_HUB)]
 
 
-class TeamUse(Model):
+class TeamUse(ApiModel):
     """How many of the cluster's slots one team holds."""
 
     namespace: Annotated[meta.DnsLabel, Doc("is the team's namespace.", Change.BY_HUB)]
     running: Annotated[meta.Count, Doc("is how many of its trainings run on the cluster.", Change.BY_HUB)]
 
 
-class EdgeClusterSummary(Model):
+class EdgeClusterSummary(ApiModel):
     """The text of print columns, because a column can show only one field."""
 
     datasets: Annotated[meta.ShortText | None, Doc("is the data sets' names.", Change.BY_HUB)] = None
@@ -188,7 +188,7 @@ class EdgeClusterSummary(Model):
     ] = None
 
 
-class EdgeClusterStatus(Model):
+class EdgeClusterStatus(ApiModel):
     """What the hub knows about a cluster. Only the hub writes it."""
 
     observed_generation: Annotated[

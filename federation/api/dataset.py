@@ -7,7 +7,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from federation.api import dataset_privacy, meta
-from federation.api.meta import Change, Doc, Model
+from federation.api.meta import ApiModel, Change, Doc
 
 MOUNT_PATH_TEXT = "$(MOUNT_PATH)"  # in strings of nodeConfig; the edge replaces it by the mount path
 
@@ -18,25 +18,25 @@ _NEXT = Change.REPLACES_CLIENTS
 _FETCHED = Change.ANY_TIME  # a change fetches the objects again; clients are stopped and wait for them
 
 
-class PersistentVolumeClaimVolume(Model):
+class PersistentVolumeClaimVolume(ApiModel):
     """A claim of the same namespace."""
 
     claim_name: Annotated[meta.ObjectName, Doc("is the PersistentVolumeClaim's name.", _NEXT)]
 
 
-class HostPathVolume(Model):
+class HostPathVolume(ApiModel):
     """A directory of the node."""
 
     path: Annotated[meta.AbsolutePath, Doc("is the directory on the node.", _NEXT)]
 
 
-class ConfigMapVolume(Model):
+class ConfigMapVolume(ApiModel):
     """A ConfigMap of the same namespace, for small data."""
 
     name: Annotated[meta.ObjectName, Doc("is the ConfigMap's name.", _NEXT)]
 
 
-class CsiVolume(Model):
+class CsiVolume(ApiModel):
     """A volume of a CSI driver."""
 
     driver: Annotated[meta.ObjectName, Doc("is the CSI driver's name.", _NEXT)]
@@ -51,7 +51,7 @@ class CsiVolume(Model):
     ] = Field(default_factory=dict)
 
 
-class S3Volume(Model):
+class S3Volume(ApiModel):
     """Objects of an S3 bucket, copied into a claim that clients mount."""
 
     url: Annotated[
@@ -92,7 +92,7 @@ class S3Volume(Model):
     revision: Annotated[meta.Word, Doc("is any word. Change it to copy the objects again.", _FETCHED)] = ""
 
 
-class Volume(Model):
+class Volume(ApiModel):
     """Where the data is. Exactly one field is set."""
 
     CEL = (meta.exactly_one_of("persistentVolumeClaim", "hostPath", "configMap", "csi", "s3"),)
@@ -113,7 +113,7 @@ class Volume(Model):
     ] = None
 
 
-class Results(Model):
+class Results(ApiModel):
     """Where clients store results. Exactly one field is set."""
 
     CEL = (meta.exactly_one_of("persistentVolumeClaim", "hostPath"),)
@@ -126,7 +126,7 @@ class Results(Model):
     ] = None
 
 
-class Declaration(Model):
+class Declaration(ApiModel):
     """What the hub may know about the data."""
 
     examples: Annotated[
@@ -143,7 +143,7 @@ ColumnName = Annotated[str, Field(min_length=1, max_length=100)]
 ColumnNames = Annotated[tuple[ColumnName, ...], Field(max_length=300)]
 
 
-class Columns(Model):
+class Columns(ApiModel):
     """What Hanse's templates may do with the columns of the tables. Case does not matter."""
 
     person: Annotated[
@@ -162,7 +162,7 @@ class Columns(Model):
     deny: Annotated[ColumnNames, meta.a_set("are columns that templates may not use.", _NEXT)] = ()
 
 
-class Disclosure(Model):
+class Disclosure(ApiModel):
     """The limits by which Hanse's templates guard against small groups."""
 
     CEL = (meta.any_of("minimumPersons", "personsPerTerm"),)
@@ -185,7 +185,7 @@ class Disclosure(Model):
     ] = None
 
 
-class EdgeDatasetSpec(Model):
+class EdgeDatasetSpec(ApiModel):
     """The data set as its owner describes it."""
 
     CEL = (
@@ -262,7 +262,7 @@ class EdgeDatasetSpec(Model):
 MOST_LISTED_TRAININGS = 1000
 
 
-class EdgeDatasetStatus(Model):
+class EdgeDatasetStatus(ApiModel):
     """The state of the data set. Only the edge agent writes it."""
 
     observed_generation: Annotated[

@@ -8,7 +8,7 @@ from typing import Annotated
 from pydantic import Field
 
 from federation.api import meta
-from federation.api.meta import Change, Doc, Model, Rule
+from federation.api.meta import ApiModel, Change, Doc, Rule
 
 _NEXT = Change.NEXT_TRAINING
 _ANY = Change.ANY_TIME
@@ -44,7 +44,7 @@ class ReplyTime(StrEnum):
     WHEN_READY = "WhenReady"
 
 
-class PrivateMetric(Model):
+class PrivateMetric(ApiModel):
     """An evaluation metric and its range. A wider range needs more noise."""
 
     CEL = (
@@ -61,7 +61,7 @@ class PrivateMetric(Model):
     maximum: Annotated[Bound, Doc("is the largest value that counts.", _NEXT)] = "1"
 
 
-class DatasetPrivacy(Model):
+class DatasetPrivacy(ApiModel):
     """How the persons of a data set are protected."""
 
     CEL = (
@@ -185,7 +185,7 @@ class DatasetPrivacy(Model):
     ] = ReplyTime.FIXED
 
 
-class PrivacyStatus(Model):
+class PrivacyStatus(ApiModel):
     """The budget of a data set."""
 
     spent_epsilon: Annotated[meta.DecimalText, Doc("is what all trainings have spent.", _AGENT)]

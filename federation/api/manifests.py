@@ -43,7 +43,7 @@ _KUSTOMIZATION_FIELDS = ("apiVersion", "kind", "resources", "configMapGenerator"
 _GENERATOR_FIELDS = ("name", "namespace", "files", "literals", "options")
 
 
-class ConfigMap(meta.Model):
+class ConfigMap(meta.ApiModel):
     """A Kubernetes ConfigMap, written or generated. Text is in `data`, other content in `binary_data`."""
 
     api_version: Literal["v1"] = "v1"

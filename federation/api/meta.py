@@ -115,7 +115,7 @@ def any_of(*names: str) -> Rule:
     )
 
 
-class Model(BaseModel):
+class ApiModel(BaseModel):
     """A frozen part of a resource. Fields are snake_case in Python and camelCase in YAML; unknown fields are
     errors.
     """
@@ -142,7 +142,7 @@ class Model(BaseModel):
         return self.model_dump(mode="json", by_alias=True, exclude_none=True, exclude_unset=not defaults)
 
 
-class StatusModel(Model):
+class StatusModel(ApiModel):
     """A part of a status. An older or a newer release may have written it, so validation is tolerant.
 
     Unknown fields, unknown words of an enum and values beyond their bounds are kept. A value of another type
@@ -346,7 +346,7 @@ def quantity(text: str) -> Decimal:
 # ---- metadata, conditions, selectors -----------------------------------------------------------------------
 
 
-class ObjectMeta(Model):
+class ObjectMeta(ApiModel):
     """The fields of Kubernetes' ObjectMeta that Hanse reads. Other fields are dropped."""
 
     model_config = ConfigDict(extra="ignore")
@@ -426,7 +426,7 @@ MAXIMUM_SELECTOR_VALUES = 64
 MAXIMUM_SELECTOR_EXPRESSIONS = 32
 
 
-class SelectorExpression(Model):
+class SelectorExpression(ApiModel):
     """One requirement on a label, as in Kubernetes' label selectors."""
 
     CEL = (
@@ -450,7 +450,7 @@ class SelectorExpression(Model):
     ] = ()
 
 
-class LabelSelector(Model):
+class LabelSelector(ApiModel):
     """Selects objects by their labels. An empty selector selects all."""
 
     match_labels: Annotated[Labels, Doc("are labels that must all match.", Change.NEXT_ROUND)] = Field(
@@ -504,7 +504,7 @@ class ResourceInfo(NamedTuple):
     maximum_name_length: int = 63
 
 
-class Resource(Model):
+class Resource(ApiModel):
     """One resource object. Subclasses add `spec`, `status` and `INFO`."""
 
     INFO: ClassVar[ResourceInfo]

@@ -14,7 +14,7 @@ from pydantic import Field
 
 from federation.api import approvals, dataset_privacy, gate_terms, meta
 from federation.api.gate_terms import AGGREGATORS, KNOWN_MEMBERS
-from federation.api.meta import Change, Doc, Model, Rule
+from federation.api.meta import ApiModel, Change, Doc, Rule
 from federation.api.queues import Queue
 from federation.api.release import Release
 
@@ -50,7 +50,7 @@ class Approval(StrEnum):
     MANUAL = "Manual"
 
 
-class TrainingPattern(Model):
+class TrainingPattern(ApiModel):
     """Matches trainings by hub, namespace and name. * matches any text."""
 
     hub: Annotated[Glob, Doc("is a pattern of the hub's name; * matches any text.", _ANY)] = "*"
@@ -65,7 +65,7 @@ CONFIG_MAPS = (SIGNING_KEYS, KNOWN_MEMBERS, AGGREGATORS)
 """The owner's ConfigMaps on which decisions depend."""
 
 
-class AppsRule(Model):
+class AppsRule(ApiModel):
     """Matches apps."""
 
     CEL = (meta.any_of("digests", "signedBy"),)
@@ -87,7 +87,7 @@ class AppsRule(Model):
     ] = None
 
 
-class PackagesRule(Model):
+class PackagesRule(ApiModel):
     """Which packages and files an app may bring in its lock."""
 
     CEL = (meta.any_of("names", "maximumSize", "fromHub"),)
@@ -117,7 +117,7 @@ class PackagesRule(Model):
 _SettingName = Annotated[str, Field(min_length=1, max_length=253)]
 
 
-class SettingChoice(Model):
+class SettingChoice(ApiModel):
     """The texts that a setting may have."""
 
     name: Annotated[_SettingName, Doc("is the setting's key in the run config.", _ANY)]
@@ -128,7 +128,7 @@ class SettingChoice(Model):
     ]
 
 
-class SettingRange(Model):
+class SettingRange(ApiModel):
     """The numbers that a setting may have."""
 
     CEL = (meta.any_of("minimum", "maximum"),)
@@ -138,7 +138,7 @@ class SettingRange(Model):
     maximum: Annotated[dataset_privacy.Bound | None, Doc("is the largest allowed number.", _ANY)] = None
 
 
-class RunConfigRule(Model):
+class RunConfigRule(ApiModel):
     """Which settings a training may give its app. All others keep the app's defaults."""
 
     fixed: Annotated[
@@ -161,7 +161,7 @@ class RunConfigRule(Model):
     ] = ()
 
 
-class PolicyDifferentialPrivacy(Model):
+class PolicyDifferentialPrivacy(ApiModel):
     """The differential privacy that a training must promise."""
 
     CEL = (meta.any_of("maximumEpsilon"),)
@@ -172,7 +172,7 @@ class PolicyDifferentialPrivacy(Model):
     ] = None
 
 
-class PolicySecureAggregation(Model):
+class PolicySecureAggregation(ApiModel):
     """Among whom this edge's updates must be hidden."""
 
     known_members: Annotated[
@@ -190,7 +190,7 @@ class PolicySecureAggregation(Model):
     ] = gate_terms.MINIMUM_MEMBERS
 
 
-class PolicyAttestation(Model):
+class PolicyAttestation(ApiModel):
     """What a confidential aggregator must enforce for this edge."""
 
     known_members: Annotated[
@@ -211,7 +211,7 @@ class Trainer(StrEnum):
     REVIEWED = "Reviewed"
 
 
-class PolicyPrivacy(Model):
+class PolicyPrivacy(ApiModel):
     """The privacy that a training must promise."""
 
     CEL = (meta.any_of("differentialPrivacy", "secureAggregation", "attestation", "trainer"),)
@@ -250,7 +250,7 @@ class PolicyPrivacy(Model):
     ] = None
 
 
-class Limits(Model):
+class Limits(ApiModel):
     """Upper limits. An absent one limits nothing."""
 
     CEL = (meta.any_of("cpu", "memory", "gpus", "rounds", "egressBytesPerDay", "minimumExamples"),)
@@ -283,7 +283,7 @@ class Limits(Model):
     ] = None
 
 
-class Schedule(Model):
+class Schedule(ApiModel):
     """When clients may run."""
 
     windows: Annotated[
@@ -300,7 +300,7 @@ class Schedule(Model):
 _NO_TRAINER = "!has(self.privacy) || !has(self.privacy.trainer)"
 
 
-class PolicyRule(Model):
+class PolicyRule(ApiModel):
     """One rule of the owner."""
 
     CEL = (
@@ -445,7 +445,7 @@ class Publication(StrEnum):
     NOTHING = "Nothing"
 
 
-class EdgePolicySpec(Model):
+class EdgePolicySpec(ApiModel):
     """The owner's rules."""
 
     publish: Annotated[
@@ -474,7 +474,7 @@ separated by commas. 0.2.0 knows only this kind of approval; see `approvals` for
 MOST_WAITING = 100
 
 
-class AuditStatus(Model):
+class AuditStatus(ApiModel):
     """The end of the edge's audit log. `hanse audit verify` finds cut-off lines by it."""
 
     sequence: Annotated[meta.BigCount, Doc("is the number of the last line.", Change.BY_AGENT)] = 0
@@ -485,7 +485,7 @@ class AuditStatus(Model):
     ] = ""
 
 
-class EdgePolicyStatus(Model):
+class EdgePolicyStatus(ApiModel):
     """The state of the policy. Only the edge agent writes it."""
 
     observed_generation: Annotated[

@@ -8,7 +8,7 @@ from typing import Annotated
 from pydantic import Field
 
 from federation.api import meta
-from federation.api.meta import Change, Doc, Model
+from federation.api.meta import ApiModel, Change, Doc
 
 NAME_LABEL = "kueue.x-k8s.io/queue-name"
 PRIORITY_LABEL = "kueue.x-k8s.io/priority-class"
@@ -16,7 +16,7 @@ PRIORITY_LABEL = "kueue.x-k8s.io/priority-class"
 _LabelValue = Annotated[str, Field(min_length=1, max_length=63, pattern=meta.SUBDOMAIN_PATTERN)]
 
 
-class Queue(Model):
+class Queue(ApiModel):
     """Where clients wait for quota."""
 
     name: Annotated[

@@ -8,7 +8,7 @@ from typing import Annotated
 from pydantic import Field
 
 from federation.api import meta
-from federation.api.meta import Change, Doc, Model
+from federation.api.meta import ApiModel, Change, Doc
 
 _ANY = Change.ANY_TIME
 _Name = Annotated[str, Field(min_length=1, max_length=253)]
@@ -57,7 +57,7 @@ class Notice(StrEnum):
     PRIVATE_METRICS_POSTPONED = "PrivateMetricsPostponed"
 
 
-class CustomFilter(Model):
+class CustomFilter(ApiModel):
     """A filter that is installed in the gate's image."""
 
     name: Annotated[meta.DnsLabel, Doc("is the name of an entry point in the group hanse.filters.", _ANY)]
@@ -66,7 +66,7 @@ class CustomFilter(Model):
     ] = {}  # noqa: RUF012 (pydantic copies it)
 
 
-class Release(Model):
+class Release(ApiModel):
     """What may leave the edge. The gate builds each reply from these values alone."""
 
     arrays: Annotated[

@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from federation.api import meta, metric_directions, model_urls, training
-from federation.api.meta import Change, Doc, Model, Rule
+from federation.api.meta import ApiModel, Change, Doc, Rule
 from federation.api.reasons import ServingState
 
 _ANY = Change.ANY_TIME
@@ -26,13 +26,13 @@ Image = training.Image
 Version = Annotated[str, Field(min_length=1, max_length=19, pattern=VERSION_PATTERN)]
 
 
-class StoreSecret(Model):
+class StoreSecret(ApiModel):
     """A Secret of the same namespace, with the keys that a training's spec.model.credentials has."""
 
     secret_name: Annotated[meta.ObjectName, Doc("is the Secret's name, in the same namespace.", _ANY)]
 
 
-class ServedModel(Model):
+class ServedModel(ApiModel):
     """Which model answers."""
 
     CEL = (
@@ -68,7 +68,7 @@ class ServedModel(Model):
     credentials: Annotated[StoreSecret | None, Doc("is the Secret for store.", _ANY)] = None
 
 
-class Replicas(Model):
+class Replicas(ApiModel):
     """How many pods answer."""
 
     CEL = (
@@ -99,7 +99,7 @@ class Replicas(Model):
     ] = 70
 
 
-class Rollout(Model):
+class Rollout(ApiModel):
     """When a newer model takes over. A version that spec.model names always does."""
 
     metric: Annotated[
@@ -138,7 +138,7 @@ class Rollout(Model):
         return loss <= decimal.Decimal(self.maximum_loss)
 
 
-class Tls(Model):
+class Tls(ApiModel):
     """The certificates of the service and of its clients."""
 
     secret_name: Annotated[
@@ -151,7 +151,7 @@ class Tls(Model):
     ]
 
 
-class Step(Model):
+class Step(ApiModel):
     """A server of the Open Inference Protocol V2 before or after the model. It scales on its own."""
 
     image: Annotated[
@@ -168,7 +168,7 @@ class Step(Model):
     ] = training.Resources()
 
 
-class Steps(Model):
+class Steps(ApiModel):
     """What happens to requests before the model and to answers after it."""
 
     before: Annotated[
@@ -179,7 +179,7 @@ class Steps(Model):
     ] = None
 
 
-class ServingClusters(Model):
+class ServingClusters(ApiModel):
     """The edges that answer requests of their own users."""
 
     selector: Annotated[
@@ -192,7 +192,7 @@ class ServingClusters(Model):
     ] = meta.LabelSelector()
 
 
-class ModelServiceSpec(Model):
+class ModelServiceSpec(ApiModel):
     """The service as its users want it."""
 
     CEL = (Rule("self.hub || has(self.clusters)", "without pods at the hub, clusters must be set", ".hub"),)
@@ -250,7 +250,7 @@ class ModelServiceSpec(Model):
     ] = ()
 
 
-class ModelInService(Model):
+class ModelInService(ApiModel):
     """The model that the pods have or get. It stays in service if its training is deleted."""
 
     training: Annotated[meta.DnsLabel, Doc("is the training that made it.", Change.BY_HUB)]
@@ -282,7 +282,7 @@ class ModelInService(Model):
     ] = Field(default_factory=dict)
 
 
-class ServingCluster(Model):
+class ServingCluster(ApiModel):
     """What one edge answers with."""
 
     name: Annotated[meta.DnsLabel, Doc("is the EdgeCluster's name.", Change.BY_HUB)]
@@ -296,7 +296,7 @@ class ServingCluster(Model):
     ] = None
 
 
-class ModelServiceStatus(Model):
+class ModelServiceStatus(ApiModel):
     """The state of the service. Only the hub writes it."""
 
     observed_generation: Annotated[

@@ -15,7 +15,7 @@ from pydantic import ConfigDict, Field, ValidationError
 
 from federation.api import meta, model_urls
 from federation.api.gate_terms import LONGEST_ROUND_SECONDS, MAXIMUM_MEMBERS, MINIMUM_MEMBERS
-from federation.api.meta import Change, Doc, Model, Rule, StatusModel
+from federation.api.meta import ApiModel, Change, Doc, Rule, StatusModel
 from federation.api.reasons import ClusterState, TrainingPhase
 
 MAXIMUM_CLUSTERS = 1000  # limits status.clusters, so that an object stays far below etcd's 1.5 MiB
@@ -118,7 +118,7 @@ class MetricMode(StrEnum):
 # ---- spec ------------------------------------------------------------------------------------------------
 
 
-class ConfigMapSource(Model):
+class ConfigMapSource(ApiModel):
     """A packed app in a ConfigMap of the training's namespace."""
 
     name: Annotated[meta.ObjectName, Doc("is the ConfigMap's name.", Change.UNTIL_STARTED)]
@@ -129,7 +129,7 @@ class ConfigMapSource(Model):
     ] = "app.fab"
 
 
-class ImageSource(Model):
+class ImageSource(ApiModel):
     """An app that is installed in the client's and the server's image (client.image, server.image)."""
 
     client_app: Annotated[
@@ -145,7 +145,7 @@ class ImageSource(Model):
     ] = None
 
 
-class OciSource(Model):
+class OciSource(ApiModel):
     """Has no use. The schema keeps it, so that stored trainings stay readable."""
 
     reference: Annotated[
@@ -155,7 +155,7 @@ class OciSource(Model):
     ]
 
 
-class AppSource(Model):
+class AppSource(ApiModel):
     """Where the app comes from. Exactly one field is set."""
 
     CEL = (meta.exactly_one_of("configMap", "image", "oci", "path"),)
@@ -190,7 +190,7 @@ class Packages(StrEnum):
     LOCKED = "Locked"
 
 
-class App(Model):
+class App(ApiModel):
     """The Flower app and the overrides of its configuration."""
 
     source: Annotated[AppSource, Doc("specifies where the app comes from.", Change.UNTIL_STARTED)]
@@ -218,7 +218,7 @@ class App(Model):
     ] = Field(default_factory=dict)
 
 
-class StrategySpec(Model):
+class StrategySpec(ApiModel):
     """The strategy for an app without a ServerApp."""
 
     CEL = (
@@ -260,7 +260,7 @@ class StrategySpec(Model):
         return self.name == EVALUATION
 
 
-class Clusters(Model):
+class Clusters(ApiModel):
     """Which clusters take part, and how many."""
 
     CEL = (Rule("self.maximum >= self.minimum", "maximum must be at least minimum", ".maximum"),)
@@ -294,7 +294,7 @@ class Clusters(Model):
     ] = None
 
 
-class Round(Model):
+class Round(ApiModel):
     """The rules of a round."""
 
     deadline_seconds: Annotated[
@@ -347,7 +347,7 @@ class Round(Model):
     ] = LateReplies.DISCARD
 
 
-class Resources(Model):
+class Resources(ApiModel):
     """Kubernetes resource requests and limits of a container."""
 
     requests: Annotated[
@@ -362,7 +362,7 @@ class Resources(Model):
 Image = Annotated[str, Field(min_length=1, max_length=1024)]
 
 
-class Client(Model):
+class Client(ApiModel):
     """The process that runs the ClientApp beside the data."""
 
     image: Annotated[
@@ -391,7 +391,7 @@ class Client(Model):
     ] = DEFAULT_MAXIMUM_RESTARTS
 
 
-class EnvironmentObject(Model):
+class EnvironmentObject(ApiModel):
     """A Secret or ConfigMap whose keys become environment variables."""
 
     name: Annotated[
@@ -400,7 +400,7 @@ class EnvironmentObject(Model):
     optional: Annotated[bool, Doc("lets the aggregator start without the object.", Change.NEXT_START)] = False
 
 
-class EnvironmentSource(Model):
+class EnvironmentSource(ApiModel):
     """One source of environment variables, as in a container's envFrom."""
 
     CEL = (meta.exactly_one_of("configMapRef", "secretRef"),)
@@ -417,19 +417,19 @@ class EnvironmentSource(Model):
     ] = None
 
 
-class DataClaim(Model):
+class DataClaim(ApiModel):
     """A claim of the training's namespace."""
 
     claim_name: Annotated[meta.ObjectName, Doc("is the PersistentVolumeClaim's name.", Change.NEVER)]
 
 
-class DataConfigMap(Model):
+class DataConfigMap(ApiModel):
     """A ConfigMap of the training's namespace."""
 
     name: Annotated[meta.ObjectName, Doc("is the ConfigMap's name.", Change.NEVER)]
 
 
-class ServerData(Model):
+class ServerData(ApiModel):
     """Files of the hub's own, such as a test set."""
 
     CEL = (
@@ -454,7 +454,7 @@ class ServerData(Model):
     ] = None
 
 
-class Server(Model):
+class Server(ApiModel):
     """The training's aggregator, which runs the ServerApp."""
 
     image: Annotated[
@@ -505,13 +505,13 @@ class Server(Model):
     ] = OnDivergence.FAIL_TRAINING
 
 
-class SecretReference(Model):
+class SecretReference(ApiModel):
     """A Secret of the same namespace."""
 
     secret_name: Annotated[meta.ObjectName, Doc("is the Secret's name, in the same namespace.", Change.NEVER)]
 
 
-class FirstModel(Model):
+class FirstModel(ApiModel):
     """The model with which the training starts, instead of the app's own. Exactly one of training and url is
     set.
     """
@@ -543,7 +543,7 @@ class FirstModel(Model):
     ] = None
 
 
-class BestRound(Model):
+class BestRound(ApiModel):
     """How the best round is found."""
 
     metric: Annotated[
@@ -556,7 +556,7 @@ class BestRound(Model):
     ]
 
 
-class ModelOutput(Model):
+class ModelOutput(ApiModel):
     """Where models come from, which one is stored, and where."""
 
     CEL = (
@@ -629,7 +629,7 @@ class ModelOutput(Model):
     ] = None
 
 
-class TrackerSecret(Model):
+class TrackerSecret(ApiModel):
     """A Secret of the same namespace, which may be corrected later."""
 
     secret_name: Annotated[
@@ -637,7 +637,7 @@ class TrackerSecret(Model):
     ]
 
 
-class MlflowTracking(Model):
+class MlflowTracking(ApiModel):
     """An MLflow server that gets the training's metrics and its model."""
 
     url: Annotated[
@@ -666,7 +666,7 @@ class MlflowTracking(Model):
     ] = None
 
 
-class Tracking(Model):
+class Tracking(ApiModel):
     """Experiment trackers. If one is down, the training continues, and the tracker gets the rest later."""
 
     mlflow: Annotated[
@@ -674,7 +674,7 @@ class Tracking(Model):
     ] = None
 
 
-class UpdateChecks(Model):
+class UpdateChecks(ApiModel):
     """The checks that an update must pass."""
 
     maximum_norm: Annotated[
@@ -709,7 +709,7 @@ class UpdateChecks(Model):
     ] = OnViolation.REFUSE_UPDATE
 
 
-class DifferentialPrivacy(Model):
+class DifferentialPrivacy(ApiModel):
     """The differential privacy that the training promises. Edges compare it with their policies."""
 
     CEL = (Rule("!has(self.delta) || has(self.epsilon)", "delta needs epsilon", ".delta"),)
@@ -742,7 +742,7 @@ class Confidential(StrEnum):
     REQUIRED = "Required"
 
 
-class Privacy(Model):
+class Privacy(ApiModel):
     """What the training promises to the data's owners."""
 
     differential_privacy: Annotated[
@@ -762,7 +762,7 @@ class Privacy(Model):
     ] = None
 
 
-class Communication(Model):
+class Communication(ApiModel):
     """The traffic between clients and hub."""
 
     maximum_message_bytes: Annotated[
@@ -812,7 +812,7 @@ CREATOR_ANNOTATION = f"{meta.GROUP}/creator"
 MAXIMUM_PURPOSE_CHARACTERS = 300
 
 
-class FederatedTrainingSpec(Model):
+class FederatedTrainingSpec(ApiModel):
     """The training as requested by a data scientist."""
 
     CEL = (

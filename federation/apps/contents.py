@@ -97,7 +97,7 @@ class Contents:
     python: str
     packages: tuple[locks.Package, ...] = ()
     files: tuple[locks.Blob, ...] = ()
-    models: tuple[locks.Model, ...] = ()
+    models: tuple[locks.LockedRepository, ...] = ()
 
     @property
     def blobs(self) -> tuple[locks.Blob, ...]:

@@ -266,7 +266,7 @@ def _add_file(
 
 
 def _add_model(
-    blobs: pathlib.Path, model: locks.Model, counter: fetch_progress.Counter, part: pathlib.Path
+    blobs: pathlib.Path, model: locks.LockedRepository, counter: fetch_progress.Counter, part: pathlib.Path
 ) -> None:
     repository = part / environment.MODELS / f"models--{model.name.replace('/', '--')}"
     for file in model.files:

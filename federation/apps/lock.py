@@ -82,7 +82,7 @@ class Package:
 
 
 @dataclasses.dataclass(frozen=True)
-class Model:
+class LockedRepository:
     """A repository of Hugging Face.
 
     revision: the branch, tag or commit that the app declares. commit: what that was when the app was locked.
@@ -120,10 +120,10 @@ class Lock:
     machines: tuple[str, ...]
     packages: tuple[Package, ...] = ()
     files: tuple[Blob, ...] = ()
-    models: tuple[Model, ...] = ()
+    models: tuple[LockedRepository, ...] = ()
     inputs: str = ""
     variants: tuple[Edition, ...] = ()
-    datasets: tuple[Model, ...] = ()
+    datasets: tuple[LockedRepository, ...] = ()
 
     @property
     def editions(self) -> tuple[Edition, ...]:
@@ -154,7 +154,7 @@ class Lock:
         prefixes = tuple(f"{dataset.name}/" for dataset in self.datasets)
         return tuple(file for file in self.files if not file.name.startswith(prefixes))
 
-    def with_datasets(self, datasets: Sequence[Model]) -> Lock:
+    def with_datasets(self, datasets: Sequence[LockedRepository]) -> Lock:
         files = (
             dataclasses.replace(f, name=f"{each.name}/{f.name}") for each in datasets for f in each.files
         )
@@ -335,7 +335,7 @@ def _variants(of_hanse: Mapping[str, Any], earlier: tuple[Package, ...]) -> Iter
         earlier = earlier if is_for_cpus else packages
 
 
-def _dataset(named: Model, files: Sequence[Blob]) -> Model:
+def _dataset(named: LockedRepository, files: Sequence[Blob]) -> LockedRepository:
     prefix = f"{named.name}/"
     of_dataset = (
         dataclasses.replace(f, name=f.name.removeprefix(prefix)) for f in files if f.name.startswith(prefix)
@@ -364,11 +364,13 @@ def _package(row: Mapping[str, Any], machines: tuple[str, ...]) -> Package:
     return Package(name, version, machines, wheels)
 
 
-def _model(row: Mapping[str, Any]) -> Model:
+def _model(row: Mapping[str, Any]) -> LockedRepository:
     revision = _text(row, "revision", _ANY)
     if why := bundle.why_unsafe(revision):
         raise ValueError(f"the revision {bundle.shown(revision)} {why}")
-    return Model(_text(row, "name", MODEL_NAME), revision, _text(row, "commit", _COMMIT), _files(row))
+    return LockedRepository(
+        _text(row, "name", MODEL_NAME), revision, _text(row, "commit", _COMMIT), _files(row)
+    )
 
 
 def _files(table: Mapping[str, Any]) -> tuple[Blob, ...]:

@@ -34,7 +34,7 @@ class Attested:
     """
 
     report: snp.Report
-    settings: guest_policy.Settings
+    settings: guest_policy.AttestedSettings
     certificate_pem: bytes
     key_sha256: str
 
@@ -63,7 +63,7 @@ def verify(evidence: pb.Evidence, challenge: bytes, roots: snp.Roots, now: dt.da
     """Return what the chip vouches for. Raises: snp.NotAttested."""
     report = snp.verify(evidence.report, evidence.chip_certificate, roots, now)
     try:
-        settings = guest_policy.Settings.model_validate_json(evidence.settings_json)
+        settings = guest_policy.AttestedSettings.model_validate_json(evidence.settings_json)
         certificate = x509.load_pem_x509_certificate(evidence.certificate_pem)
         key_sha256 = certificates.key_sha256(certificate.public_key())
     except pydantic.ValidationError as error:
@@ -83,7 +83,7 @@ def verify(evidence: pb.Evidence, challenge: bytes, roots: snp.Roots, now: dt.da
 def check(attested: Attested, demand: aggregators.Demand, assigned: Mapping[str, str]) -> None:
     """Refuse an aggregator that the owner does not list, or that runs another training.
 
-    assigned: fields of `guest_policy.Settings` as the edge has allowed them. Raises: snp.NotAttested.
+    assigned: fields of `guest_policy.AttestedSettings` as the edge has allowed them. Raises: snp.NotAttested.
     """
     stated = attested.settings.model_dump()
     if differing := [name.replace("_", " ") for name, value in assigned.items() if stated[name] != value]:

@@ -19,7 +19,7 @@ from federation.api import meta
 ANNOTATION = "io.katacontainers.config.hypervisor.cc_init_data"
 
 
-class Settings(pydantic.BaseModel):
+class AttestedSettings(pydantic.BaseModel):
     """What an aggregator runs. It derives them from its configuration, and ends unless its command has their
     digest.
 
@@ -46,21 +46,21 @@ def digest_of(content: bytes) -> str:
     return f"sha256:{hashlib.sha256(content).hexdigest()}"
 
 
-def command(settings: Settings) -> tuple[str, ...]:
+def command(settings: AttestedSettings) -> tuple[str, ...]:
     program = ("python3", "-P", "-m", "coordinator.aggregator")
     return (*program, "--config", "/run/hanse/aggregator/aggregator.json", "--attested", settings.digest)
 
 
-def initdata(settings: Settings) -> bytes:
+def initdata(settings: AttestedSettings) -> bytes:
     rules = (importlib.resources.files(__package__) / "guest_policy.rego").read_text("ascii")
     policy = f'{rules}\nimage := "@{settings.image_digest}"\n\ncommand := {json.dumps(command(settings))}\n'
     header = 'version = "0.1.0"\nalgorithm = "sha256"\n\n[data]\n"policy.rego" = '
     return f"{header}'''\n{policy}'''\n".encode()
 
 
-def annotation(settings: Settings) -> str:
+def annotation(settings: AttestedSettings) -> str:
     return base64.b64encode(gzip.compress(initdata(settings), mtime=0)).decode()
 
 
-def host_data(settings: Settings) -> bytes:
+def host_data(settings: AttestedSettings) -> bytes:
     return hashlib.sha256(initdata(settings)).digest()

@@ -44,7 +44,7 @@ PATIENCE_SECONDS = 180.0
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Terms:
+class SettingNames:
     """Names for error messages, so that they say where the user can correct the settings.
 
     place: the field with the bucket.
@@ -59,13 +59,13 @@ class Terms:
     rights: str
 
 
-MODELS = Terms(
+MODELS = SettingNames(
     "spec.model.store",
     f"{REGIONS[0]} in the Secret",
     "the Secret that spec.model.credentials names",
     "s3:PutObject, s3:GetObject, s3:DeleteObject and s3:ListBucket",
 )
-DATA = Terms(
+DATA = SettingNames(
     "spec.volume.s3.url",
     "spec.volume.s3.region",
     "the Secret that spec.volume.s3.secretName names",
@@ -229,7 +229,7 @@ def endpoint_of(opened: Mapping[str, Any]) -> str:
     return str(opened["config"]["aws_endpoint_url"])
 
 
-def sentence(error_text: str, bucket: str, endpoint: str, terms: Terms) -> str:
+def sentence(error_text: str, bucket: str, endpoint: str, terms: SettingNames) -> str:
     """Return a sentence that explains an error, with the next step, without quoting the error's text.
 
     error_text: the text of obstore's error: its first line, an XML document of the server, and the error's
@@ -265,7 +265,7 @@ def sentence(error_text: str, bucket: str, endpoint: str, terms: Terms) -> str:
     )
 
 
-def _of_the_connection(error_text: str, endpoint: str, terms: Terms) -> str:
+def _of_the_connection(error_text: str, endpoint: str, terms: SettingNames) -> str:
     if "InvalidCertificate" in error_text or "UnknownIssuer" in error_text:
         kind = re.search(r"InvalidCertificate\(\s*(\w+)", error_text)
         return (

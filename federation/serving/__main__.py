@@ -67,7 +67,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return 0
 
 
-def _open(options: argparse.Namespace, place: pathlib.Path) -> server.Model:
+def _open(options: argparse.Namespace, place: pathlib.Path) -> server.LoadedModel:
     """Load the model and its predictor. An app that is not stored with the model is installed."""
     stored = stored_models.open_model(options.model)
     app = None

@@ -62,7 +62,7 @@ _log = logs.get_logger(__name__)
 
 
 @dataclasses.dataclass(frozen=True)
-class Model:
+class LoadedModel:
     """A model in service. sha256: of its arrays, in hexadecimal."""
 
     name: str
@@ -82,7 +82,7 @@ def load(
     name: str = "",
     version: str = "",
     predictor: str = "",
-) -> Model:
+) -> LoadedModel:
     """Build the predictor of a stored model.
 
     app: the app's directory; None if it is installed where this runs.
@@ -92,7 +92,7 @@ def load(
     Raises: predictors.NoPredictor, federation.apps.errors.AppError, OSError.
     """
     card = stored.card
-    return Model(
+    return LoadedModel(
         name or str(card.get("training", "")).rpartition("/")[2] or "model",
         version or str(card.get("round", 1)),
         str(card["sha256"]),
@@ -115,7 +115,7 @@ class ModelServer:
 
     def __init__(
         self,
-        model: Model,
+        model: LoadedModel,
         limits: Limits | None = None,
         chain: steps.Chain | None = None,
         *,
@@ -405,7 +405,7 @@ def _places(error: Exception) -> str:
 
 @contextlib.asynccontextmanager
 async def serving(
-    model: Model, host: str = "127.0.0.1", port: int = 0, limits: Limits | None = None
+    model: LoadedModel, host: str = "127.0.0.1", port: int = 0, limits: Limits | None = None
 ) -> AsyncIterator[str]:
     """Serve a model within a block, and yield its URL."""
     server = ModelServer(model, limits)
@@ -416,7 +416,7 @@ async def serving(
         await server.stop()
 
 
-def request_line(url: str, model: Model) -> str:
+def request_line(url: str, model: LoadedModel) -> str:
     """Return a curl command with an example request."""
     example = json.dumps(model.predictor.example())
     has_proxy = any(os.environ.get(name) for name in ("http_proxy", "all_proxy", "ALL_PROXY"))

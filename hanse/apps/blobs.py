@@ -61,7 +61,9 @@ def _copy_declared(app: Path, file: locks.Blob) -> None:
         ) from error
 
 
-def _fetch_files(session: Session, kind: str, model: locks.Model, files: Sequence[locks.Blob]) -> None:
+def _fetch_files(
+    session: Session, kind: str, model: locks.LockedRepository, files: Sequence[locks.Blob]
+) -> None:
     if not files:
         return
     session.note(f"fetching the {kind} {model.name}, {sentences.size(sum(file.size for file in files))}")

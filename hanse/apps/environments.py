@@ -24,10 +24,10 @@ _PACKAGES = pydantic.TypeAdapter(tuple[locks.Package, ...])
 _GPU_DEVICES = ("/dev/nvidiactl", "/dev/dxg", "/dev/kfd")  # NVIDIA, WSL, AMD
 
 
-def this_machine() -> locking.Place:
+def this_machine() -> locking.TargetEnvironment:
     """Return the packages beside Hanse. Those of an app's environment do not count."""
     path = [entry for entry in sys.path if not Path(entry).is_relative_to(cache.root())]
-    return locking.Place("on this machine", contents.installed(path))
+    return locking.TargetEnvironment("on this machine", contents.installed(path))
 
 
 def for_this_machine(lock: locks.Lock) -> contents.Contents | None:

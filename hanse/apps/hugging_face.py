@@ -54,7 +54,7 @@ PROGRESS_SECONDS = 5.0
 
 def lock_all(
     session: Session, asked: needs.Needs, earlier: locks.Lock | None
-) -> tuple[tuple[locks.Model, ...], tuple[locks.Model, ...]]:
+) -> tuple[tuple[locks.LockedRepository, ...], tuple[locks.LockedRepository, ...]]:
     """Return the app's models and data sets, whose files are then in the cache. Raises: Refused, Failed."""
     models, datasets = (earlier.models, earlier.datasets) if earlier else ((), ())
     return (
@@ -63,7 +63,9 @@ def lock_all(
     )
 
 
-def _lock(session: Session, kind: str, asked: needs.Model, earlier: Sequence[locks.Model]) -> locks.Model:
+def _lock(
+    session: Session, kind: str, asked: needs.NeededRepository, earlier: Sequence[locks.LockedRepository]
+) -> locks.LockedRepository:
     known = {(locked.name, locked.revision): locked for locked in earlier}.get((asked.name, asked.revision))
     commit, sizes = _ask(session, kind, asked.name, known.commit if known else asked.revision)
     listed = sorted(sizes)
@@ -87,7 +89,7 @@ def _lock(session: Session, kind: str, asked: needs.Model, earlier: Sequence[loc
     left_out = [name for name in listed if name not in names and not name.startswith(".")]
     without = f", without {sentences.listed(left_out, 3)} (`files` chooses others)" if left_out else ""
     session.note(f"fetching the {kind} {asked.name}, {sentences.size(size)}{without}")
-    locked = locks.Model(asked.name, asked.revision, commit, ())
+    locked = locks.LockedRepository(asked.name, asked.revision, commit, ())
     paths = download(session, kind, locked, names)
     files = (cache.store(name, cache.chunks_of(path)) for name, path in zip(names, paths, strict=True))
     return dataclasses.replace(locked, files=tuple(files))
@@ -125,7 +127,9 @@ def choose(files: Sequence[str], patterns: Sequence[str]) -> list[str]:
     ]
 
 
-def download(session: Session, kind: str, repository: locks.Model, files: Sequence[str]) -> list[Path]:
+def download(
+    session: Session, kind: str, repository: locks.LockedRepository, files: Sequence[str]
+) -> list[Path]:
     """Return the paths of the files in the library's cache. Raises: Failed."""
     return [Path(path) for path in _ask(session, kind, repository.name, repository.commit, list(files))]
 

@@ -36,7 +36,7 @@ AUTOMATIC = "HANSE_AUTO_LOCK"
 
 
 @dataclasses.dataclass(frozen=True)
-class Place:
+class TargetEnvironment:
     """Where an app is to run. packages: the versions that are there. markers: None for this machine."""
 
     name: str
@@ -44,12 +44,17 @@ class Place:
     markers: Mapping[str, str] | None = None
 
     @classmethod
-    def of_images(cls, *parts: str) -> Place:
+    def of_images(cls, *parts: str) -> TargetEnvironment:
         return cls("in Hanse's images", stock_images.packages(*parts), stock_images.marker_values())
 
 
 def ensure(
-    session: Session, app: Path, place: Place | None, *, is_pinned: bool = False, is_strict: bool = False
+    session: Session,
+    app: Path,
+    place: TargetEnvironment | None,
+    *,
+    is_pinned: bool = False,
+    is_strict: bool = False,
 ) -> None:
     """Give an app the lock that it needs.
 

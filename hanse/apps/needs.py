@@ -35,7 +35,7 @@ FLOWER_NIGHTLY = "flwr-nightly"
 
 
 @dataclasses.dataclass(frozen=True)
-class Model:
+class NeededRepository:
     """A model or a data set. files: patterns for its files; empty for Hanse's own choice."""
 
     name: str
@@ -57,11 +57,11 @@ class Needs:
 
     requirements: tuple[Requirement, ...]
     provided: tuple[Requirement, ...]
-    models: tuple[Model, ...]
+    models: tuple[NeededRepository, ...]
     uv: Mapping[str, Any]
     uv_versions: tuple[tuple[str, str], ...]
     of_extras: tuple[Requirement, ...] = ()
-    datasets: tuple[Model, ...] = ()
+    datasets: tuple[NeededRepository, ...] = ()
     cpu_index: str = ""
 
     @property
@@ -149,7 +149,7 @@ def _requirement(text: str, file: Path) -> Requirement:
     return requirement
 
 
-def _repositories(settings: Mapping[str, Any], key: str, file: Path) -> tuple[Model, ...]:
+def _repositories(settings: Mapping[str, Any], key: str, file: Path) -> tuple[NeededRepository, ...]:
     declared = settings.get(key, [])
     if not isinstance(declared, list) or len(declared) > locks.MAXIMUM_MODELS:
         raise errors.InvalidProject(
@@ -158,13 +158,13 @@ def _repositories(settings: Mapping[str, Any], key: str, file: Path) -> tuple[Mo
     return tuple(_repository(entry, key, file) for entry in declared)
 
 
-def _repository(entry: object, key: str, file: Path) -> Model:
+def _repository(entry: object, key: str, file: Path) -> NeededRepository:
     table = entry if isinstance(entry, dict) else {"name": entry}
     match {"revision": "main", "files": [], **table}:
         case {"name": str(name), "revision": str(revision), "files": list(files), **unknown} if not unknown:
             has_patterns = all(isinstance(pattern, str) for pattern in files)
             if has_patterns and locks.MODEL_NAME.fullmatch(name) and not bundle.why_unsafe(revision):
-                return Model(name, revision, tuple(files))
+                return NeededRepository(name, revision, tuple(files))
     raise errors.InvalidProject(
         f"{key} in [tool.hanse] of {file} has {bundle.shown(repr(entry))}; write a name of Hugging Face, "
         'as in "org/name" or {name = "org/name", revision = "main", files = ["*.json"]}'

@@ -89,7 +89,7 @@ def _with_app(
 
 def lock_for_any_training(session: Session, directory: Path) -> None:
     """Lock an app whose training is unknown, if none of Hanse's images has its packages. Raises: Error."""
-    locking.ensure(session, directory, locking.Place.of_images(*stock_images.PARTS))
+    locking.ensure(session, directory, locking.TargetEnvironment.of_images(*stock_images.PARTS))
 
 
 def blobs_of(packed: bundle.Bundle) -> tuple[locks.Blob, ...]:

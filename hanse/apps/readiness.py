@@ -29,10 +29,10 @@ _NOT_ATTESTED = (
 )
 
 
-def place_of(spec: Mapping[str, Any]) -> locking.Place | None:
+def place_of(spec: Mapping[str, Any]) -> locking.TargetEnvironment | None:
     """Return where a training's app runs; None if the training names an image, whose packages are unknown."""
     names_image = any((spec.get(part) or {}).get("image") for part in ("client", "server"))
-    return None if names_image else locking.Place.of_images()
+    return None if names_image else locking.TargetEnvironment.of_images()
 
 
 class NotReady(Refused):

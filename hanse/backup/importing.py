@@ -37,7 +37,7 @@ _CONTENT = ("data", "binaryData")
 
 
 @dataclasses.dataclass
-class Plan:
+class ImportPlan:
     """Describes what an import will do.
 
     restarted: unfinished trainings without their journal. missing: claims and Secrets.
@@ -49,7 +49,9 @@ class Plan:
     notes: list[str]
 
 
-async def plan(session: Session, archive: archives.Archive, namespace: str, *, may_restart: bool) -> Plan:
+async def plan(
+    session: Session, archive: archives.Archive, namespace: str, *, may_restart: bool
+) -> ImportPlan:
     """Check that the hub can take the archive. Changes nothing. Raises: Refused, KubernetesError."""
     settings = await hub_settings.read(session.api, namespace)
     authority = stores.Key("Secret", hub_settings.kubernetes_setting(settings, "ca_secret"), namespace)
@@ -74,7 +76,7 @@ async def plan(session: Session, archive: archives.Archive, namespace: str, *, m
         notes.append("cert-manager manages this hub's CA; its Certificate must keep the imported key")
     if "next.key" in archive.authority:
         notes.append("the exported hub was rotating its CA; this hub continues with that")
-    return Plan(authority, restarted, missing, notes)
+    return ImportPlan(authority, restarted, missing, notes)
 
 
 async def _check_hub(api: client.Client, archive: archives.Archive, authority: stores.Key) -> None:
@@ -125,7 +127,7 @@ def _has_own_state(live: client.Object) -> bool:
     return bool({"joinedAt", "startedAt", "completedAt", "model"} & live.get("status", {}).keys())
 
 
-async def carry_out(session: Session, archive: archives.Archive, steps: Plan) -> None:
+async def carry_out(session: Session, archive: archives.Archive, steps: ImportPlan) -> None:
     """Stop the hub, write the archive's objects, and start it again. Raises: Refused, KubernetesError."""
     deployment_key = stores.Key("Deployment", kube_api.COORDINATOR, steps.authority.namespace)
     deployment = await session.api.get(*deployment_key)
@@ -171,7 +173,7 @@ async def _wait_for_stop(api: client.Client, deployment: client.Object) -> None:
         ) from error
 
 
-async def _write_objects(session: Session, archive: archives.Archive, steps: Plan) -> None:
+async def _write_objects(session: Session, archive: archives.Archive, steps: ImportPlan) -> None:
     owners: dict[str, client.Object] = {}  # by their exported uids
     for exported in archive.objects:
         manifest = _manifest(exported, owners, steps.authority.namespace)

@@ -57,7 +57,7 @@ class Cell:
 
 
 @dataclasses.dataclass(frozen=True)
-class Table:
+class MetricTable:
     title: str
     corner: str
     rows: Sequence[str]
@@ -72,8 +72,8 @@ class Breakdown:
     measures: classes by clusters. matrices: actual by predicted classes. note: what is left out.
     """
 
-    measures: Sequence[Table] = ()
-    matrices: Sequence[Table] = ()
+    measures: Sequence[MetricTable] = ()
+    matrices: Sequence[MetricTable] = ()
     note: str = ""
 
 
@@ -268,7 +268,7 @@ def _rows_behind(
     return rows
 
 
-def _measure_table(title: str, cells: _Cells, counts: _Cells) -> Table:
+def _measure_table(title: str, cells: _Cells, counts: _Cells) -> MetricTable:
     labels = sorted({label for label, _ in cells}, key=_natural)
     sources = list(dict.fromkeys(source for _, source in cells))
     largest = max([1.0, *filter(math.isfinite, cells.values())])
@@ -282,13 +282,13 @@ def _measure_table(title: str, cells: _Cells, counts: _Cells) -> Table:
         return Cell(plain.text, warning=f"only {count:.0f} {noun}" if count else "no rows")
 
     rows = [[cell((label, source)) for source in sources] for label in labels]
-    return Table(title, "class", labels, sources, rows)
+    return MetricTable(title, "class", labels, sources, rows)
 
 
-def _matrix_table(title: str, cells: _Cells) -> Table:
+def _matrix_table(title: str, cells: _Cells) -> MetricTable:
     labels, is_count, rows = _classes(cells), _are_counts(cells), []
     for actual in labels:
         values = [cells.get((actual, predicted), 0) for predicted in labels]
         total = sum(filter(math.isfinite, values), 0.0)
         rows.append([_cell(value, total, is_count=is_count) for value in values])
-    return Table(title, "actual ↓\npredicted →", labels, labels, rows)
+    return MetricTable(title, "actual ↓\npredicted →", labels, labels, rows)

@@ -21,7 +21,7 @@ NO_EVALUATION: Final = "No evaluation has arrived from it. Its owner's release m
 
 
 @dataclasses.dataclass(frozen=True)
-class Model:
+class EvaluatedModel:
     """A model's evaluations by cluster. missing: why a cluster has none. problem: why there is no model.
 
     limits: what the gate of its only trainer has held back, as words of `release_words.LIMITS_OF_UPDATES`.
@@ -42,10 +42,10 @@ class Rivals:
     local_models, without: by cluster, the model that only it has trained, and the one that all others have.
     """
 
-    local_models: Mapping[str, Model] = dataclasses.field(default_factory=dict)
-    pooled: Model | None = None
+    local_models: Mapping[str, EvaluatedModel] = dataclasses.field(default_factory=dict)
+    pooled: EvaluatedModel | None = None
     note: str = ""
-    without: Mapping[str, Model] = dataclasses.field(default_factory=dict)
+    without: Mapping[str, EvaluatedModel] = dataclasses.field(default_factory=dict)
 
 
 class Verdict(enum.Enum):
@@ -95,11 +95,11 @@ class Matrix:
         )
 
     @functools.cached_property
-    def federated(self) -> Model:
-        return Model(self.run.evaluations, overall=overall_of(self.run))
+    def federated(self) -> EvaluatedModel:
+        return EvaluatedModel(self.run.evaluations, overall=overall_of(self.run))
 
     @property
-    def models(self) -> list[Model]:
+    def models(self) -> list[EvaluatedModel]:
         """Those that a cluster has evaluated."""
         candidates = (self.federated, self.rivals.pooled, *self.rivals.local_models.values())
         return [model for model in candidates if model and model.evaluations]
@@ -117,7 +117,9 @@ class Matrix:
         names = {*class_metrics.general(self.metrics), *({deciding} & self.metrics.keys())}
         return intervals.telling_metric(names, app_metrics.main(names, deciding))
 
-    def estimate(self, model: Model, clusters: Sequence[str], metric: str) -> intervals.Estimate | None:
+    def estimate(
+        self, model: EvaluatedModel, clusters: Sequence[str], metric: str
+    ) -> intervals.Estimate | None:
         """Return a model's metric on the rows of these clusters; None if one has no value.
 
         Only the app knows how to combine a metric such as r2, and how to weigh a cluster that hides its rows.
@@ -141,7 +143,7 @@ class Matrix:
         places = {place for cells in matrices for place in cells} if all(matrices) else ()
         return {place: sum(cells.get(place, 0) for cells in matrices) for place in sorted(places)}
 
-    def measured_at(self, model: Model, metric: str) -> list[str]:
+    def measured_at(self, model: EvaluatedModel, metric: str) -> list[str]:
         return [name for name in self.clusters if self.estimate(model, [name], metric)]
 
     def shared(self, metric: str) -> list[str]:
@@ -156,7 +158,7 @@ class Matrix:
         samples = self._samples(self.federated, clusters)
         return sum(sample.rows for sample in samples) if all(s.is_counted for s in samples) else None
 
-    def gain(self, other: Model, clusters: Sequence[str]) -> Gain | None:
+    def gain(self, other: EvaluatedModel, clusters: Sequence[str]) -> Gain | None:
         """Compare the federated model with another on the rows of these clusters."""
         ours, theirs = (self.estimate(model, clusters, self.metric) for model in (self.federated, other))
         if ours is None or theirs is None:
@@ -179,7 +181,7 @@ class Matrix:
         }
         return {name: gain for name, gain in by_owner.items() if gain}
 
-    def why_missing(self, model: Model, cluster: str, metric: str) -> str:
+    def why_missing(self, model: EvaluatedModel, cluster: str, metric: str) -> str:
         reply = model.evaluations.get(cluster)
         if reply is None:
             return model.problem or model.missing.get(cluster, NO_EVALUATION)
@@ -201,11 +203,11 @@ class Matrix:
             if rare := [label for label in present if 0 < rows.get(label, 0) < class_metrics.FEW_ROWS]:
                 listed = sentences.listed([f"{label} (only {rows[label]:.0f})" for label in rare], 5)
                 yield f"{name} has too few evaluation rows to judge {classes([listed], len(rare))}."
-            local_model = self.rivals.local_models.get(name, Model())
+            local_model = self.rivals.local_models.get(name, EvaluatedModel())
             if unknown := never_predicted(local_model):
                 yield f"The own model of {name} never predicts {classes(unknown)}, at any cluster."
 
-    def _samples(self, model: Model, clusters: Sequence[str]) -> list[intervals.Sample]:
+    def _samples(self, model: EvaluatedModel, clusters: Sequence[str]) -> list[intervals.Sample]:
         return [self._sample(name, model.evaluations[name]) for name in clusters]
 
     def _sample(self, cluster: str, reply: round_history.Reply) -> intervals.Sample:
@@ -232,7 +234,7 @@ class Matrix:
         return intervals.Sample(reply.metrics, examples, is_counted=False)
 
 
-def never_predicted(model: Model) -> list[str]:
+def never_predicted(model: EvaluatedModel) -> list[str]:
     """Return the classes that occur in the evaluation rows, and in none of the predictions."""
     actual: dict[str, float] = {}
     predicted = set()

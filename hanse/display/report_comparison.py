@@ -9,7 +9,7 @@ from xml.etree import ElementTree as ET
 from federation.api import release_words, sentences
 from hanse.display import intervals, report_cautions, report_sentence
 from hanse.display.html_elements import Content, element, table_of
-from hanse.display.model_matrix import Gain, Matrix, Model, Verdict
+from hanse.display.model_matrix import EvaluatedModel, Gain, Matrix, Verdict
 
 MAXIMUM_WARNINGS: Final = 24
 
@@ -53,7 +53,7 @@ def worth(matrix: Matrix, metrics: Sequence[str]) -> _Section:
 def left_out(matrix: Matrix) -> _Section:
     rows: list[list[Content]] = []
     for name, model in sorted(matrix.rivals.without.items()):
-        rivals = model, matrix.federated, matrix.rivals.local_models.get(name, Model())
+        rivals = model, matrix.federated, matrix.rivals.local_models.get(name, EvaluatedModel())
         cells = [_cell(matrix.estimate(rival, [name], matrix.metric)) for rival in rivals]
         rows.append([name, _count(matrix.rows([name])), *cells, _gain_cell(matrix.gain(model, [name]))])
     if rows:
@@ -119,7 +119,7 @@ def by_cluster(matrix: Matrix, metrics: Sequence[str]) -> _Section:
         yield element("p", text, look="note")
 
 
-def _named_models(matrix: Matrix) -> dict[str, Model]:
+def _named_models(matrix: Matrix) -> dict[str, EvaluatedModel]:
     pooled = {_POOLED: matrix.rivals.pooled} if matrix.rivals.pooled else {}
     local_models = {f"{name} alone": model for name, model in sorted(matrix.rivals.local_models.items())}
     return {_FEDERATED: matrix.federated, **pooled, **local_models}

@@ -199,7 +199,7 @@ def _by_class(run: Record) -> _Section:
         yield element("p", breakdown.note, look="note")
 
 
-def _heat_map(table: class_metrics.Table) -> ET.Element:
+def _heat_map(table: class_metrics.MetricTable) -> ET.Element:
     def shaded(cell: class_metrics.Cell) -> ET.Element:
         if cell.warning:
             return element("td", cell.text, element("small", cell.warning), look="few")

@@ -89,7 +89,7 @@ async def _check_release(api: client.Client) -> None:
 
 async def _write(
     api: client.Client,
-    place: ca_state.Place,
+    place: ca_state.CaLocation,
     change: Callable[[client.Object | None, datetime], ca_rotation.Keyring],
 ) -> None:
     while True:
@@ -103,7 +103,7 @@ async def _write(
             return
 
 
-async def _until_over(api: client.Client, place: ca_state.Place, phase: Phase, timeout: float) -> bool:
+async def _until_over(api: client.Client, place: ca_state.CaLocation, phase: Phase, timeout: float) -> bool:
     """Return whether the hub has ended a phase in time."""
     kind, name, namespace = place.secret
     with contextlib.suppress(TimeoutError):

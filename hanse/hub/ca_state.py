@@ -21,7 +21,7 @@ WAY_BACK = "restore it from a backup, or run `hanse ca replace`, after which eac
 
 
 @dataclasses.dataclass(frozen=True)
-class Place:
+class CaLocation:
     """Where a hub keeps its CA. rotates_itself: false if cert-manager renews the CA."""
 
     secret: stores.Key
@@ -63,7 +63,7 @@ class Status:
     trainings, tokens: those for which the present phase waits.
     """
 
-    place: Place
+    place: CaLocation
     keyring: ca_rotation.Keyring
     members: tuple[Member, ...]
     trainings: tuple[str, ...]
@@ -104,11 +104,11 @@ class Status:
         }
 
 
-async def place_of(api: client.Client, namespace: str) -> Place:
+async def place_of(api: client.Client, namespace: str) -> CaLocation:
     """Return where a hub keeps its CAs. Raises: Refused if the hub's settings cannot be read."""
     has_settings = await stores.find(api, "ConfigMap", kube_api.COORDINATOR, namespace) is not None
     settings = await hub_settings.read(api, namespace) if has_settings else {}
-    return Place(
+    return CaLocation(
         stores.Key("Secret", hub_settings.kubernetes_setting(settings, "ca_secret"), namespace),
         settings.get("trust_domain", config.CoordinatorConfig.model_fields["trust_domain"].default),
         hub_settings.kubernetes_setting(settings, "create_ca"),

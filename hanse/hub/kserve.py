@@ -27,12 +27,16 @@ async def manifest(session: Session, training: str, hub_namespace: str) -> clien
     image = await _image(session.api, hub_namespace)
     environment = await pod_environments.read(session.api, hub_namespace, namespace)
     platform = pods.Platform(assigns_users=await session.api.serves(pods.OPENSHIFT), environment=environment)
-    settings = service_objects.Settings(platform, cluster_objects.AGGREGATOR_ACCOUNT, image, hub_namespace)
+    settings = service_objects.ServiceSettings(
+        platform, cluster_objects.AGGREGATOR_ACCOUNT, image, hub_namespace
+    )
     try:
         claim = served_models.store_of(chosen).claim or chosen.package_claim or ""
         one_node = await cluster_objects.is_for_one_node(session.api, namespace, claim)
         spec = service.ModelServiceSpec(model=served_model)
-        plan = service_objects.Plan(namespace, name, "", spec, chosen, chosen.image or image, one_node)
+        plan = service_objects.RunnableService(
+            namespace, name, "", spec, chosen, chosen.image or image, one_node
+        )
         return inference_service.build_manifest(plan, settings)
     except prerequisites.UnusableStore as error:
         raise Refused(str(error)) from error

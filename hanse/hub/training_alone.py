@@ -21,7 +21,7 @@ from federation.models.runs import Record
 from federation.models.training_view import KIND, Training
 from federation.system import scratch
 from hanse.display import model_matrix
-from hanse.display.model_matrix import Model, Rivals
+from hanse.display.model_matrix import EvaluatedModel, Rivals
 from hanse.hub import downloads, submission, trainings
 from hanse.results import own_models
 from hanse.session import kube_api
@@ -83,7 +83,7 @@ async def compare(
     models = {
         trainer: await _model(session, run, existing[trainer], trainer, hub_namespace)
         if trainer in existing
-        else Model(problem="Its training has not been started.")
+        else EvaluatedModel(problem="Its training has not been started.")
         for trainer in clusters
     }
     return Rivals(models, note=_NO_POOL)
@@ -223,10 +223,10 @@ def _absent_before(local_training: Training) -> dict[str, str]:
 
 async def _model(
     session: Session, run: Record, local_training: Training, trainer: str, hub_namespace: str
-) -> Model:
+) -> EvaluatedModel:
     absent = _absent_before(local_training)
     if trainer in absent:
-        return Model(problem=f"Its cluster takes no part. {own_models.explained(absent[trainer])}")
+        return EvaluatedModel(problem=f"Its cluster takes no part. {own_models.explained(absent[trainer])}")
     if not local_training.has_ended:
         waiting = [
             f"{cluster.name} ({cluster.reason})"
@@ -234,15 +234,15 @@ async def _model(
             if cluster.state == _State.WAITING
         ]
         cause = f" It waits for {sentences.listed(waiting)}." if waiting else ""
-        return Model(problem=f"Its training {local_training.full_name} has not ended.{cause}")
+        return EvaluatedModel(problem=f"Its training {local_training.full_name} has not ended.{cause}")
     if local_training.phase != "Completed" or not local_training.model:
         reason = own_models.explained(training_status.explanation(local_training.status).reason)
-        return Model(problem=f"Its training {local_training.full_name} has no result. {reason}")
+        return EvaluatedModel(problem=f"Its training {local_training.full_name} has no result. {reason}")
     try:
         card = await downloads.card_of(session.api, local_training, hub_namespace)
     except Error as error:
         session.note(f"{local_training.full_name}: {error}")
-        return Model(problem=f"The card of {local_training.full_name} cannot be read.")
+        return EvaluatedModel(problem=f"The card of {local_training.full_name} cannot be read.")
     return own_models.measured(
         run, _record(local_training, card), trainer, absent, examples=run.examples.get(trainer)
     )

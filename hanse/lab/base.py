@@ -21,14 +21,14 @@ class Lab(abc.ABC):
         self._state = state.State(name, directory)
         self.name = name
 
-    def check(self, plan: interface.Plan) -> None:
+    def check(self, plan: interface.LabSpec) -> None:
         """Refuse what `up` would refuse at once. It creates nothing. Raises: LabError."""
         if problem := self.missing():
             raise interface.LabError(problem)
         if self._state.check(plan, self.provider) is not interface.Phase.UP:
             self._check_version(plan)
 
-    def up(self, plan: interface.Plan, progress: interface.Progress) -> None:
+    def up(self, plan: interface.LabSpec, progress: interface.Progress) -> None:
         """Create the lab, or its missing parts, and wait until every node is ready.
 
         Raises: LabError if the machine is unsuitable; LabFailed if a cluster does not become ready.
@@ -68,7 +68,7 @@ class Lab(abc.ABC):
         return path
 
     @property
-    def _plan(self) -> interface.Plan:
+    def _plan(self) -> interface.LabSpec:
         saved_state = self._state.read()
         if saved_state is None:
             raise interface.LabError(f"there is no lab {self.name}; bring one up with `hanse lab up`")
@@ -85,7 +85,7 @@ class Lab(abc.ABC):
         """The hub's address for edges, without a port."""
 
     @abc.abstractmethod
-    def _check_version(self, plan: interface.Plan) -> None:
+    def _check_version(self, plan: interface.LabSpec) -> None:
         """Check the version of Kubernetes that a plan asks for.
 
         Raises: LabError if this provider has no such Kubernetes.
@@ -138,7 +138,7 @@ class Lab(abc.ABC):
 
     @abc.abstractmethod
     def _up(
-        self, plan: interface.Plan, phase: interface.Phase | None, progress: interface.Progress
+        self, plan: interface.LabSpec, phase: interface.Phase | None, progress: interface.Progress
     ) -> None: ...
 
     @abc.abstractmethod

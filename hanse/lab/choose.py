@@ -53,7 +53,7 @@ def lab(name: str, directory: Path | None = None, requested: interface.Provider 
 
     Raises: interface.LabError.
     """
-    interface.Plan(name, (), "")  # this checks the name
+    interface.LabSpec(name, (), "")  # this checks the name
     saved_state = state.State(name, directory).read()
     chosen = provider(inspect_machine(), requested) if saved_state is None else saved_state[1]
     if requested is not None and chosen is not requested:

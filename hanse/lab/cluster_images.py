@@ -42,7 +42,7 @@ def build(
     return ClusterImages(receivers, names)
 
 
-def start_and_load(lab: base.Lab, plan: interface.Plan, progress: interface.Progress) -> None:
+def start_and_load(lab: base.Lab, plan: interface.LabSpec, progress: interface.Progress) -> None:
     """Build the default images while the clusters start, and load them."""
     lab.check(plan)
     on_progress = functools.partial(progress, "images")

@@ -51,7 +51,7 @@ class Phase(StrEnum):
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class LabSpec:
     """The requested lab. Names are DNS labels. The order of `edges` determines their routers' addresses."""
 
     name: str

@@ -35,17 +35,17 @@ class State:
         self.name = name
         self.directory = (directory or home()) / name
 
-    def read(self) -> tuple[interface.Plan, interface.Provider, interface.Phase] | None:
+    def read(self) -> tuple[interface.LabSpec, interface.Provider, interface.Phase] | None:
         """Return the record; None if there is none or it is unreadable."""
         try:
             record = json.loads((self.directory / _RECORD).read_text(encoding="utf-8"))
             edges, image = tuple(record["edges"]), record.get("nodeImage", "")
-            plan = interface.Plan(self.name, edges, record["kubernetes"], image, record.get("ipv6", False))
+            plan = interface.LabSpec(self.name, edges, record["kubernetes"], image, record.get("ipv6", False))
             return plan, interface.Provider(record["provider"]), interface.Phase(record["phase"])
         except (OSError, ValueError, KeyError, TypeError):
             return None
 
-    def check(self, plan: interface.Plan, provider: interface.Provider) -> interface.Phase | None:
+    def check(self, plan: interface.LabSpec, provider: interface.Provider) -> interface.Phase | None:
         """Return the phase of the existing lab; None if there is none.
 
         Raises: interface.LabError if it has another provider, other edges or another Kubernetes version.
@@ -65,7 +65,7 @@ class State:
             )
         return phase
 
-    def write(self, plan: interface.Plan, provider: interface.Provider, phase: interface.Phase) -> None:
+    def write(self, plan: interface.LabSpec, provider: interface.Provider, phase: interface.Phase) -> None:
         record: dict[str, Any] = {
             "provider": provider,
             "phase": phase,

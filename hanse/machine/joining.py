@@ -30,7 +30,7 @@ _LONGEST_SOCKET_PATH = 107
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class MachineJoinPlan:
     """Describes what a join will install.
 
     environment: the service's copy of Hanse; None for an agent in the foreground.
@@ -81,7 +81,7 @@ class Plan:
         return f"{name} is connected again, with Hanse {version.VERSION}{change}. Its trainings resume."
 
 
-def plan(request: joining.Request, *, in_foreground: bool) -> Plan:
+def plan(request: joining.Request, *, in_foreground: bool) -> MachineJoinPlan:
     """Check the request and this machine, and change nothing. Raises: Refused."""
     if lacking := bubblewrap.lacking():
         raise Refused(lacking)
@@ -124,16 +124,18 @@ def plan(request: joining.Request, *, in_foreground: bool) -> Plan:
     if len(os.fsencode(machine.at.socket)) > _LONGEST_SOCKET_PATH or set("%?#") & set(str(machine.at.socket)):
         raise Refused(f"{directory} is too long or unusual for a socket; name another in {machines.VARIABLE}")
     previous_version = "" if earlier is None else earlier.situation().version
-    return Plan(machine, invitation, None if in_foreground else service.environment(), previous_version)
+    return MachineJoinPlan(
+        machine, invitation, None if in_foreground else service.environment(), previous_version
+    )
 
 
-def prepare_foreground(planned: Plan) -> tuple[str, ...]:
+def prepare_foreground(planned: MachineJoinPlan) -> tuple[str, ...]:
     """Write the agent's files, and return its command. Raises: OSError."""
     _write_settings(planned, group=-1)
     return interpreter.command("edge_agent", "--config", str(planned.config_file))
 
 
-def install(session: Session, planned: Plan, *, timeout: float) -> None:
+def install(session: Session, planned: MachineJoinPlan, *, timeout: float) -> None:
     """Install and start the service, and wait until it is connected. Raises: Refused, Failed, OSError."""
     assert planned.environment is not None
     asyncio.run(name_check.check(planned.invitation))
@@ -165,7 +167,7 @@ def install(session: Session, planned: Plan, *, timeout: float) -> None:
         raise Failed(f"{planned.invitation.cluster} is connected, but no client can start: {problem}")
 
 
-def _write_settings(planned: Plan, group: int) -> None:
+def _write_settings(planned: MachineJoinPlan, group: int) -> None:
     config, at, invitation = planned.machine.config, planned.machine.at, planned.invitation
     earlier = machines.in_directory(at.owner)
     at.owner.parent.mkdir(parents=True, exist_ok=True)

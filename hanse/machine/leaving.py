@@ -23,7 +23,7 @@ START_SECONDS = 30.0
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class MachineLeavePlan:
     """Lists what leaving deletes, and what stays.
 
     deleted: what Hanse has made. purged: the owner's manifests and decisions.
@@ -35,7 +35,7 @@ class Plan:
     remaining: tuple[Path, ...]
 
 
-def plan(machine: machines.Machine, *, purge: bool) -> Plan:
+def plan(machine: machines.Machine, *, purge: bool) -> MachineLeavePlan:
     at, paths, config = machine.at, machine.at.agent, machine.config
     link = [command_link.LINK] if command_link.leads_to_service() else []
     made = [
@@ -56,10 +56,10 @@ def plan(machine: machines.Machine, *, purge: bool) -> Plan:
         return tuple(filter(strict_paths.exists, candidates))
 
     kept = (paths.gate_state, at.witnessed_budgets, *([] if purge else owned))
-    return Plan(machine, existing(*made), existing(*owned) if purge else (), existing(*kept))
+    return MachineLeavePlan(machine, existing(*made), existing(*owned) if purge else (), existing(*kept))
 
 
-def leave(planned: Plan, *, timeout: float) -> leave_notice.Notice:
+def leave(planned: MachineLeavePlan, *, timeout: float) -> leave_notice.Notice:
     """Let the agent tell the hub, and delete what the plan lists. Raises: Failed, OSError."""
     machine, at = planned.machine, planned.machine.at
     notice = leave_notice.Notice(machine.config.cluster, machine.has_joined)

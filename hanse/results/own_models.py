@@ -78,7 +78,7 @@ def explained(reason: str) -> str:
 
 def measured(
     run: Record, local_run: Record, trainer: str, absent: Mapping[str, str], *, examples: int | None
-) -> model_matrix.Model:
+) -> model_matrix.EvaluatedModel:
     """Return the evaluations of a completed training that can be compared with the run's.
 
     trainer: empty if several clusters have trained.
@@ -86,11 +86,11 @@ def measured(
     """
     if trainer and local_run.examples.keys() - {trainer}:
         problem = "Its aggregator is too old for spec.clusters.trainOnly. Name a newer spec.server.image."
-        return model_matrix.Model(problem=problem)
+        return model_matrix.EvaluatedModel(problem=problem)
     if not local_run.examples and run.examples:
-        return model_matrix.Model(problem="No update of this cluster has arrived.")
+        return model_matrix.EvaluatedModel(problem="No update of this cluster has arrived.")
     if examples is not None and _has_own_counts(run) and local_run.examples.get(trainer) != examples:
-        return model_matrix.Model(problem=_CHANGED_DATA)
+        return model_matrix.EvaluatedModel(problem=_CHANGED_DATA)
     evaluations, missing = {}, {}
     for cluster in model_matrix.clusters_of(run):
         reply, before = local_run.evaluations.get(cluster), run.evaluations.get(cluster)
@@ -104,7 +104,7 @@ def measured(
     notices = local_run.gate_notices.get(trainer, ())
     limits = tuple(word for word in notices if word in release_words.LIMITS_OF_UPDATES)
     overall = model_matrix.overall_of(local_run) if evaluations.keys() == local_run.evaluations.keys() else {}
-    return model_matrix.Model(evaluations, missing, limits=limits, overall=overall)
+    return model_matrix.EvaluatedModel(evaluations, missing, limits=limits, overall=overall)
 
 
 def _has_own_counts(run: Record) -> bool:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 def load(
     where: Path, app: Path | None, place: Path, prepare: Callable[[Path], None] = lambda _: None
-) -> server.Model:
+) -> server.LoadedModel:
     """Open a stored model and load its predictor. Raises: Refused.
 
     app: the app that answers (default: the stored one). place: a directory into which that is unpacked.

@@ -26,9 +26,11 @@ def lock(session: Session, plan: scenario.Scenario, *, on_clusters: bool = False
     spec, app = plan.training.spec, plan.app_directory
     if app is None:
         return
-    place: locking.Place | None = environments.this_machine()
+    place: locking.TargetEnvironment | None = environments.this_machine()
     if on_clusters:  # the lab takes the image that the app's dependencies ask for
-        place = readiness.place_of(spec.manifest()) and locking.Place.of_images(*stock_images.PARTS)
+        place = readiness.place_of(spec.manifest()) and locking.TargetEnvironment.of_images(
+            *stock_images.PARTS
+        )
     try:
         # A wrong `--set` must not wait for the packages, which can take minutes.
         config.merge(config.load(app).defaults, spec.app.run_config)

@@ -26,7 +26,7 @@ from federation.models import round_history, training_status
 from federation.models.runs import Record
 from federation.system import durable, scratch
 from hanse.display import model_matrix, view
-from hanse.display.model_matrix import Model, Rivals
+from hanse.display.model_matrix import EvaluatedModel, Rivals
 from hanse.results import earlier_runs, outcomes, own_models, records
 from hanse.session.errors import Interrupted, Refused, SimulationError
 from hanse.session.session import Session
@@ -95,14 +95,14 @@ def compare(
         try:
             models[name] = _train(session, run, plan, name)
         except SimulationError as error:
-            models[name] = Model(problem=sentences.of_error(str(error)))
+            models[name] = EvaluatedModel(problem=sentences.of_error(str(error)))
         _store(run, models)
     local_models = {name: models[name] for name in clusters if name in models}
     without = {name: models[_WITHOUT + name] for name in clusters if _WITHOUT + name in models}
     return Rivals(local_models, models.get(_POOLED), note, without)
 
 
-def _stored(run: Record) -> tuple[dict[str, Model], dict[str, Model]]:
+def _stored(run: Record) -> tuple[dict[str, EvaluatedModel], dict[str, EvaluatedModel]]:
     """Return the models in FILE, and those of release 0.2.0."""
     document = earlier_runs.read_json(run.files / FILE)
     with contextlib.suppress(*earlier_runs.MALFORMED):
@@ -117,20 +117,22 @@ def _stored(run: Record) -> tuple[dict[str, Model], dict[str, Model]]:
     return {}, {}
 
 
-def _stored_model(entry: Mapping[str, Any]) -> Model:
+def _stored_model(entry: Mapping[str, Any]) -> EvaluatedModel:
     phase, limits = round_history.phase_from(entry), tuple(entry.get("limits", ()))
-    return Model(phase.clusters, dict(entry.get("missing", {})), limits=limits, overall=phase.metrics)
+    return EvaluatedModel(
+        phase.clusters, dict(entry.get("missing", {})), limits=limits, overall=phase.metrics
+    )
 
 
-def _older_model(run: Record, name: str, entry: Mapping[str, Any]) -> Model:
+def _older_model(run: Record, name: str, entry: Mapping[str, Any]) -> EvaluatedModel:
     reply = dataclasses.replace(
         run.evaluations[name], metrics=round_history.phase_from(entry).metrics, lists={}
     )
     why = "An earlier version of Hanse has measured this model only on the rows of its own cluster."
-    return Model({name: reply}, dict.fromkeys(model_matrix.clusters_of(run), why))
+    return EvaluatedModel({name: reply}, dict.fromkeys(model_matrix.clusters_of(run), why))
 
 
-def _store(run: Record, models: Mapping[str, Model]) -> None:
+def _store(run: Record, models: Mapping[str, EvaluatedModel]) -> None:
     """Store the models that have all evaluations of the run. The next report trains the others again."""
     entries = {
         name: round_history.measurements_document(
@@ -208,7 +210,7 @@ def _with_trainer(run: Record, plan: scenario.Scenario, trainer: str, place: Pat
     return scenario.with_training(plan, resource)
 
 
-def _train(session: Session, run: Record, plan: scenario.Scenario, name: str) -> Model:
+def _train(session: Session, run: Record, plan: scenario.Scenario, name: str) -> EvaluatedModel:
     """Simulate one cluster's own model, or the pooled one. Raises: SimulationError."""
     with scratch.directory("alone") as place:
         trainer = name or pooled_data.host_of(plan)
@@ -229,10 +231,12 @@ def _train(session: Session, run: Record, plan: scenario.Scenario, name: str) ->
             preflight.check(simulation.plan, results=simulation.directory, port=0)  # names a missing package
             session.note(f"its training failed: {local_record.message or outcome.message}")
             reason = training_status.explanation(local_record.training.status).reason or outcome.state
-            return Model(problem=f"Its training failed. {own_models.explained(reason)}")
+            return EvaluatedModel(problem=f"Its training failed. {own_models.explained(reason)}")
         local_record.with_model()
     if name.startswith(_WITHOUT):
         return own_models.measured(run, local_record, "", {}, examples=None)
     if not name and run.examples and local_record.examples.get(trainer) == run.examples.get(trainer):
-        return Model(problem=f"The ClientApp has not trained on the edges in {pooled_data.NODES_KEY}.")
+        return EvaluatedModel(
+            problem=f"The ClientApp has not trained on the edges in {pooled_data.NODES_KEY}."
+        )
     return own_models.measured(run, local_record, trainer, {}, examples=run.examples.get(name))

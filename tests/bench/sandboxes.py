@@ -22,7 +22,7 @@ from tests.process import federations, hubs, machines
 
 async def _start_seconds(directory: Path, starts: int) -> list[float]:
     """Return the median times of an empty program, without and with a sandbox. The two take turns."""
-    runtimes = processes.Processes(directory), sandboxes.Sandboxes(directory, sandboxes.Settings())
+    runtimes = processes.Processes(directory), sandboxes.Sandboxes(directory, sandboxes.SandboxSettings())
     workload = interface.Workload("empty", (sys.executable, "-S", "-c", ""), directory / "work")
     times: list[list[float]] = [[], []]
     for _ in range(starts):

@@ -87,7 +87,7 @@ def lab(machine: choose.Machine, kubectl: Path, small_image: Path) -> Iterator[l
     chosen = choose.lab(name, requested=interface.Provider.BARE if bare else None)
     if existing_name is None:
         chosen.down(print_step)
-        chosen.up(interface.Plan(name, interface.numbered(EDGES), MINOR), print_step)
+        chosen.up(interface.LabSpec(name, interface.numbered(EDGES), MINOR), print_step)
     try:
         lab_status = chosen.status()
         assert lab_status is not None, f"HANSE_TEST_LAB names no lab: {name}"

@@ -29,7 +29,7 @@ def clusters(machine: choose.Machine, kubectl: Path) -> Iterator[trainings.Clust
     lab = provider.Bare(NAME)
     lab.down(print_step)
     try:
-        plan = interface.Plan(NAME, EDGES, MINOR, ipv6=True)
+        plan = interface.LabSpec(NAME, EDGES, MINOR, ipv6=True)
         lab.up(plan, print_step)
         archive, _ = images.ready(engine.TARGETS, lambda text: print_step("images", text))
         lab.load([archive], plan.clusters)

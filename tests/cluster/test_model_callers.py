@@ -34,7 +34,10 @@ def test_the_owners_pods_ask_a_model_and_clients_stay_locked_in(lab: labs.TestLa
         apply(labs.shell_pod(name, script, labels=labels))
         return cluster.ended(namespace, name)
 
-    record, settings = choice.Record("hub", models.MODEL), workloads.Settings("kiel", namespace, labs.IMAGE)
+    record, settings = (
+        choice.Record("hub", models.MODEL),
+        workloads.ClientSettings("kiel", namespace, labs.IMAGE),
+    )
     manifests = server_pods.build_objects(
         record, "hospitals.20", decision.Allowed("all", {}), settings, pods.Platform()
     )

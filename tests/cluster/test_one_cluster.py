@@ -31,7 +31,7 @@ def cluster(machine: choose.Machine, kubectl: Path) -> Iterator[Clusters]:
     lab = choose.lab(NAME)
     lab.down(print_step)
     try:
-        lab.up(interface.Plan(NAME, (), MINOR), print_step)
+        lab.up(interface.LabSpec(NAME, (), MINOR), print_step)
         archive, _ = images.ready(engine.TARGETS, lambda text: print_step("images", text))
         lab.load([archive], [HUB])
         yield Clusters(lab, kubectl, [HUB], f"{DOOR}:443")

@@ -67,7 +67,7 @@ def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture
 def clusters(machine: choose.Machine, kubectl: Path, old: Path) -> Iterator[Clusters]:
     """Clusters with the images of both versions."""
-    lab, plan = choose.lab(NAME), interface.Plan(NAME, EDGES, MINOR)
+    lab, plan = choose.lab(NAME), interface.LabSpec(NAME, EDGES, MINOR)
     lab.down(print_step)
     try:
         lab.up(plan, print_step)

@@ -38,7 +38,7 @@ async def place(request: pytest.FixtureRequest, tmp_path: pathlib.Path) -> Async
     runtime = processes.Processes(tmp_path / "logs")
     if request.param == "sandboxes":
         sandbox_host.require_bubblewrap()
-        runtime = sandboxes.Sandboxes(tmp_path / "logs", sandboxes.Settings())
+        runtime = sandboxes.Sandboxes(tmp_path / "logs", sandboxes.SandboxSettings())
     yield Place(runtime, workload)
     await runtime.close(0)
 

@@ -25,7 +25,7 @@ OFFER = offers.Offer(
 GATE = interface.Destination("10.96.0.7", 8444)
 BROUGHT = workloads.Prepared({"tls.key": b"k", "tls.crt": b"c", "ca.crt": b"a"}, b"PK", GATE, b"s" * 32)
 GPU_NODES = {"key": "nvidia.com/gpu", "operator": "Exists"}
-SETTINGS = workloads.Settings(
+SETTINGS = workloads.ClientSettings(
     "zurich", "hanse", "client:1",
     node_selector={"zone": "a"}, tolerations=(GPU_NODES,), closed_addresses=("10.96.0.1:443",),
 )  # fmt: skip
@@ -34,7 +34,7 @@ SETTINGS = workloads.Settings(
 def make(
     assignment: assignments.Assignment = ASSIGNMENT,
     allowed: decision.Allowed | None = None,
-    settings: workloads.Settings = SETTINGS,
+    settings: workloads.ClientSettings = SETTINGS,
     offer: offers.Offer = OFFER,
     **brought: object,
 ) -> interface.Workload:

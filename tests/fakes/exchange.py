@@ -334,7 +334,7 @@ class Federation:
             chunk_bytes=self._chunk_bytes,
             short_wait_seconds=service.short_wait_seconds(self._clusters),
             certified_since=self._certified_since,
-            settings=traffic.Settings(self._encoding, self._is_rounded),
+            settings=traffic.TrafficSettings(self._encoding, self._is_rounded),
             guest=self.guest,
             blobs=self.blobs,
         )

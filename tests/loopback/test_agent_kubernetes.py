@@ -167,7 +167,7 @@ async def test_what_a_client_keeps_outlives_its_pod_and_goes_with_the_training(
 
 
 async def test_saved_state_does_not_pass_to_a_client_of_another_data_set(cluster: Cluster) -> None:
-    claims = state_claims.StateClaims(cluster.api, state_claims.Settings(cluster.namespace, "1Gi"))
+    claims = state_claims.StateClaims(cluster.api, state_claims.ClaimSettings(cluster.namespace, "1Gi"))
     await claims.provide("client-a", {"hanse.dev/dataset": "patients"})
     with pytest.raises(interface.RuntimeUnavailable, match="is still being deleted"):
         await claims.provide("client-a", {"hanse.dev/dataset": "weather"})

@@ -51,7 +51,9 @@ class AgentDeployment:
         pod = f"agent-{self._pod_count}"
         await self.cluster.apply("Pod", pod, spec=await self.pod_spec())
         claims = (
-            None if storage_class is None else state_claims.Settings(self.namespace, "1Gi", storage_class)
+            None
+            if storage_class is None
+            else state_claims.ClaimSettings(self.namespace, "1Gi", storage_class)
         )
         return await gate_claim.attach(self._agent_api, self.namespace, pod, claims)
 

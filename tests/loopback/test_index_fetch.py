@@ -39,7 +39,7 @@ class Hub:
             "secrets": self.place / "secrets",
             "termination_log": self.place / "last-words",
         }
-        order = index_fetch.Order.model_validate(fields | changes)
+        order = index_fetch.FetchRequest.model_validate(fields | changes)
         index_fetch.fetch(order)
         return {blob.name for blob in self.lock.blobs if package_store.Store(order.store).has(blob)}
 

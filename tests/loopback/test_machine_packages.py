@@ -61,7 +61,7 @@ def test_a_client_gets_its_environment(
     )
 
     async def run() -> None:
-        backend = machine_backend.MachineBackend(settings, runtime.Settings())
+        backend = machine_backend.MachineBackend(settings, runtime.SandboxSettings())
         backend.bundle_store.put(packed.digest, packed.data)
         credentials = federation.credentials_of(fakes.identity("zurich")).path
         shutil.copytree(credentials, backend.paths.client_credentials(assignment), symlinks=True)

@@ -319,7 +319,9 @@ async def test_the_history_of_rounds_is_the_coordinators_and_goes_with_its_train
     training["metadata"]["namespace"] = namespace
     training["spec"]["app"]["source"] = {"configMap": {"name": "app"}}
     created = await api.create(training)
-    place = round_histories.Place(namespace, created["metadata"]["name"], created["metadata"]["uid"])
+    place = round_histories.TrainingIdentity(
+        namespace, created["metadata"]["name"], created["metadata"]["uid"]
+    )
     settings = yaml.safe_load(control_plane.kubeconfig.read_text())
     settings["users"][0]["user"]["as"] = COORDINATOR
     file = control_plane.directory / "as-coordinator.yaml"

@@ -50,17 +50,17 @@ def trained(path: None) -> dict[str, Any]:
 
 
 @pytest.fixture
-def hospitals(trained: dict[str, Any]) -> server.Model:
+def hospitals(trained: dict[str, Any]) -> server.LoadedModel:
     """That model with the app's predictor."""
-    return server.Model(
+    return server.LoadedModel(
         "hospitals", "20", "3e0a", predictors.load(stored_models.HOSPITALS / "app", StoredModel(trained, {}))
     )
 
 
-def of(call: Any, **attributes: Any) -> server.Model:
+def of(call: Any, **attributes: Any) -> server.LoadedModel:
     for name, value in attributes.items():
         setattr(call, name, value)
-    return server.Model("m", "1", "00", predictors.Predictor(call, "app:load"))
+    return server.LoadedModel("m", "1", "00", predictors.Predictor(call, "app:load"))
 
 
 def request(**columns: list[float | None]) -> dict[str, Any]:
@@ -73,7 +73,7 @@ def request(**columns: list[float | None]) -> dict[str, Any]:
 
 
 async def test_patients_get_the_risk_that_the_model_gives_them(
-    trained: dict[str, Any], hospitals: server.Model
+    trained: dict[str, Any], hospitals: server.LoadedModel
 ) -> None:
     """The risks are those of the evaluation. What was not measured is null, or its column is left out."""
     from heart import data, model
@@ -107,7 +107,7 @@ async def test_patients_get_the_risk_that_the_model_gives_them(
             assert "patient 1, column cp: 9 is no value that it can have" in await answer.text()
 
 
-async def test_metadata_and_errors_follow_the_protocol(hospitals: server.Model) -> None:
+async def test_metadata_and_errors_follow_the_protocol(hospitals: server.LoadedModel) -> None:
     """Every answer is JSON; one with an error has the key `error`."""
     expected = {
         "/v2": (200, "extensions"),
@@ -194,7 +194,7 @@ async def test_kept_connections_are_closed_now_and_then() -> None:
 
 
 @pytest.mark.full
-async def test_the_clients_of_triton_and_kserve(hospitals: server.Model) -> None:
+async def test_the_clients_of_triton_and_kserve(hospitals: server.LoadedModel) -> None:
     """Both get their predictions with binary tensors and with JSON, and understand metadata and errors."""
     if not CLIENTS.exists():
         pytest.skip("python3 tools/environment.py .venv-model-clients model-clients")
@@ -259,7 +259,7 @@ async def test_clients_need_a_certificate_if_the_server_has_one(tmp_path: Path) 
         await serving.stop()
 
 
-async def test_steps_before_and_after_the_model(hospitals: server.Model) -> None:
+async def test_steps_before_and_after_the_model(hospitals: server.LoadedModel) -> None:
     """A step is a server of the same protocol. Clients see one model, in either form of tensors."""
 
     def years(inputs: Any) -> Any:
@@ -319,7 +319,7 @@ async def test_steps_before_and_after_the_model(hospitals: server.Model) -> None
     await serving.stop()
 
 
-async def test_plain_values_are_answered_or_get_a_request_that_is(hospitals: server.Model) -> None:
+async def test_plain_values_are_answered_or_get_a_request_that_is(hospitals: server.LoadedModel) -> None:
     async with server.serving(hospitals) as url, aiohttp.ClientSession() as session:
 
         async def ask(content: Any) -> Any:

@@ -75,11 +75,13 @@ def federation(app: App, tmp_path: Path) -> Iterator[fakes.Federation]:
         yield hub
 
 
-def order_of(app: App, federation: fakes.Federation, address: str, cluster: str = "zurich") -> orders.Order:
+def order_of(
+    app: App, federation: fakes.Federation, address: str, cluster: str = "zurich"
+) -> orders.BuildRequest:
     place = federation.directory
     image = image_probe.Image.here().model_copy(update={"packages": {"in-the-image": "1.0"}})
     (place / "image.json").write_text(image.model_dump_json())
-    return orders.Order(
+    return orders.BuildRequest(
         store=place / "edge",
         lock=app.directory / locks.FILE,
         image=place / "image.json",

@@ -83,7 +83,7 @@ def test_a_model_is_logged_with_its_declared_files_and_a_note_names_what_it_lack
         directory.mkdir()
     (app / "pyproject.toml").write_text(federations.PYPROJECT + '[tool.hanse]\npredictor = "tiny:load"\n')
     files = (wheels.blob(blobs, "data/table.bin", b"1"), locks.Blob("removed.bin", "5c" * 32, 1))
-    pretrained = locks.Model("ours/base", "main", "ab" * 20, ())
+    pretrained = locks.LockedRepository("ours/base", "main", "ab" * 20, ())
     (app / locks.FILE).write_bytes(locks.dump(locks.Lock("3.11", locks.MACHINES, (), files, (pretrained,))))
     model = stored_models.store(tmp_path / "model", {"weights": np.zeros(1)}, app=app)
     with mlflow.serve() as server:

@@ -440,7 +440,7 @@ async def test_a_form_asks_a_model(tab: async_api.Page) -> None:
         return {"months": inputs["age"] * 12, "echo": inputs["sex"]}
 
     vars(predict).update(inputs={"age": "FP64", "sex": "BYTES"}, choices={"sex": ["male", NASTY]})
-    model = model_server.Model("m", "1", "00", predictors.Predictor(predict, "app:load"))
+    model = model_server.LoadedModel("m", "1", "00", predictors.Predictor(predict, "app:load"))
     served = model_server.ModelServer(model, has_form=True)
     try:
         await tab.goto(f"http://{await served.start('127.0.0.1', 0)}")

@@ -53,7 +53,7 @@ def test_the_environment_does_not_change_the_manifests_endpoint(
 def test_a_store_cannot_send_more_than_the_requested_range() -> None:
     """Its header names the right range."""
     with wrong_servers.serve(wrong_servers.endless, 206, OBJECT | {"Content-Range": "bytes 0-9/10"}) as url:
-        bucket = storage.Bucket(storage.Place("s3://data", url, "us-east-1"))
+        bucket = storage.Bucket(storage.BucketLocation("s3://data", url, "us-east-1"))
         with pytest.raises(storage.NotFetched, match="changed"):
             list(bucket.pieces(storage.Object("rows.csv", "rows.csv", 10, "")))
 
@@ -66,7 +66,7 @@ def test_a_listing_of_empty_objects_ends(monkeypatch: pytest.MonkeyPatch) -> Non
         f"<ListBucketResult>{entry * 50}<NextContinuationToken>x</NextContinuationToken></ListBucketResult>"
     )
     with wrong_servers.serve(page.encode()) as url, pytest.raises(storage.NotFetched, match="more than 100"):
-        storage.Bucket(storage.Place("s3://data", url, "us-east-1")).objects()
+        storage.Bucket(storage.BucketLocation("s3://data", url, "us-east-1")).objects()
 
 
 def test_a_model_larger_than_the_disk_is_refused_at_once(tmp_path: pathlib.Path) -> None:

@@ -38,7 +38,7 @@ PROGRAMS = {
 
 async def main(cgroup: Path) -> None:
     directory, outcomes = Path("/var/lib/hanse/limits"), {}
-    sandboxes = runtime.Sandboxes(directory, runtime.Settings(most_processes=64, cgroup=cgroup))
+    sandboxes = runtime.Sandboxes(directory, runtime.SandboxSettings(most_processes=64, cgroup=cgroup))
     for name, (program, limits) in PROGRAMS.items():
         argv = (sys.executable, "-S", "-c", program)
         await sandboxes.start(

@@ -238,7 +238,7 @@ def test_an_object_that_changes_meanwhile_is_no_half_old_one(server: s3.Server, 
     """Each piece is of the version that was listed."""
     fill(server, "moving", {"large": LARGE})
     secret = Pod(tmp_path, server.secret()).secret
-    bucket = storage.Bucket(storage.Place(f"{URL}/moving", server.url, "us-east-1", secret))
+    bucket = storage.Bucket(storage.BucketLocation(f"{URL}/moving", server.url, "us-east-1", secret))
     (item,) = bucket.objects()
     pieces = bucket.pieces(item)
     next(pieces)
@@ -299,7 +299,7 @@ def test_a_storage_behind_an_http_proxy(
         ):
             Proxy.protocol_version = version
             wrong = f"http://me:wrong@{address}"
-            place = storage.Place(URL, f"{scheme}://127.0.0.2:1", "us-east-1", pod.secret, wrong)
+            place = storage.BucketLocation(URL, f"{scheme}://127.0.0.2:1", "us-east-1", pod.secret, wrong)
             with pytest.raises(storage.NotFetched, match=want):
                 storage.Bucket(place).objects()
     finally:

@@ -65,7 +65,7 @@ class Edge:
         self.install()
 
     def install(self) -> None:
-        self._table = lifecycle.Table()
+        self._table = lifecycle.AssignmentStateMachine()
         self._facts: list[facts.Fact] = []
         self._certified_at: dict[str, float] = {}
         self._coordinator = self._link = self._assigned = None

@@ -110,7 +110,7 @@ class Coordinator:
         self.services = reconciler.ModelServices(
             api,
             images,
-            service_objects.Settings(pod_objects.Platform(), "account", "image", NAMESPACE),
+            service_objects.ServiceSettings(pod_objects.Platform(), "account", "image", NAMESPACE),
             world.now,
         )
         self.controller = controller.Controller(

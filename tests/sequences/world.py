@@ -152,7 +152,7 @@ class World:
         """Export the hub, lose its cluster, and import it into another one with the same volumes."""
         archive = await exporting.read(self._session(), hub.NAMESPACE)
         await self._move_volumes(seconds)
-        plan = importing.Plan(stores.Key("Secret", "hanse-ca", hub.NAMESPACE), [], [], [])
+        plan = importing.ImportPlan(stores.Key("Secret", "hanse-ca", hub.NAMESPACE), [], [], [])
         await importing.carry_out(self._session(), archive, plan)
         self.hub.start_coordinator()
 

@@ -81,7 +81,7 @@ def test_a_field_for_the_next_start_leaves_a_running_client_alone(name: str) -> 
         dataclasses.replace(assignment_of(client), aggregator_address="hub.example:443")
         for client in ({}, {name: IN_A_MANIFEST[name]})
     )
-    table = lifecycle.Table()
+    table = lifecycle.AssignmentStateMachine()
     table.handle(
         0,
         facts.AssignmentsReceived((before,)),
@@ -122,7 +122,7 @@ def configuration(assignment: assignments.Assignment) -> bytes:
         paths=workloads.AgentPaths(pathlib.Path("/state")),
         node_config={},
         state_key=b"",
-        way_out=workloads.WayOut("127.0.0.1:8444", "gate"),
+        way_out=workloads.Upstream("127.0.0.1:8444", "gate"),
         python="python3",
         log_level="INFO",
     )

@@ -14,7 +14,7 @@ from federation.attestation import guest_policy
 MEMORY = pathlib.Path("/tmp")  # noqa: S108  (the guest's policy allows only memory here)
 
 
-def settings_of(configuration: bytes) -> guest_policy.Settings:
+def settings_of(configuration: bytes) -> guest_policy.AttestedSettings:
     """Return the settings that an attestation report vouches for.
 
     Raises: ValueError with the next step, if a confidential aggregator cannot run with this file.
@@ -32,7 +32,7 @@ def settings_of(configuration: bytes) -> guest_policy.Settings:
             raise ValueError("a confidential aggregator needs s3:// for spec.model.store and spec.model.from")
     if (config.app_bundle is None) == bool(config.app_digest):
         raise ValueError("a packed app, and no other, must have a digest")
-    return guest_policy.Settings(
+    return guest_policy.AttestedSettings(
         image_digest=image[1],
         training=f"{config.namespace}/{config.name}",
         uid=config.uid,
@@ -46,7 +46,7 @@ def settings_of(configuration: bytes) -> guest_policy.Settings:
 
 def confine(
     configuration: bytes, settings_digest: str, memory: pathlib.Path = MEMORY
-) -> tuple[configs.AggregatorConfig, guest_policy.Settings]:
+) -> tuple[configs.AggregatorConfig, guest_policy.AttestedSettings]:
     """Return the configuration with a new, empty work directory. A journal of the host could run code.
 
     Raises: ValueError, OSError.

@@ -41,7 +41,7 @@ class _Gate:
 
 class Guest:
     def __init__(
-        self, config: configs.AggregatorConfig, settings: guest_policy.Settings, chip: chips.Chip
+        self, config: configs.AggregatorConfig, settings: guest_policy.AttestedSettings, chip: chips.Chip
     ) -> None:
         self.key = keys.generate()
         """For TLS, as long as the process runs. The hub has made the key of the first credentials."""

@@ -80,7 +80,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         chunk_bytes: int = wire_limits.CHUNK_BYTES,
         short_wait_seconds: float = 0.0,
         certified_since: float = 0.0,
-        settings: traffic.Settings | None = None,
+        settings: traffic.TrafficSettings | None = None,
         guest: guests.Guest | None = None,
         blobs: sending.Blobs | None = None,
     ) -> None:
@@ -107,7 +107,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         self._short_wait_seconds = short_wait_seconds
         self._roster = admission.Roster(certified_since)
         self._clients: dict[str, client_sessions.Client] = {}
-        self._settings = settings or traffic.Settings()
+        self._settings = settings or traffic.TrafficSettings()
         self._traffic: dict[str, traffic.Traffic] = {}
         for record, attachment in journal.partial_replies.read():
             if node_of(record.cluster) == record.node:

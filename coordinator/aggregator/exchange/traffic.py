@@ -18,7 +18,7 @@ STATUS_SECONDS = 1.0
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Settings:
+class TrafficSettings:
     """What the clients of a training share."""
 
     encoding: training.Encoding = training.Encoding.PLAIN
@@ -35,7 +35,7 @@ class Traffic:
     def __init__(
         self,
         node: int,
-        settings: Settings,
+        settings: TrafficSettings,
         driver: driver_module.Driver,
         *,
         is_needed: Callable[[str], bool],

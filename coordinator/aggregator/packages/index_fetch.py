@@ -25,7 +25,7 @@ from federation.system import durable, lifeline
 _UPLOAD = "`hanse apply` with the app's directory uploads what is missing"
 
 
-class Order(pydantic.BaseModel):
+class FetchRequest(pydantic.BaseModel):
     """Tells the program which wheels to fetch.
 
     lock: the app's pylock.toml. processors: for which wheels are fetched, besides this machine's.
@@ -53,7 +53,7 @@ class Incomplete(Exception):
     """The text is a sentence for the training's status."""
 
 
-def fetch(order: Order) -> None:
+def fetch(order: FetchRequest) -> None:
     """Download the wheels that the store lacks. Raises: Incomplete."""
     store, lock = package_store.Store(order.store), locks.parse(order.lock.read_bytes())
     assert lock is not None  # the coordinator has read it
@@ -84,7 +84,9 @@ def fetch(order: Order) -> None:
         raise Incomplete(f"{'; '.join(causes)}; {_UPLOAD}")
 
 
-async def _download(order: Order, store: package_store.Store, wheels: Sequence[locks.Blob]) -> list[str]:
+async def _download(
+    order: FetchRequest, store: package_store.Store, wheels: Sequence[locks.Blob]
+) -> list[str]:
     """Return why wheels are still missing. The others are fetched, so that little remains to upload."""
     indexes, causes = index_downloads.Indexes(order.indexes, order.secrets), list[str]()
     counter = fetch_progress.Counter(
@@ -104,7 +106,7 @@ async def _download(order: Order, store: package_store.Store, wheels: Sequence[l
 
 
 def main(order_file: str) -> int:
-    order = Order.model_validate_json(pathlib.Path(order_file).read_bytes())
+    order = FetchRequest.model_validate_json(pathlib.Path(order_file).read_bytes())
     try:
         fetch(order)
     except Incomplete as error:

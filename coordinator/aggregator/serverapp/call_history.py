@@ -264,7 +264,7 @@ class History:
 
     def begin_start(
         self, rounds: int, restore: Callable[[entries.Snapshot, bytes], _Answer], *, may_grow: bool = False
-    ) -> tuple[Place, entries.Snapshot | None, _Answer | None] | None:
+    ) -> tuple[StrategyStart, entries.Snapshot | None, _Answer | None] | None:
         """A strategy's start begins. Return its restored state, if there is a snapshot.
 
         restore: restores the app's objects. It raises ValueError, before it changes anything, if that is
@@ -293,8 +293,8 @@ class History:
             restored = self._recorded(restore_snapshot)
             after = self._journal.position() if self._live else self._journal.number_of(before)
         if restored is None:
-            return Place(number, rounds, after), None, None
-        return Place(number, rounds, restored[0].after), *restored
+            return StrategyStart(number, rounds, after), None, None
+        return StrategyStart(number, rounds, restored[0].after), *restored
 
     def can_snapshot(self, under_way: Collection[str] | None = None) -> bool:
         """Whether the current call is new and a snapshot can replace all calls before it. This requires that
@@ -311,7 +311,7 @@ class History:
         return self._under_way.keys() - self._earlier <= set(under_way) <= self._under_way.keys()
 
     def entry_of(
-        self, place: Place, server_round: int, under_way: Collection[str] | None = None
+        self, place: StrategyStart, server_round: int, under_way: Collection[str] | None = None
     ) -> tuple[entries.Snapshot, dict[str, tuple[str, str]]]:
         """Return a snapshot entry for the rounds up to this one, without its state, and the messages with
         late replies.
@@ -471,7 +471,7 @@ _Answer = TypeVar("_Answer")
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Place:
+class StrategyStart:
     """One start of a strategy: its number in the app, its number of rounds, and the last entry before it."""
 
     start: int

@@ -38,7 +38,7 @@ IN_ENTRY_BYTES = 16 * 1024
 class _Start:
     """A start of a strategy for which snapshots are made."""
 
-    place: history_module.Place
+    place: history_module.StrategyStart
     arguments: Mapping[str, object]
     origins: object_state.Origins
     outside: outside_state.OutsideState

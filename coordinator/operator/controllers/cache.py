@@ -1,6 +1,6 @@
 """What the controller knows between two plans, so that a change costs only what it concerns.
 
-`Cache` has the resources, `Matching` the clusters that match each training's selector, and `Queue` the
+`Cache` has the resources, `SelectorIndex` the clusters that match each training's selector, and `Queue` the
 keys that are due. They do no input or output.
 """
 
@@ -82,7 +82,7 @@ class Cache(Mapping[stores.Key, stores.Object]):
 _NONE: frozenset[str] = frozenset()
 
 
-class Matching:
+class SelectorIndex:
     """Which clusters match the selector of which training. A change of one compares only that one.
 
     Law: the result does not depend on the order of the updates.

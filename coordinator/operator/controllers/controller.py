@@ -87,7 +87,7 @@ class _Outcome:
     """
 
     training: snapshot.Training
-    plan: desired.Plan
+    plan: desired.DesiredState
     hold: bool = False
     recheck_at: float | None = None
 
@@ -167,7 +167,7 @@ class Controller:
         self._finished: set[stores.Key] = set()
         self._assigned: dict[str, dict[str, assignments.Assignment]] = {}
         """The planned assignments, by cluster and uid."""
-        self._matching = cache.Matching()
+        self._matching = cache.SelectorIndex()
         self._outcomes: dict[str, _Outcome] = {}
         self._failed: set[str] = set()
         """The uids of trainings whose last reconcile failed."""
@@ -566,7 +566,9 @@ class Controller:
         # Before its first round, the status has nothing to lose.
         return self._workloads.reconnect_deadline(training) if _ran(training) else 0.0
 
-    async def _apply_status(self, key: stores.Key, snap: snapshot.Snapshot, plan: desired.Plan) -> bool:
+    async def _apply_status(
+        self, key: stores.Key, snap: snapshot.Snapshot, plan: desired.DesiredState
+    ) -> bool:
         """Write the status if it has changed. Return whether the store has the current one."""
         rendered = status.render(snap, plan)
         before = snap.training.status

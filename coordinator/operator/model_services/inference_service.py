@@ -13,7 +13,9 @@ CONTAINER = "kserve-container"
 """The name that KServe wants for the container that answers."""
 
 
-def build_manifest(plan: service_objects.Plan, settings: service_objects.Settings) -> dict[str, Any]:
+def build_manifest(
+    plan: service_objects.RunnableService, settings: service_objects.ServiceSettings
+) -> dict[str, Any]:
     """Return the manifest. Raises: model_stores.UnusableStore."""
     (deployment,) = (
         manifest for manifest in service_objects.build(plan, settings) if manifest["kind"] == "Deployment"

@@ -49,7 +49,7 @@ class ModelServices:
         self,
         api: client.Client,
         images: prerequisites.ServerImages,
-        settings: service_objects.Settings,
+        settings: service_objects.ServiceSettings,
         clock: Callable[[], float] = time.time,
         client_image: str = "",
     ) -> None:
@@ -298,7 +298,7 @@ class ModelServices:
         except pod_environments.InvalidDefaults as error:
             return _stalled(Reason.NOT_ADMITTED, f"{error}."), previous_fields
         uid = resource["metadata"]["uid"]
-        plan = service_objects.Plan(namespace, name, uid, spec, chosen, image, one_node)
+        plan = service_objects.RunnableService(namespace, name, uid, spec, chosen, image, one_node)
         for _ in range(2):  # the model's pods need the addresses of the steps
             addresses = self._addresses.get(uid, {})
             step_addresses = {
@@ -322,7 +322,7 @@ class ModelServices:
             "replicas": (deployment.get("status") or {}).get("availableReplicas") or 0,
         }
 
-    async def _state(self, plan: service_objects.Plan) -> served_models.State:
+    async def _state(self, plan: service_objects.RunnableService) -> served_models.State:
         """Return the state of the first of the service's Deployments that is not ready, or of the model's."""
         parts = [
             (plan.name_of(step), step_spec.replicas, f"the step {step}")
@@ -338,7 +338,7 @@ class ModelServices:
                 return server_pods.of_pods(deployment, replicas.minimum, title, fault)
         return state
 
-    async def _completed(self, namespace: str) -> service_objects.Settings:
+    async def _completed(self, namespace: str) -> service_objects.ServiceSettings:
         """Return the settings with what only the API server knows."""
         if self._assigns_users is None:
             self._assigns_users = await self._api.serves(pods.OPENSHIFT)

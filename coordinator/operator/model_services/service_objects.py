@@ -30,7 +30,7 @@ MODEL_SIZE = "32Gi"
 
 
 @dataclasses.dataclass(frozen=True)
-class Settings:
+class ServiceSettings:
     """What the hub adds to each service.
 
     account: the service account of the pods, which has no permissions.
@@ -45,7 +45,7 @@ class Settings:
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class RunnableService:
     """A service that can run.
 
     uid: empty for a service that KServe runs.
@@ -72,7 +72,7 @@ class Plan:
         return f"{self.name}-{step}"
 
 
-def build(plan: Plan, settings: Settings) -> list[Object]:
+def build(plan: RunnableService, settings: ServiceSettings) -> list[Object]:
     """Return the objects in the order in which they are applied.
 
     The model's own objects follow once the addresses of all steps are known.
@@ -95,7 +95,7 @@ def build(plan: Plan, settings: Settings) -> list[Object]:
     return pod_defaults.apply_to_deployments(objects, settings.platform.environment)
 
 
-def _of_step(plan: Plan, name: str, step: service.Step, settings: Settings) -> list[Object]:
+def _of_step(plan: RunnableService, name: str, step: service.Step, settings: ServiceSettings) -> list[Object]:
     """Return the objects of a step. Only the model's pods reach it, and it reaches nothing."""
     workload = runtimes.Workload(
         name=plan.name_of(name),
@@ -116,7 +116,7 @@ def _of_step(plan: Plan, name: str, step: service.Step, settings: Settings) -> l
     return server_objects.around(workload, step.replicas, pod, policy, owner=_owner(plan))
 
 
-def _owner(plan: Plan) -> Object:
+def _owner(plan: RunnableService) -> Object:
     return {
         "apiVersion": meta.API_VERSION,
         "kind": "ModelService",
@@ -127,9 +127,9 @@ def _owner(plan: Plan) -> Object:
 
 
 def _settings_of_pod(
-    plan: Plan,
+    plan: RunnableService,
     name: str,
-    settings: Settings,
+    settings: ServiceSettings,
     egress: tuple[runtimes.Destination | runtimes.PodDestination, ...] | None,
     mounts: tuple[runtimes.Mount, ...] = (),
 ) -> runtimes.Pod:
@@ -143,7 +143,9 @@ def _settings_of_pod(
     )
 
 
-def _workload(plan: Plan, store: prerequisites.ModelStore, settings: Settings) -> runtimes.Workload:
+def _workload(
+    plan: RunnableService, store: prerequisites.ModelStore, settings: ServiceSettings
+) -> runtimes.Workload:
     """Return the model's pods in the form in which those of trainings are described."""
     model, spec = plan.model, plan.spec
     options: list[str] = []
@@ -181,7 +183,7 @@ def _workload(plan: Plan, store: prerequisites.ModelStore, settings: Settings) -
 
 
 def _egress(
-    plan: Plan, store: prerequisites.ModelStore
+    plan: RunnableService, store: prerequisites.ModelStore
 ) -> tuple[runtimes.Destination | runtimes.PodDestination, ...] | None:
     """Return where the model's pods may connect to: to its steps, and to a store that is no claim."""
     to_steps = [
@@ -195,7 +197,9 @@ def _egress(
     return None if store.address is None else (runtimes.Destination(*store.address), *to_steps)
 
 
-def _add_fetching(plan: Plan, spec: Object, store: prerequisites.ModelStore, settings: Settings) -> None:
+def _add_fetching(
+    plan: RunnableService, spec: Object, store: prerequisites.ModelStore, settings: ServiceSettings
+) -> None:
     """Add the container that copies the model before the server starts. Only it has the store's
     credentials.
     """

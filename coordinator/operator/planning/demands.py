@@ -17,7 +17,7 @@ from federation.models import training_status
 _WITH_CLIENTS = desired.ACTIVE | {desired.Stage.STOPPING}
 
 
-def of_plan(snap: snapshot.Snapshot, plan: desired.Plan) -> edge_queues.Demand | None:
+def of_plan(snap: snapshot.Snapshot, plan: desired.DesiredState) -> edge_queues.Demand | None:
     """Return the demand of a training whose snapshot has no waits; None if it is in no queue."""
     if plan.stage not in _WITH_CLIENTS and plan.stage is not desired.Stage.WAITING:
         return None

@@ -61,7 +61,7 @@ class Stop:
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class DesiredState:
     """The desired state.
 
     ``quorum``: the result for spec.clusters.minimum, with reason and message.
@@ -88,7 +88,7 @@ class Plan:
         return self.stage in ACTIVE
 
 
-def plan(snap: snapshot.Snapshot) -> Plan:
+def plan(snap: snapshot.Snapshot) -> DesiredState:
     """Return the desired state of the training.
 
     Law: planning again after the plan was applied, without other changes, gives the same plan.
@@ -111,7 +111,7 @@ def plan(snap: snapshot.Snapshot) -> Plan:
     timers = (grace_ends if stage is Stage.WAITING else None, obstacle.shown_at if obstacle else None)
     # most clusters of a training have the same assignment
     assignment = functools.cache(functools.partial(_assignment, snap, stage))
-    return Plan(
+    return DesiredState(
         stage=stage,
         members=memberships,
         assignments={

@@ -45,7 +45,7 @@ _FOUND_LATER = frozenset({Reason.APP_NOT_FOUND, Reason.STORAGE_FULL, Reason.FIRS
 """Why a training is not accepted yet although the spec may be valid: what it names may be applied later."""
 
 
-def render(snap: snapshot.Snapshot, plan: desired.Plan) -> Status:
+def render(snap: snapshot.Snapshot, plan: desired.DesiredState) -> Status:
     """Return the status of the training, using only the snapshot and its plan.
 
     Law: rendering again with the rendered status in the snapshot and a later ``now`` gives the same status,
@@ -166,7 +166,9 @@ def _round(snap: snapshot.Snapshot) -> training_api.RoundStatus | None:
     )
 
 
-def _summary(status: Status, plan: desired.Plan, snap: snapshot.Snapshot) -> training_api.TrainingSummary:
+def _summary(
+    status: Status, plan: desired.DesiredState, snap: snapshot.Snapshot
+) -> training_api.TrainingSummary:
     """Return the values of the print columns. Clusters `2/3` means that one is missing, selected or not.
 
     A cluster without the data set is not missing, unless it has taken part.
@@ -198,7 +200,7 @@ def _summary(status: Status, plan: desired.Plan, snap: snapshot.Snapshot) -> tra
     )
 
 
-def phase(snap: snapshot.Snapshot, plan: desired.Plan) -> Phase:
+def phase(snap: snapshot.Snapshot, plan: desired.DesiredState) -> Phase:
     """Return the phase, one word for users."""
     if plan.obstacle is not None and snap.now >= plan.obstacle.shown_at:
         return Phase.WAITING
@@ -246,7 +248,7 @@ def _common(phase: Phase, entries: tuple[meta.Condition, ...]) -> list[dict[str,
     return conditions.common(progress, why.reason, why.message)
 
 
-def _conditions(snap: snapshot.Snapshot, plan: desired.Plan) -> list[dict[str, Any]]:
+def _conditions(snap: snapshot.Snapshot, plan: desired.DesiredState) -> list[dict[str, Any]]:
     app = snap.training.app
     finished = snap.aggregator.progress.finished
     problem = app if isinstance(app, snapshot.Problem) else app.trouble
@@ -297,7 +299,7 @@ def _conditions(snap: snapshot.Snapshot, plan: desired.Plan) -> list[dict[str, A
     ]
 
 
-def _blocked(plan: desired.Plan) -> list[dict[str, Any]]:
+def _blocked(plan: desired.DesiredState) -> list[dict[str, Any]]:
     if plan.obstacle is None:
         return []
     return [conditions.condition(Condition.BLOCKED, True, plan.obstacle.reason, plan.obstacle.message)]
@@ -345,7 +347,7 @@ def _with_tracked(snap: snapshot.Snapshot) -> Status:
     return status.model_copy(update={"conditions": (*other_conditions, *merged)})
 
 
-def _too_late(snap: snapshot.Snapshot, plan: desired.Plan) -> str:
+def _too_late(snap: snapshot.Snapshot, plan: desired.DesiredState) -> str:
     """Return a message if more rounds were requested after the last one was over; empty if that
     is not known.
     """
@@ -375,7 +377,7 @@ def _diverged(snap: snapshot.Snapshot) -> list[dict[str, Any]]:
     )
 
 
-def _quorum(snap: snapshot.Snapshot, plan: desired.Plan) -> tuple[bool, str, str]:
+def _quorum(snap: snapshot.Snapshot, plan: desired.DesiredState) -> tuple[bool, str, str]:
     """Return the result for the quorum. If a new leader found the training's end, use the
     existing condition.
     """
@@ -396,7 +398,7 @@ _STOPPED = (
 )
 
 
-def _running(snap: snapshot.Snapshot, plan: desired.Plan) -> tuple[str, str]:
+def _running(snap: snapshot.Snapshot, plan: desired.DesiredState) -> tuple[str, str]:
     """Return reason and message of the condition Running."""
     current = snap.aggregator.progress
     if plan.stage in desired.ACTIVE and (message := _quota_wait(snap, plan)):
@@ -455,7 +457,7 @@ def _running(snap: snapshot.Snapshot, plan: desired.Plan) -> tuple[str, str]:
     return Reason.NOT_STARTED, message
 
 
-def _quota_wait(snap: snapshot.Snapshot, plan: desired.Plan) -> str:
+def _quota_wait(snap: snapshot.Snapshot, plan: desired.DesiredState) -> str:
     """Return who keeps the training waiting for quota; empty if nobody does."""
     waiting, (_, reason, message) = snap.aggregator.waiting, plan.quorum
     if waiting is not None and snap.aggregator.waits_for_quota:
@@ -507,7 +509,7 @@ def _first_line(message: str) -> str:
 
 
 def _cluster(
-    membership: selection.Membership, snap: snapshot.Snapshot, plan: desired.Plan
+    membership: selection.Membership, snap: snapshot.Snapshot, plan: desired.DesiredState
 ) -> training_api.ClusterStatus:
     state, reason, message = membership.state, membership.reason, membership.message
     report = snap.reports.get(membership.cluster)
@@ -621,7 +623,7 @@ def _contributed(progress: hub_messages.ClusterProgress) -> bool:
     return progress.last_update_at > 0 or progress.examples is not None
 
 
-def _still_preparing(plan: desired.Plan) -> str:
+def _still_preparing(plan: desired.DesiredState) -> str:
     """Return which clusters the start is waiting for."""
     names = [
         membership.cluster

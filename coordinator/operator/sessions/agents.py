@@ -109,7 +109,7 @@ def _read_chunk(path: pathlib.Path, start: int) -> bytes:
 
 
 @dataclasses.dataclass(frozen=True)
-class Terms:
+class AssignmentSettings:
     """Settings that apply to all assignments of a hub.
 
     same_address: aggregators have the same address as the hub.
@@ -120,7 +120,7 @@ class Terms:
     client_image: str = ""
 
 
-ONE_ADDRESS_EACH = Terms()
+ONE_ADDRESS_EACH = AssignmentSettings()
 """The hub and each aggregator have separate addresses, as in a simulation."""
 
 
@@ -139,7 +139,7 @@ class Control(pb_grpc.ControlServicer):
         now: Callable[[], float],
         heartbeat_interval_seconds: float = 10.0,
         link_grace_seconds: float = 300.0,
-        terms: Terms = ONE_ADDRESS_EACH,
+        terms: AssignmentSettings = ONE_ADDRESS_EACH,
     ) -> None:
         """`on_log(uid, source, lines)` receives clients' logs; `now` returns Unix
         seconds.
@@ -525,7 +525,7 @@ def _without_variants(assignment: assignments.Assignment) -> assignments.Assignm
     return dataclasses.replace(assignment, packages=packages and (packages.without_variants or packages))
 
 
-def _to_wire(assigned: Sequence[assignments.Assignment], terms: Terms) -> pb.Assignments:
+def _to_wire(assigned: Sequence[assignments.Assignment], terms: AssignmentSettings) -> pb.Assignments:
     """Return the complete list of a cluster's assignments."""
     return pb.Assignments(
         assignments=[

@@ -66,7 +66,7 @@ class Progress(pb_grpc.ProgressServicer):
         version = protocol.agree(first.hello.protocol)
         if isinstance(version, denials.Denial):
             raise denials.Denied(version)
-        place = round_histories.Place(identity.namespace, identity.training, entry.uid)
+        place = round_histories.TrainingIdentity(identity.namespace, identity.training, entry.uid)
         welcome = pb.AggregatorWelcome(protocol=version)
         if (last := await self._histories.last(place)) is not None:
             welcome.recorded.CopyFrom(pb.RecordedRounds(last=last.round, digest=last.digest))
@@ -91,7 +91,10 @@ class Progress(pb_grpc.ProgressServicer):
             _log.info("aggregator disconnected", training=training)
 
     async def _read(
-        self, entry: Any, place: round_histories.Place, requests: AsyncIterator[pb.AggregatorMessage]
+        self,
+        entry: Any,
+        place: round_histories.TrainingIdentity,
+        requests: AsyncIterator[pb.AggregatorMessage],
     ) -> None:
         # It sends only changes, so its silence does not mean that it has ended.
         async for message in requests:

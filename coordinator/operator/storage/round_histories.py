@@ -49,7 +49,7 @@ KEPT_ROUNDS: Final = 1000
 
 
 @dataclasses.dataclass(frozen=True)
-class Place:
+class TrainingIdentity:
     """Identifies a training."""
 
     namespace: str
@@ -71,15 +71,15 @@ class Last:
 class HistoryStorage(Protocol):
     """Where histories are stored."""
 
-    async def last(self, place: Place) -> Last:
+    async def last(self, place: TrainingIdentity) -> Last:
         """Return the last stored round. Raises: KubernetesError, OSError."""
         ...
 
-    async def add(self, place: Place, records: Sequence[round_history.Round]) -> None:
+    async def add(self, place: TrainingIdentity, records: Sequence[round_history.Round]) -> None:
         """Append records. They may be written later. Raises: KubernetesError, OSError."""
         ...
 
-    async def complete(self, place: Place) -> None:
+    async def complete(self, place: TrainingIdentity) -> None:
         """Write all records now, because the training has ended. Raises: KubernetesError, OSError."""
         ...
 
@@ -95,7 +95,7 @@ class Histories:
         """Return the newest round of a training that this process has received."""
         return self._newest.get((namespace, name))
 
-    async def last(self, place: Place) -> Last | None:
+    async def last(self, place: TrainingIdentity) -> Last | None:
         """Return the last stored round; None if the history cannot be stored now."""
         try:
             return await self._storage.last(place)
@@ -103,7 +103,7 @@ class Histories:
             _failed(place, error)
             return None
 
-    async def add(self, place: Place, records: Sequence[round_history.Round]) -> None:
+    async def add(self, place: TrainingIdentity, records: Sequence[round_history.Round]) -> None:
         """Append records in their order."""
         if not records:
             return
@@ -117,7 +117,7 @@ class Histories:
         except (errors.KubernetesError, OSError) as error:
             _failed(place, error)
 
-    async def complete(self, place: Place) -> None:
+    async def complete(self, place: TrainingIdentity) -> None:
         """The training has ended. Write everything."""
         try:
             await self._storage.complete(place)
@@ -125,7 +125,7 @@ class Histories:
             _failed(place, error)
 
 
-def _failed(place: Place, error: Exception) -> None:
+def _failed(place: TrainingIdentity, error: Exception) -> None:
     _log.warning("history of rounds not stored", training=f"{place.namespace}/{place.name}", error=str(error))
 
 
@@ -151,11 +151,11 @@ class Files:
     path_of: returns the file of a training.
     """
 
-    def __init__(self, path_of: Callable[[Place], Path]) -> None:
+    def __init__(self, path_of: Callable[[TrainingIdentity], Path]) -> None:
         self._path_of = path_of
-        self._first: dict[Place, int] = {}
+        self._first: dict[TrainingIdentity, int] = {}
 
-    async def last(self, place: Place) -> Last:
+    async def last(self, place: TrainingIdentity) -> Last:
         try:
             lines = self._path_of(place).read_bytes()
         except FileNotFoundError:
@@ -164,7 +164,7 @@ class Files:
             self._first[place] = first
         return _last_of(lines)
 
-    async def add(self, place: Place, records: Sequence[round_history.Round]) -> None:
+    async def add(self, place: TrainingIdentity, records: Sequence[round_history.Round]) -> None:
         path = self._path_of(place)
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         restarts = records[0].round <= self._first.get(place, -1)
@@ -173,7 +173,7 @@ class Files:
         with path.open("w" if restarts else "a", encoding="utf-8") as file:
             file.write("".join(f"{round_history.to_line(record)}\n" for record in records))
 
-    async def complete(self, place: Place) -> None:
+    async def complete(self, place: TrainingIdentity) -> None:
         """Do nothing, because records are written at once."""
 
 
@@ -224,10 +224,10 @@ class ConfigMaps:
         """Use a client, which the caller closes. clock: monotonic seconds."""
         self._api = api
         self._clock = clock
-        self._histories: dict[Place, _History] = {}
-        self._objects: dict[Place, Place] = {}
+        self._histories: dict[TrainingIdentity, _History] = {}
+        self._objects: dict[TrainingIdentity, TrainingIdentity] = {}
 
-    async def _of_object(self, place: Place) -> Place:
+    async def _of_object(self, place: TrainingIdentity) -> TrainingIdentity:
         """Return the place with the uid of the training's object, where `place` has that of a later run.
 
         Parts are named after the object and owned by it, so the history of a run replaces the one before.
@@ -240,11 +240,11 @@ class ConfigMaps:
                     self._objects[place] = dataclasses.replace(place, uid=resource["metadata"]["uid"])
         return self._objects[place]
 
-    async def last(self, place: Place) -> Last:
+    async def last(self, place: TrainingIdentity) -> Last:
         """Return the last stored round. An earlier hub may have stored it."""
         return (await self._history(await self._of_object(place))).last
 
-    async def add(self, place: Place, records: Sequence[round_history.Round]) -> None:
+    async def add(self, place: TrainingIdentity, records: Sequence[round_history.Round]) -> None:
         """Append records. They are written after a few seconds, together with later ones."""
         place = await self._of_object(place)
         history = await self._history(place)
@@ -261,7 +261,7 @@ class ConfigMaps:
         if history.writing is None or history.writing.done():
             history.writing = asyncio.create_task(self._write_later(place, history))
 
-    async def complete(self, place: Place) -> None:
+    async def complete(self, place: TrainingIdentity) -> None:
         """Write everything now, and forget the training. If that fails, it is tried again later."""
         place_of_object = await self._of_object(place)
         if (history := self._histories.get(place_of_object)) is not None:
@@ -269,7 +269,7 @@ class ConfigMaps:
             del self._histories[place_of_object]
         self._objects.pop(place, None)
 
-    async def _history(self, place: Place) -> _History:
+    async def _history(self, place: TrainingIdentity) -> _History:
         if place not in self._histories:
             history, number = _History(), 0
             while (
@@ -282,7 +282,7 @@ class ConfigMaps:
             self._histories.setdefault(place, history)
         return self._histories[place]
 
-    def _append(self, place: Place, history: _History, line: bytes) -> None:
+    def _append(self, place: TrainingIdentity, history: _History, line: bytes) -> None:
         if not history.part.fits(line):
             if history.number + 1 == MAXIMUM_PARTS:
                 _log.warning("history of rounds is full", training=f"{place.namespace}/{place.name}")
@@ -292,7 +292,7 @@ class ConfigMaps:
             history.part.add(line)
             history.is_written = False
 
-    async def _write_later(self, place: Place, history: _History) -> None:
+    async def _write_later(self, place: TrainingIdentity, history: _History) -> None:
         """Write until there is nothing left to write."""
         while history.waiting or not history.is_written:
             await asyncio.sleep(max(history.due - self._clock(), 0.0))
@@ -302,7 +302,7 @@ class ConfigMaps:
                 _failed(place, error)
                 history.due = self._clock() + WRITE_SECONDS
 
-    async def _write(self, place: Place, history: _History) -> None:
+    async def _write(self, place: TrainingIdentity, history: _History) -> None:
         async with history.lock:
             for number in sorted(history.waiting):
                 await self._apply(place, number, history.waiting[number].packed())
@@ -313,10 +313,10 @@ class ConfigMaps:
                 history.is_written = True
                 history.due = self._clock() + max(WRITE_SECONDS, len(packed) / BYTES_PER_SECOND)
 
-    async def _apply(self, place: Place, number: int, packed: bytes) -> None:
+    async def _apply(self, place: TrainingIdentity, number: int, packed: bytes) -> None:
         await self._api.apply(_config_map(place, number, packed))
 
-    async def _remove(self, place: Place, history: _History) -> None:
+    async def _remove(self, place: TrainingIdentity, history: _History) -> None:
         """Delete all parts, because the training has started again."""
         for number in range(history.number, -1, -1):
             with contextlib.suppress(errors.NotFound):
@@ -325,7 +325,7 @@ class ConfigMaps:
         history.waiting.clear()
 
 
-def _config_map(place: Place, number: int, packed: bytes) -> dict[str, Any]:
+def _config_map(place: TrainingIdentity, number: int, packed: bytes) -> dict[str, Any]:
     owner = {
         "apiVersion": meta.API_VERSION,
         "kind": "FederatedTraining",

@@ -92,7 +92,7 @@ class IndexFetches:
         problem = snapshot.Problem(reason, sentences.of_error(fetch.message))
         return dataclasses.replace(aggregator, recovering=problem)
 
-    async def reconcile(self, snap: snapshot.Snapshot, plan: desired.Plan) -> None:
+    async def reconcile(self, snap: snapshot.Snapshot, plan: desired.DesiredState) -> None:
         """Start or end a training's fetch. A waiting aggregator starts again and again, which calls this."""
         training, store = snap.training, snapshot.package_store(snap)
         if not plan.aggregator_wanted or store is None or not store.processors:
@@ -201,7 +201,7 @@ class IndexFetches:
         claim = await self._api.get("PersistentVolumeClaim", app.package_store.claim, training.namespace)
         needed = await package_claims.needed(self._api, training.namespace)
         await cluster_objects.ensure_account(self._api, training.namespace)
-        order = index_fetch.Order(
+        order = index_fetch.FetchRequest(
             store=package_mounts.STORE,
             lock=_DIRECTORY / locks.FILE,
             processors=processors,

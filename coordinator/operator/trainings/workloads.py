@@ -176,7 +176,9 @@ class Workloads:
             return 0.0
         return process.adopted_at + aggregator_state.RECONNECT_SECONDS
 
-    async def apply(self, training: snapshot.Training, plan: desired.Plan, restart_at: float | None) -> bool:
+    async def apply(
+        self, training: snapshot.Training, plan: desired.DesiredState, restart_at: float | None
+    ) -> bool:
         """Start or stop the aggregator as planned. Return whether an existing one was found."""
         process = self.find(training.uid)
         clusters = sum(membership.placed for membership in plan.members)

@@ -50,8 +50,8 @@ class Environments:
         self,
         api: client.Client,
         runtime: interface.Runtime,
-        settings: workloads.Settings,
-        claim: state_claims.Settings,
+        settings: workloads.ClientSettings,
+        claim: state_claims.ClaimSettings,
         served_keys: Callable[[], Awaitable[set[str]]],
     ) -> None:
         """`runtime` must be used for these pods only. claim: for the case that the owner has made none.

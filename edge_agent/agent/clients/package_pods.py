@@ -55,7 +55,7 @@ def workload(
     name: str,
     assignment: assignments.Assignment,
     prepared: Prepared,
-    settings: workloads.Settings,
+    settings: workloads.ClientSettings,
     *,
     needed: Iterable[str],
     last_uses: Mapping[str, float],
@@ -70,7 +70,7 @@ def workload(
     hub_host, number = addresses.split(settings.hub_address)
     if not prepared.proxy:
         number = addresses.split(assignment.aggregator_address)[1]
-    order = orders.Order(
+    order = orders.BuildRequest(
         store=_STORE,
         lock=directory / locks.FILE,
         image=_IMAGE,

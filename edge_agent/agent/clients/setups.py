@@ -56,7 +56,7 @@ def of_offer(offer: offers.Offer) -> Setup:
     return {DATASET: _digest(changed)}
 
 
-def of_pod(settings: workloads.Settings, allowed: decision.Allowed) -> Setup:
+def of_pod(settings: workloads.ClientSettings, allowed: decision.Allowed) -> Setup:
     """Return the parts that only a pod has. Its image is none of them: an upgrade changes the edge's own."""
     confinement = [
         settings.node_selector,

@@ -32,7 +32,7 @@ _KEY = workloads.STATE_KEY_NAME
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Settings:
+class ClaimSettings:
     """Settings that all claims of one agent share. storage_class: empty for the cluster's default."""
 
     namespace: str
@@ -43,7 +43,7 @@ class Settings:
 class StateClaims:
     """The state claims and keys of all clients in one namespace."""
 
-    def __init__(self, api: client.Client, settings: Settings) -> None:
+    def __init__(self, api: client.Client, settings: ClaimSettings) -> None:
         self._api = api
         self._settings = settings
 

@@ -137,7 +137,7 @@ def name_of(uid: str, training_name: str) -> str:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Settings:
+class ClientSettings:
     """Settings that all clients of one agent share."""
 
     cluster: str
@@ -173,7 +173,8 @@ class Prepared:
     state_key: the key that encrypts the client's saved state.
     state: the volume for that state; None for the pod's own volume.
     models: the claim on which it stores the model that it evaluates, if it does that for a model service.
-    exit_addresses: what `Settings.exit_address` resolves to. The client checks that it cannot reach them.
+    exit_addresses: what `ClientSettings.exit_address` resolves to. The client checks that it cannot reach
+    them.
     """
 
     credentials: Mapping[str, bytes]
@@ -186,7 +187,7 @@ class Prepared:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class WayOut:
+class Upstream:
     """Where a local client connects: to its gate with a pass, or with a certificate to its aggregator."""
 
     address: str
@@ -204,7 +205,7 @@ def process(
     node_config: Mapping[str, config.Scalar],
     results: pathlib.Path | None = None,
     state_key: bytes,
-    way_out: WayOut,
+    way_out: Upstream,
     python: str,
     log_level: config.LogLevel,
 ) -> interface.Workload:
@@ -253,7 +254,7 @@ def pod(
     allowed: decision.Allowed,
     offer: offers.Offer,
     prepared: Prepared,
-    settings: Settings,
+    settings: ClientSettings,
 ) -> interface.Workload:
     """Return the workload of a client as a pod.
 
@@ -340,7 +341,7 @@ def pod(
 
 
 def _network_check(
-    client: config.ClientConfig, settings: Settings, resources: interface.Resources
+    client: config.ClientConfig, settings: ClientSettings, resources: interface.Resources
 ) -> interface.Preparation:
     """Return the step that checks whether a client's pod reaches more than its gate.
 

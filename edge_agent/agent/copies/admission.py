@@ -34,7 +34,7 @@ class Admission:
         self._state_directory, self._witnessed = state_directory, witnessed
         self._storage_problem = storage_problem
         self._file = budget_file.BudgetFile(state_directory)
-        self._admitted: dict[str, budget.Terms] = {}
+        self._admitted: dict[str, budget.PrivateTraining] = {}
 
     def restrict(
         self,

@@ -41,7 +41,7 @@ def client_of(name: str) -> str:
     return match[1] if (match := _NAME.fullmatch(name)) else name
 
 
-def division_process(client: interface.Workload, order: division.Order) -> interface.Workload:
+def division_process(client: interface.Workload, order: division.PartitionRequest) -> interface.Workload:
     return interface.Workload(
         name=name_of(client.name, None),
         argv=(client.argv[0], *_PROGRAM, _ORDER_NAME, "--summary", SUMMARY_NAME),
@@ -56,7 +56,7 @@ def division_process(client: interface.Workload, order: division.Order) -> inter
 
 def copy_process(
     client: interface.Workload,
-    order: division.Order,
+    order: division.PartitionRequest,
     copy: int,
     *,
     node_config: Mapping[str, config.Scalar],
@@ -104,7 +104,7 @@ def reservation(client: interface.Workload, copies: int) -> interface.Workload:
 
 
 def division_pod(
-    client: interface.Workload, offer: offers.Offer, order: division.Order, agent_image: str
+    client: interface.Workload, offer: offers.Offer, order: division.PartitionRequest, agent_image: str
 ) -> interface.Workload:
     """Return the pod that checks the data.
 
@@ -134,7 +134,7 @@ def division_pod(
 def copy_pod(
     client: interface.Workload,
     offer: offers.Offer,
-    order: division.Order,
+    order: division.PartitionRequest,
     copy: int,
     *,
     agent_image: str,
@@ -181,6 +181,6 @@ def _whole_data(offer: offers.Offer) -> interface.Mount:
     return dataclasses.replace(offer.mount, path=SOURCE)
 
 
-def generation(order: division.Order) -> str:
+def generation(order: division.PartitionRequest) -> str:
     """Return the directory for saved state. A copy must not find what it saved under another division."""
     return f"division-{hashlib.sha256(order.secret.encode()).hexdigest()[:12]}"

@@ -232,12 +232,12 @@ class Supervisor:
                 await self._take_turns(group, order)
         return outcome
 
-    async def _divide(self, group: _Group) -> division.Order | None:
+    async def _divide(self, group: _Group) -> division.PartitionRequest | None:
         """Return how the data are divided; None if the group was stopped first."""
         pin = pinning.read(group.directory) or pinning.Pin(settings=pinning.settings_of(group.protection))
         if pin.settings != pinning.settings_of(group.protection):
             raise offers.DatasetUnavailable("its spec has changed during the training")
-        order = division.Order(
+        order = division.PartitionRequest(
             source=copy_workloads.SOURCE,
             privacy=group.protection.privacy,
             secret=pin.secret,
@@ -258,7 +258,7 @@ class Supervisor:
         _log.info("data set divided", dataset=group.offer.name, detail=summary.notes)
         return order.model_copy(update={"numbered_digest": summary.numbered_digest})
 
-    async def _take_turns(self, group: _Group, order: division.Order) -> None:
+    async def _take_turns(self, group: _Group, order: division.PartitionRequest) -> None:
         last_runs: dict[int, asyncio.Task[None]] = {}
 
         async def run(copy: int, is_over: asyncio.Event, earlier_run: asyncio.Task[None] | None) -> None:
@@ -280,7 +280,7 @@ class Supervisor:
                     await tasks.at_most(CHANGE_SECONDS, group.stopping.wait())
 
     async def _keep_running(
-        self, group: _Group, order: division.Order, copy: int, is_over: asyncio.Event
+        self, group: _Group, order: division.PartitionRequest, copy: int, is_over: asyncio.Event
     ) -> None:
         name, failures = copy_workloads.name_of(group.client.name, copy), 0
         while not is_over.is_set():

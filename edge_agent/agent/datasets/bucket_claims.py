@@ -43,7 +43,7 @@ Reason = reasons.EdgeDatasetReason
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
-class Settings:
+class FetchSettings:
     """Settings that all fetches of one agent share."""
 
     namespace: str
@@ -71,7 +71,7 @@ class BucketClaims:
     """The claims for all data sets in buckets, in one namespace."""
 
     def __init__(
-        self, api: client.Client, runtime: interface.Runtime, settings: Settings, rng: random.Random
+        self, api: client.Client, runtime: interface.Runtime, settings: FetchSettings, rng: random.Random
     ) -> None:
         """`runtime` must be used for fetches only."""
         self._api = api

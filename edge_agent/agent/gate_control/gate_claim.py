@@ -40,7 +40,9 @@ class _NoVolume(Exception):
     """The text has the cause and the next step."""
 
 
-async def attach(api: client.Client, namespace: str, pod: str, claims: state_claims.Settings | None) -> str:
+async def attach(
+    api: client.Client, namespace: str, pod: str, claims: state_claims.ClaimSettings | None
+) -> str:
     """Return why the gate's state is lost with this pod; empty if it is not.
 
     If the claim can be added, Kubernetes ends this process before the function returns.
@@ -68,7 +70,9 @@ async def attach(api: client.Client, namespace: str, pod: str, claims: state_cla
     return problem
 
 
-async def _provide(api: client.Client, namespace: str, claims: state_claims.Settings | None) -> client.Object:
+async def _provide(
+    api: client.Client, namespace: str, claims: state_claims.ClaimSettings | None
+) -> client.Object:
     """Return a claim that is worth a trial. Raises: _NoVolume; errors.KubernetesError."""
     for second in range(WAIT_SECONDS):
         claim = await _claim(api, namespace, claims)
@@ -112,7 +116,9 @@ async def _lacks_group(api: client.Client, pod: Mapping[str, Any]) -> bool:
     return "fsGroup" not in pod["securityContext"] and not await api.serves(pods.OPENSHIFT)
 
 
-async def _claim(api: client.Client, namespace: str, claims: state_claims.Settings | None) -> client.Object:
+async def _claim(
+    api: client.Client, namespace: str, claims: state_claims.ClaimSettings | None
+) -> client.Object:
     with contextlib.suppress(errors.NotFound):
         return await api.get("PersistentVolumeClaim", NAME, namespace)
     if claims is None:

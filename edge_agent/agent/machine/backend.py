@@ -41,7 +41,7 @@ KEPT_LOG_DAYS = 7
 class MachineBackend(process_backend.ProcessBackend):
     bundle_store: app_bundles.Archives
 
-    def __init__(self, config: configs.AgentConfig, settings: sandboxes.Settings) -> None:
+    def __init__(self, config: configs.AgentConfig, settings: sandboxes.SandboxSettings) -> None:
         self._at = at = places.Places.of(config)
         runtime = sandboxes.Sandboxes(at.agent.logs, settings)
         self.rules = owner_rules.Rules(at)
@@ -144,7 +144,7 @@ class MachineBackend(process_backend.ProcessBackend):
         )
 
     async def division_workload(
-        self, client: interface.Workload, offer: offers.Offer, order: division.Order
+        self, client: interface.Workload, offer: offers.Offer, order: division.PartitionRequest
     ) -> interface.Workload:
         workload = await super().division_workload(client, offer, order)
         source, parts = (
@@ -160,7 +160,7 @@ class MachineBackend(process_backend.ProcessBackend):
         client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
-        order: division.Order,
+        order: division.PartitionRequest,
         copy: int,
     ) -> interface.Workload:
         workload = await super().copy_workload(client, assignment, offer, order, copy)

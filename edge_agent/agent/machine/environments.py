@@ -31,7 +31,7 @@ _Reason = reasons.ClusterReason
 
 
 class Environments:
-    def __init__(self, config: configs.AgentConfig, settings: sandboxes.Settings) -> None:
+    def __init__(self, config: configs.AgentConfig, settings: sandboxes.SandboxSettings) -> None:
         assert config.machine is not None
         self._machine, self._hub_address, self._settings = config.machine, config.enrollment_address, settings
         self._at = places.Places.of(config)
@@ -76,12 +76,14 @@ class Environments:
 
         await self._turns.until_built(attempt, report)
 
-    def _order(self, assignment: assignments.Assignment, hub_wheels: tuple[str, ...] | None) -> orders.Order:
+    def _order(
+        self, assignment: assignments.Assignment, hub_wheels: tuple[str, ...] | None
+    ) -> orders.BuildRequest:
         # As the gate, it connects only to the host with which the edge has joined, whatever the hub names.
         host, number = addresses.split(self._hub_address)
         if not (proxy := proxies.choose(self._hub_address, os.environ)):
             number = addresses.split(assignment.aggregator_address)[1]
-        return orders.Order(
+        return orders.BuildRequest(
             store=self._store,
             lock=self._directory / locks.FILE,
             image=self._directory / _IMAGE,
@@ -99,7 +101,7 @@ class Environments:
             termination_log=self._directory / _OUTCOME,
         )
 
-    def _workload(self, order: orders.Order, lock: bytes) -> interface.Workload:
+    def _workload(self, order: orders.BuildRequest, lock: bytes) -> interface.Workload:
         processes.make_private_directory(self._store)
         image = image_probe.Image.here().model_dump_json().encode()
         logins = [order.mirror_secrets] if order.mirror_secrets.is_dir() else []

@@ -328,7 +328,7 @@ def _fault(error: errors.ManifestError) -> str:
     return sentences.bounded(errors.sentence("", "", "", error.path, error.message), _FAULT_CHARACTERS)
 
 
-def _without_spec(document: Object, kind: type[Declared], status_type: type[meta.Model]) -> Declared:
+def _without_spec(document: Object, kind: type[Declared], status_type: type[meta.ApiModel]) -> Declared:
     fields: dict[str, Any] = {"metadata": meta.ObjectMeta.model_validate(document["metadata"])}
     with contextlib.suppress(ValueError):  # that of another version is overwritten
         fields["status"] = status_type.model_validate(document.get("status"))

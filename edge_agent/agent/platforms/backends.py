@@ -163,7 +163,7 @@ class Backend(abc.ABC):
 
     @abc.abstractmethod
     async def division_workload(
-        self, client: interface.Workload, offer: offers.Offer, order: division.Order
+        self, client: interface.Workload, offer: offers.Offer, order: division.PartitionRequest
     ) -> interface.Workload:
         """Return what must succeed before the copies of a private client start. Raises: as `workload`."""
 
@@ -173,7 +173,7 @@ class Backend(abc.ABC):
         client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
-        order: division.Order,
+        order: division.PartitionRequest,
         copy: int,
     ) -> interface.Workload:
         """Return the client beside one part of the data. Raises: interface.RuntimeFailure, OSError."""

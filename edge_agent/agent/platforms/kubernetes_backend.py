@@ -55,7 +55,7 @@ class KubernetesBackend(backends.Backend):
         runtime: interface.Runtime,
         owner: owner_watch.Owner,
         paths: workloads.AgentPaths,
-        settings: workloads.Settings,
+        settings: workloads.ClientSettings,
         claims: state_claims.StateClaims | None,
         stop_grace_seconds: float,
         servers: model_servers.ModelServers | None = None,
@@ -222,7 +222,7 @@ class KubernetesBackend(backends.Backend):
         return dataclasses.replace(client, pod=pod)
 
     async def division_workload(
-        self, client: interface.Workload, offer: offers.Offer, order: division.Order
+        self, client: interface.Workload, offer: offers.Offer, order: division.PartitionRequest
     ) -> interface.Workload:
         if not self._settings.agent_image:
             raise interface.RuntimeFailure("the agent does not know its own image; set kubernetes.agentImage")
@@ -234,7 +234,7 @@ class KubernetesBackend(backends.Backend):
         client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
-        order: division.Order,
+        order: division.PartitionRequest,
         copy: int,
     ) -> interface.Workload:
         """A node attaches few disks. So only copies that take turns, and end in each round, get claims."""

@@ -155,7 +155,7 @@ async def _run(
         buckets=bucket_claims.BucketClaims(
             api,
             fetching,
-            bucket_claims.Settings(
+            bucket_claims.FetchSettings(
                 kubernetes.namespace,
                 kubernetes.agent_image,
                 kubernetes.node_selector,
@@ -168,7 +168,7 @@ async def _run(
     )
     hub = config.enrollment_address
     proxy = proxies.choose(hub, os.environ)
-    settings = workloads.Settings(
+    settings = workloads.ClientSettings(
         cluster=config.cluster,
         namespace=kubernetes.namespace,
         default_image=kubernetes.client_image,
@@ -339,11 +339,13 @@ async def _api_server_node(api: client.Client, inside: Sequence[str]) -> dict[st
         return {}
 
 
-def _claim_settings(kubernetes: configs.KubernetesConfig) -> state_claims.Settings | None:
+def _claim_settings(kubernetes: configs.KubernetesConfig) -> state_claims.ClaimSettings | None:
     """Return the settings of claims for clients' state and for models; None on a cluster without storage."""
     if kubernetes.client_state == "pod":
         return None
-    return state_claims.Settings(kubernetes.namespace, kubernetes.scratch_size, kubernetes.client_state_class)
+    return state_claims.ClaimSettings(
+        kubernetes.namespace, kubernetes.scratch_size, kubernetes.client_state_class
+    )
 
 
 def _readiness_file(path: pathlib.Path) -> Callable[[bool], None]:

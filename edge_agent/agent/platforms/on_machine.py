@@ -66,7 +66,7 @@ class _Machine:
             self._limits_problem = str(error)
             _log.warning("trainings with limits for memory or processors are refused", error=str(error))
         scratch_bytes = int(meta.quantity(config.machine.scratch_size))
-        self._settings = sandboxes.Settings(scratch_bytes, config.machine.most_processes, cgroup)
+        self._settings = sandboxes.SandboxSettings(scratch_bytes, config.machine.most_processes, cgroup)
         self._backend = machine_backend.MachineBackend(config, self._settings)
         self._situation = situation.Situation(
             version=version.VERSION, python=sys.executable, started_at=time.time()

@@ -79,13 +79,13 @@ class ProcessBackend(backends.Backend):
 
     def _way_out(
         self, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
-    ) -> workloads.WayOut:
-        return workloads.WayOut(
+    ) -> workloads.Upstream:
+        return workloads.Upstream(
             self._gate_address, passes.SERVER_NAME, self.gate.issue_pass(assignment).files
         )
 
     async def division_workload(
-        self, client: interface.Workload, offer: offers.Offer, order: division.Order
+        self, client: interface.Workload, offer: offers.Offer, order: division.PartitionRequest
     ) -> interface.Workload:
         if not offers.named_files(offer):  # a process has no mount that could replace a fixed path
             raise offers.DatasetUnavailable("spec.nodeConfig must name the data with $(MOUNT_PATH)")
@@ -102,7 +102,7 @@ class ProcessBackend(backends.Backend):
         client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
-        order: division.Order,
+        order: division.PartitionRequest,
         copy: int,
     ) -> interface.Workload:
         return copy_workloads.copy_process(

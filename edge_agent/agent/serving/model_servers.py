@@ -78,9 +78,9 @@ class ModelServers:
     def __init__(
         self,
         api: client.Client,
-        settings: workloads.Settings,
+        settings: workloads.ClientSettings,
         platform: runtime_pods.Platform,
-        claims: state_claims.Settings,
+        claims: state_claims.ClaimSettings,
         declared: Callable[[], Awaitable[owner_files.Resources]],
         now: Callable[[], dt.datetime],
     ) -> None:

@@ -54,7 +54,7 @@ def build_objects(
     record: choice.Record,
     serves: str,
     allowed: decision.Allowed,
-    settings: workloads.Settings,
+    settings: workloads.ClientSettings,
     platform: runtime_pods.Platform,
 ) -> list[server_objects.Object]:
     """Return the objects that answer with a stored model, in the order in which they are applied."""
@@ -132,5 +132,5 @@ def callers_policy(name: str, deny: server_objects.Object) -> server_objects.Obj
     }
 
 
-def image_of(model: served_models.ServedModel, settings: workloads.Settings) -> str:
+def image_of(model: served_models.ServedModel, settings: workloads.ClientSettings) -> str:
     return model.image or settings.default_image

@@ -41,7 +41,9 @@ _SPENT = (
 class PrivacyStep:
     """`load_filters`, `combine` and `compute_needed_noise` are those of `steps.Steps`."""
 
-    def __init__(self, route: routes.Route, terms: budget.Terms, state_directory: pathlib.Path) -> None:
+    def __init__(
+        self, route: routes.Route, terms: budget.PrivateTraining, state_directory: pathlib.Path
+    ) -> None:
         self._route, self._terms = route, terms
         self._directory = routes.locate_state(state_directory, route.name)
         self._sums = self._directory / "sums"

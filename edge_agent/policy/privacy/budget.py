@@ -73,7 +73,7 @@ class Protection(_Record):
         return [copies[first : first + size] for first in copies[::size]]
 
 
-class Terms(Protection):
+class PrivateTraining(Protection):
     """One training on a private data set. `allowance` is the most that it may spend."""
 
     allowance: Cost

@@ -34,7 +34,7 @@ _SIGNALS = range(129, 129 + signal.NSIG - 1)
 
 
 @dataclasses.dataclass(frozen=True)
-class Settings:
+class SandboxSettings:
     """Holds the limits that all sandboxes of a machine share.
 
     scratch_bytes: the size of each of /tmp and /dev/shm. most_processes: threads count too.
@@ -51,7 +51,7 @@ class Settings:
 
 
 class Sandboxes(processes.Processes):
-    def __init__(self, logs_directory: pathlib.Path, settings: Settings) -> None:
+    def __init__(self, logs_directory: pathlib.Path, settings: SandboxSettings) -> None:
         super().__init__(logs_directory)
         self._settings = settings
         self._used_gpus: set[pathlib.Path] = set()
@@ -208,7 +208,7 @@ class _Sandbox(processes.Child):
             await asyncio.sleep(0)  # a program that prints without a pause must not hold up the agent
 
 
-async def problem(directory: pathlib.Path, settings: Settings) -> str:
+async def problem(directory: pathlib.Path, settings: SandboxSettings) -> str:
     """Start Python in a sandbox. Return why that fails, as a sentence for the machine's owner; or nothing."""
     if lacking := await asyncio.to_thread(bubblewrap.lacking):
         return lacking
@@ -224,7 +224,7 @@ async def problem(directory: pathlib.Path, settings: Settings) -> str:
     return f"no sandbox starts ({last_line}): {bubblewrap.advice(last_line)}"
 
 
-async def gpu_problem(directory: pathlib.Path, settings: Settings) -> str:
+async def gpu_problem(directory: pathlib.Path, settings: SandboxSettings) -> str:
     """Start the driver in a sandbox with all GPUs. Return why that fails, as a sentence; or nothing."""
     if not (count := len(settings.gpus())):
         return ""
@@ -237,7 +237,7 @@ async def gpu_problem(directory: pathlib.Path, settings: Settings) -> str:
         return gpu_check.problem_in(())
 
 
-async def _run_once(trial: interface.Workload, settings: Settings) -> interface.Exited:
+async def _run_once(trial: interface.Workload, settings: SandboxSettings) -> interface.Exited:
     """Run a workload to its end, and remove its directory. Raises: interface.RuntimeFailure."""
     directory = pathlib.Path(trial.directory)
     runtime = Sandboxes(directory, settings)

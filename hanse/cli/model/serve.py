@@ -114,7 +114,9 @@ def _show_inference_service(
     output.show(output.Output.JSON if form is output.Output.JSON else output.Output.YAML, manifest)
 
 
-async def _until_interrupted(model: server.Model, host: str, port: int | None, form: output.Output) -> None:
+async def _until_interrupted(
+    model: server.LoadedModel, host: str, port: int | None, form: output.Output
+) -> None:
     """Serve a model, and say where, until Ctrl-C or SIGTERM."""
     from federation.serving import server
 

@@ -91,10 +91,10 @@ def up(
         previous_plan = (
             before[0]
             if before
-            else interface.Plan(name, interface.numbered(3), choose.kubernetes(lab.provider))
+            else interface.LabSpec(name, interface.numbered(3), choose.kubernetes(lab.provider))
         )
         names = tuple(edge or ()) or (previous_plan.edges if edges is None else interface.numbered(edges))
-        plan = interface.Plan(
+        plan = interface.LabSpec(
             name, names, kubernetes or previous_plan.kubernetes, node_image, ipv6 or previous_plan.ipv6
         )
         if plan.ipv6 and lab.provider is not interface.Provider.BARE:

@@ -39,7 +39,7 @@ class Request:
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class JoinPlan:
     """Describes what a join will install.
 
     manifests: those of the agent, without namespace and CRDs.
@@ -131,7 +131,7 @@ def invitation(request: Request, installation: installed.Installed) -> edge_mani
     )
 
 
-def plan(request: Request, installation: installed.Installed) -> Plan:
+def plan(request: Request, installation: installed.Installed) -> JoinPlan:
     """Return the manifests for an edge that has this installation. Raises: Refused."""
     invited = invitation(request, installation)
     if request.only_invitation:
@@ -139,10 +139,10 @@ def plan(request: Request, installation: installed.Installed) -> Plan:
     else:
         registry = installation.registry if request.registry is None else request.registry
         manifests = edge_manifests.agent(invited, namespace=request.namespace, registry=registry)
-    return Plan(request, installation, invited, manifests)
+    return JoinPlan(request, installation, invited, manifests)
 
 
-def plan_for_printing(session: Session, request: Request) -> Plan:
+def plan_for_printing(session: Session, request: Request) -> JoinPlan:
     """Return the manifests that somebody applies later. Raises: Refused.
 
     They replace the agent's settings. So they include those of an agent of this name, if the user's cluster
@@ -150,7 +150,7 @@ def plan_for_printing(session: Session, request: Request) -> Plan:
     """
     fresh = plan(request, installed.Installed())
 
-    async def keep_settings(connected: Session) -> Plan:
+    async def keep_settings(connected: Session) -> JoinPlan:
         async with asyncio.timeout(LOOKUP_SECONDS):
             installation = await installed.find(connected.api, request.namespace)
             if installation.cluster != fresh.invitation.cluster:
@@ -164,7 +164,7 @@ def plan_for_printing(session: Session, request: Request) -> Plan:
     return fresh
 
 
-async def join(session: Session, request: Request, *, timeout: float, skip_checks: bool = False) -> Plan:
+async def join(session: Session, request: Request, *, timeout: float, skip_checks: bool = False) -> JoinPlan:
     """Apply the manifests, and wait until the agent is connected. Return what was applied.
 
     Raises: Refused; Failed if the agent is not connected after `timeout` seconds.
@@ -199,21 +199,21 @@ async def join(session: Session, request: Request, *, timeout: float, skip_check
     return planned
 
 
-def _changes_proxy(planned: Plan) -> bool:
+def _changes_proxy(planned: JoinPlan) -> bool:
     return bool(planned.request.proxy) and not planned.installation.has_proxy(
         planned.invitation.proxy_address
     )
 
 
 async def _with_owners_changes(
-    session: Session, planned: Plan, manifests: Sequence[edge_manifests.Manifest]
+    session: Session, planned: JoinPlan, manifests: Sequence[edge_manifests.Manifest]
 ) -> list[edge_manifests.Manifest]:
     has_moved = planned.invitation.hub != planned.installation.hub or _changes_proxy(planned)
     replaced = [edge_manifests.DOOR_POLICY] if has_moved else []
     return [await applying.as_owner_has_it(session.api, manifest, replaced) for manifest in manifests]
 
 
-async def _apply(session: Session, planned: Plan, *, skip_checks: bool) -> None:
+async def _apply(session: Session, planned: JoinPlan, *, skip_checks: bool) -> None:
     api, request, installation = session.api, planned.request, planned.installation
     objects = await _with_owners_changes(session, planned, planned.all_manifests)
     is_checked = not (request.only_invitation or skip_checks)

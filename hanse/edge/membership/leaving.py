@@ -83,7 +83,7 @@ Item = tuple[str, str]
 
 
 @dataclasses.dataclass(frozen=True)
-class Plan:
+class LeavePlan:
     """The objects to delete: those of the agent and, with --purge, others; and the owner's
     objects that stay.
     """
@@ -124,21 +124,21 @@ def about_trainings(trainings: Sequence[str]) -> Iterator[str]:
         yield f"the training {name} runs here and loses this edge; it waits if too few clusters are left"
 
 
-async def plan(session: Session, namespace: str, *, purge: bool = False) -> Plan:
+async def plan(session: Session, namespace: str, *, purge: bool = False) -> LeavePlan:
     """Return what `leave` would delete. purge: also data sets, policies, and CRDs that nobody else uses."""
     api, notice = session.api, leave_notice.Notice()
     if await kube_api.absent_is_none(api.get("Namespace", namespace)) is None:
-        return Plan()
+        return LeavePlan()
     await notice.prepare(api, namespace)
     purged = await _purgeable(api, namespace) if purge else ()
     remaining = await _owners(api, namespace, purge=purge)
     agents, trainings = await _agents(api, namespace), []
     with contextlib.suppress(errors.NotFound, errors.Forbidden):
         trainings = trainings_on((await api.list("EdgeDataset", namespace)).items) if agents else []
-    return Plan(agents, purged, remaining, await _has_log_in_pod(api, namespace), notice, trainings)
+    return LeavePlan(agents, purged, remaining, await _has_log_in_pod(api, namespace), notice, trainings)
 
 
-async def leave(session: Session, namespace: str, planned: Plan, *, timeout: float) -> Sequence[str]:
+async def leave(session: Session, namespace: str, planned: LeavePlan, *, timeout: float) -> Sequence[str]:
     """Tell the hub, and delete what the plan lists. Return, in words, what was deleted of the agent.
 
     Raises: Failed if pods still run after `timeout` seconds.

@@ -68,7 +68,7 @@ class App:
         ]
 
 
-def _code_in(model: lock.Model) -> str:
+def _code_in(model: lock.LockedRepository) -> str:
     """An app that sets `trust_remote_code` runs these files."""
     modules = [file.name for file in model.files if file.name.endswith(".py")]
     return f" (with code that is not shown: {sentences.listed(modules, 3)})" if modules else ""

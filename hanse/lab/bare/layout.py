@@ -178,7 +178,7 @@ class Cluster:
 class Layout:
     """The names, addresses and paths of a lab."""
 
-    plan: interface.Plan
+    plan: interface.LabSpec
     directory: Path
 
     @property

@@ -77,13 +77,15 @@ class Bare(base.Lab):
 
     # --- up -------------------------------------------------------------------------------------------------
 
-    def _check_version(self, plan: interface.Plan) -> None:
+    def _check_version(self, plan: interface.LabSpec) -> None:
         try:
             releases.kubernetes(plan.kubernetes)
         except ValueError as error:
             raise interface.LabError(str(error)) from error
 
-    def _up(self, plan: interface.Plan, phase: interface.Phase | None, progress: interface.Progress) -> None:
+    def _up(
+        self, plan: interface.LabSpec, phase: interface.Phase | None, progress: interface.Progress
+    ) -> None:
         if phase is not interface.Phase.UP:
             if phase is None and (strange := system.namespaces(self.name)):
                 raise interface.LabError(

@@ -112,11 +112,13 @@ class Kind(base.Lab):
 
     # --- up and down ----------------------------------------------------------------------------------------
 
-    def _check_version(self, plan: interface.Plan) -> None:
+    def _check_version(self, plan: interface.LabSpec) -> None:
         if not plan.node_image:
             commands.node_image(plan.kubernetes)
 
-    def _up(self, plan: interface.Plan, phase: interface.Phase | None, progress: interface.Progress) -> None:
+    def _up(
+        self, plan: interface.LabSpec, phase: interface.Phase | None, progress: interface.Progress
+    ) -> None:
         if phase is interface.Phase.UP and not plan.node_image:
             plan = self._plan
         image = plan.node_image or commands.node_image(plan.kubernetes)
@@ -126,7 +128,7 @@ class Kind(base.Lab):
         self._start(plan, image, progress)
         self._state.write(plan, self.provider, interface.Phase.UP)
 
-    def _start(self, plan: interface.Plan, image: str, progress: interface.Progress) -> None:
+    def _start(self, plan: interface.LabSpec, image: str, progress: interface.Progress) -> None:
         """Make the clusters that are missing, start those that are stopped, and wait until all are ready."""
         networks = run(commands.networks(self.name)).split()
         for cluster in plan.clusters:

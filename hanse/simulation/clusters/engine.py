@@ -86,7 +86,7 @@ class Simulation:
             lab = choose.lab(LAB, requested=self._options.provider)
             # Clusters take minutes, so all that can refuse comes first, the quickest at the top.
             minor = self._options.kubernetes or choose.kubernetes(lab.provider)
-            lab_plan = labs.Plan(LAB, self._edges, minor, self._options.node_image)
+            lab_plan = labs.LabSpec(LAB, self._edges, minor, self._options.node_image)
             lab.check(lab_plan)
             objects.hub(self._plan)
             built = await _run_uncancelled(self._images)
@@ -100,7 +100,7 @@ class Simulation:
             finally:
                 await self._take_down(lab)
 
-    async def _bring_up(self, lab: base.Lab, lab_plan: labs.Plan) -> None:
+    async def _bring_up(self, lab: base.Lab, lab_plan: labs.LabSpec) -> None:
         try:
             await _run_uncancelled(lab.up, lab_plan, self._progress)
         except labs.LabError:

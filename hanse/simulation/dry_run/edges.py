@@ -57,7 +57,7 @@ def private(
     terms, release = route.privacy, route.release
     assert terms is not None
     assert release is not None
-    order = division.Order(
+    order = division.PartitionRequest(
         source=offers.place(offer, directory),
         privacy=terms.privacy,
         secret=secrets.token_hex(),

@@ -47,7 +47,7 @@ def federated(
     """Yield a lab with a hub. joins: False leaves the edges without Hanse."""
     name = reused_lab or f"{purpose}-{cluster.CHECKOUT}"
     lab = choose.lab(name)
-    plan = interface.Plan(name, edges, cluster.MINOR)
+    plan = interface.LabSpec(name, edges, cluster.MINOR)
     lab_federation = federation.Federation(lab, lambda text: cluster.print_step("federation", text))
     try:
         with concurrent.futures.ThreadPoolExecutor(1) as thread:

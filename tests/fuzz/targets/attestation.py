@@ -33,7 +33,7 @@ def seeds() -> Iterator[list[bytes]]:
     digests = dict.fromkeys(
         ("image_digest", "run_config_digest", "configuration_digest"), "sha256:" + "1c" * 32
     )
-    settings = guest_policy.Settings(
+    settings = guest_policy.AttestedSettings(
         training="a/b", uid="u", dataset="d", app_digest="", strategy="", **digests
     )
     pem = certificates.to_pem(fake_certificates.Authority().ca.certificate)

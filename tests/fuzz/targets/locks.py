@@ -18,7 +18,9 @@ def seeds() -> Iterator[list[bytes]]:
     wheel = lock.Blob("fast_sums-2.0rc1+cpu-1b-cp311-abi3-manylinux2014_x86_64.whl", "6d" * 32, 70_000)
     compiled = lock.Package("fast-sums", "2.0rc1+cpu", ("x86_64",), (wheel,))
     files = (lock.Blob("tables/codes.csv", "7e" * 32, 12), lock.Blob("weights.pth", "8f" * 32, 0))
-    model = lock.Model("lab/small-model", "main", "a1" * 20, (lock.Blob("config.json", "9a" * 32, 2),))
+    model = lock.LockedRepository(
+        "lab/small-model", "main", "a1" * 20, (lock.Blob("config.json", "9a" * 32, 2),)
+    )
     whole = lock.Lock("3.11", lock.MACHINES, (compiled, pure), files, (model,), "b2" * 32)
     variant = lock.Edition("3.11", lock.MACHINES, (pure,), is_for_cpus=True)
     with_editions = dataclasses.replace(whole, variants=(variant,)).with_datasets([model])

@@ -23,7 +23,7 @@ def divided(directory: Path, files: dict[str, str | bytes], *, named=(), digest=
         path = directory / "data" / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(content.encode() if isinstance(content, str) else content)
-    order = division.Order(
+    order = division.PartitionRequest(
         source=directory / "data",
         privacy=dataset_privacy.DatasetPrivacy(parts=PARTS, **privacy),
         secret="of this test",
@@ -186,9 +186,9 @@ def test_a_running_training_of_release_0_2_0_keeps_its_division(tmp_path):
 def test_the_owner_reads_what_was_left_out_or_changed(tmp_path):
     (tmp_path / "t.csv").write_text("2 patients\n,id,cost\n0,7,1\n1,8,2\n,Total,3\n")
     privacy = dataset_privacy.DatasetPrivacy(record_key="id")
-    assert division.divide(division.Order(source=tmp_path, privacy=privacy, secret="s")).notes.split(
-        "; "
-    ) == [
+    assert division.divide(
+        division.PartitionRequest(source=tmp_path, privacy=privacy, secret="s")
+    ).notes.split("; ") == [
         "t.csv: the lines above the header are emptied",
         "t.csv: its totals are left out",
         "t.csv: each part renumbers its rows",

@@ -17,7 +17,7 @@ def persons_of(directory, files, **privacy):
         (directory / "data" / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / "data" / name).write_bytes(content)
     part = directory / "part"
-    order = division.Order(
+    order = division.PartitionRequest(
         source=directory / "data",
         privacy=dataset_privacy.DatasetPrivacy(**privacy),
         secret="of this test",

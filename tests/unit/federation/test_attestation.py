@@ -108,7 +108,9 @@ def test_the_command_takes_one_report_with_the_certificates_beside_it(tmp_path: 
 
 
 def test_the_guests_policy_is_the_one_that_released_gates_expect() -> None:
-    settings = guest_policy.Settings(**dict.fromkeys(guest_policy.Settings.model_fields, confidential.IMAGE))
+    settings = guest_policy.AttestedSettings(
+        **dict.fromkeys(guest_policy.AttestedSettings.model_fields, confidential.IMAGE)
+    )
     assert guest_policy.host_data(settings).hex()[:16] == "443acf2b8816fbce"
 
 

@@ -35,7 +35,7 @@ async def hub(tmp_path: pathlib.Path) -> AsyncIterator[api_server.ApiServer]:
                 training["metadata"] = {"name": state, "namespace": "cardiology"}
                 training["status"]["clusters"][0]["message"] = INJECTION
                 uid = (await api.create(training))["metadata"]["uid"]
-                place = round_histories.Place("cardiology", state, uid)
+                place = round_histories.TrainingIdentity("cardiology", state, uid)
                 phase = round_history.Phase(
                     seconds=2.0,
                     metrics={"auc": 0.9},

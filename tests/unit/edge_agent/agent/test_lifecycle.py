@@ -40,8 +40,8 @@ FETCHED = facts.BundleFetched(UID, DIGEST)
 ISSUED = facts.CertificateIssued(UID)
 
 
-def running() -> lifecycle.Table:
-    table = lifecycle.Table()
+def running() -> lifecycle.AssignmentStateMachine:
+    table = lifecycle.AssignmentStateMachine()
     table.handle(0, wanted(ADDRESSED), decided(YES), FETCHED, ISSUED)
     assert table.states() == {UID: State.RUNNING}
     return table
@@ -58,7 +58,7 @@ def kinds(instructions: list[facts.Instruction]) -> list[str]:
 
 def test_from_the_hubs_wish_to_its_end() -> None:
     """Decide, prepare, wait for the aggregator, run, end, be forgotten."""
-    table = lifecycle.Table()
+    table = lifecycle.AssignmentStateMachine()
     assert kinds(table.handle(0, wanted(PLAIN))) == []
     assert table.states() == {UID: State.DECIDING}
     assert kinds(table.handle(1, decided(YES))) == ["PREPARING", "FetchBundle", "RequestCertificate"]
@@ -133,7 +133,7 @@ def test_an_aggregator_without_an_address_ends_no_client() -> None:
 
 def test_an_installed_app_is_not_fetched() -> None:
     """It is part of the image; only the certificate is awaited."""
-    table = lifecycle.Table()
+    table = lifecycle.AssignmentStateMachine()
     installed = dataclasses.replace(ADDRESSED, client_app="pkg:app")
     assert kinds(table.handle(0, wanted(installed), decided(YES))) == ["PREPARING", "RequestCertificate"]
     assert kinds(table.handle(1, ISSUED)) == ["StartClient", "PREPARING"]
@@ -141,7 +141,7 @@ def test_an_installed_app_is_not_fetched() -> None:
 
 def test_a_refusal_is_reported_once_and_healed_by_a_new_policy() -> None:
     """The same decision says nothing twice; another message does; permission prepares at once."""
-    table = lifecycle.Table()
+    table = lifecycle.AssignmentStateMachine()
     assert kinds(table.handle(0, wanted(ADDRESSED), decided(NO))) == ["REFUSED ImageNotAllowed"]
     assert kinds(table.handle(1, decided(NO))) == []
     assert kinds(table.handle(2, decided(dataclasses.replace(NO, message="other words")))) == [
@@ -246,7 +246,7 @@ def test_a_client_that_ran_long_starts_with_a_fresh_count() -> None:
 
 def test_a_refused_bundle_fails_and_a_changed_assignment_heals() -> None:
     """A wrong digest cannot get better by trying; another app can."""
-    table = lifecycle.Table()
+    table = lifecycle.AssignmentStateMachine()
     table.handle(0, wanted(ADDRESSED), decided(YES), ISSUED)
     broken = facts.BundleNotFetched(
         UID, DIGEST, reasons.ClusterReason.DIGEST_MISMATCH, "it is another app", may_retry=False
@@ -260,7 +260,7 @@ def test_a_refused_bundle_fails_and_a_changed_assignment_heals() -> None:
 
 def test_preparing_tries_again_while_the_link_is_away() -> None:
     """Only what failed is asked again, after the backoff."""
-    table = lifecycle.Table()
+    table = lifecycle.AssignmentStateMachine()
     table.handle(0, wanted(ADDRESSED), decided(YES), ISSUED)
     away = facts.BundleNotFetched(
         UID, DIGEST, reasons.ClusterReason.LINK_LOST, "the hub is unreachable", may_retry=True
@@ -313,7 +313,7 @@ def test_a_running_client_keeps_its_resources_and_the_next_gets_the_new_ones() -
 
 
 def test_under_a_release_other_resources_apply_at_once_and_not_when_the_app_chooses() -> None:
-    table = lifecycle.Table()
+    table = lifecycle.AssignmentStateMachine()
     filtered = decided(dataclasses.replace(YES, release=Release()))
     table.handle(0, wanted(ADDRESSED), filtered, FETCHED, ISSUED)
     table.handle(1, facts.ClientStarted(UID))
@@ -330,7 +330,7 @@ def test_other_resources_replace_a_client_that_finds_no_node() -> None:
 
 def test_more_rounds_are_decided_before_a_client_starts() -> None:
     """The decision was for fewer rounds, so it is made again in every state before the client runs."""
-    table = lifecycle.Table()
+    table = lifecycle.AssignmentStateMachine()
     table.handle(0, wanted(PLAIN), decided(YES), FETCHED, ISSUED)
     assert table.states() == {UID: State.READY}
     assert kinds(table.handle(1, wanted(dataclasses.replace(ADDRESSED, rounds=9)))) == []
@@ -372,7 +372,7 @@ def test_an_aggregator_that_is_away_leaves_the_client_running() -> None:
 
 def test_outcomes_for_what_is_gone_are_ignored() -> None:
     """A slow fetch may end after its training."""
-    table = lifecycle.Table()
+    table = lifecycle.AssignmentStateMachine()
     assert table.handle(0, FETCHED, ISSUED, died(), decided(YES)) == []
 
 
@@ -400,7 +400,7 @@ FACTS = st.sampled_from(
 @hypothesis.given(st.lists(FACTS | st.sampled_from([died(0), died(1), died(None)]), max_size=40))
 def test_law_one_client_at_most_and_only_when_allowed(happened: list[facts.Fact]) -> None:
     """Over any history: no start while one runs, none unless policy's last word was yes."""
-    table = lifecycle.Table()
+    table = lifecycle.AssignmentStateMachine()
     alive, last = False, None
     for now, fact in enumerate(happened):
         if isinstance(fact, facts.ClientExited) and not alive:
@@ -427,7 +427,7 @@ def test_law_one_client_at_most_and_only_when_allowed(happened: list[facts.Fact]
 @hypothesis.given(st.lists(FACTS, max_size=20), FACTS)
 def test_law_a_level_said_twice_says_nothing_new(happened: list[facts.Fact], fact: facts.Fact) -> None:
     """Wanted lists and decisions are levels: repeated, they move nothing."""
-    table = lifecycle.Table()
+    table = lifecycle.AssignmentStateMachine()
     for earlier in happened:
         table.handle(0, earlier)
     if isinstance(fact, facts.AssignmentsReceived | facts.Decided):
@@ -476,8 +476,8 @@ def test_a_client_that_is_being_stopped_waits_for_nothing() -> None:
     assert table.handle(2, waiting, facts.ClientStarted(UID)) == []
 
 
-def found() -> lifecycle.Table:
-    table = lifecycle.Table()
+def found() -> lifecycle.AssignmentStateMachine:
+    table = lifecycle.AssignmentStateMachine()
     assert kinds(table.handle(0, facts.ClientFound(ADDRESSED))) == []
     assert kinds(table.handle(1, decided(YES), facts.ClientStarted(UID))) == ["RUNNING"]
     return table
@@ -558,7 +558,7 @@ _OF_OTHERS = st.tuples(
 @hypothesis.given(st.lists(st.tuples(_OF_OTHERS, _OF_THE_APP), max_size=8))
 def test_under_a_release_no_report_and_no_route_depends_on_the_app(steps: list) -> None:
     def visible(app_acts: bool) -> list[object]:
-        table, history = lifecycle.Table(), list[object]()
+        table, history = lifecycle.AssignmentStateMachine(), list[object]()
         table.handle(0, wanted(ADDRESSED), decided(FILTERED), FETCHED, ISSUED)
         table.handle(0, facts.ClientStarted(UID))
         for minute, (of_others, of_the_app) in enumerate(steps):
@@ -571,7 +571,7 @@ def test_under_a_release_no_report_and_no_route_depends_on_the_app(steps: list) 
 
 
 def test_a_laxer_rule_for_the_next_app_reveals_nothing_of_the_filtered_one() -> None:
-    table = lifecycle.Table()
+    table = lifecycle.AssignmentStateMachine()
     table.handle(0, facts.ClientFound(ADDRESSED, is_filtered=True))
     table.handle(1, wanted(dataclasses.replace(ADDRESSED, image="reviewed")), decided(YES))
     assert table.is_filtered(UID)

@@ -171,7 +171,7 @@ def test_under_a_release_an_open_network_stops_the_pod_before_the_trainings_imag
     with listener() as (_, hub), listener() as (_, gate):
         workload = client_pods.make(
             allowed=decision.Allowed("rule", release=release.Release()),
-            settings=workloads.Settings("zurich", "hanse", "client:1", agent_image="agent:1"),
+            settings=workloads.ClientSettings("zurich", "hanse", "client:1", agent_image="agent:1"),
             gate=interface.Destination(*addresses.split(gate)),
             exit_addresses=(hub,),
         )

@@ -36,7 +36,9 @@ def lock(tmp_path: Path) -> locks.Lock:
             wheels.package(blobs, "pure"),
         ),
         files=(wheels.blob(blobs, "data/table.csv", b"a,b\n"),),
-        models=(locks.Model("org/tiny", "v1", "c" * 40, (wheels.blob(blobs, "config.json", b"{}"),)),),
+        models=(
+            locks.LockedRepository("org/tiny", "v1", "c" * 40, (wheels.blob(blobs, "config.json", b"{}"),)),
+        ),
         inputs="ab",
     )
 

@@ -18,7 +18,7 @@ def package(store: Path, name: str, files: dict[str, str] | None = None) -> lock
     return locks.Package(name, "1.0", (), (wheels.blob(store / "blobs", *wheels.wheel(name, files=files)),))
 
 
-def build(store: Path, *packages: locks.Package, models: tuple[locks.Model, ...] = ()) -> Path:
+def build(store: Path, *packages: locks.Package, models: tuple[locks.LockedRepository, ...] = ()) -> Path:
     with package_store.Store(store).locked():
         return package_store.Store(store).build(contents.Contents(PYTHON, packages, models=models))
 
@@ -30,7 +30,7 @@ def find(environment: Path, name: str) -> Path:
 
 def test_an_added_package_unpacks_and_compiles_nothing_else(tmp_path: Path) -> None:
     weights = wheels.blob(tmp_path / "blobs", "model.safetensors", b"weights")
-    models = (locks.Model("org/tiny", "main", "c" * 40, (weights,)),)
+    models = (locks.LockedRepository("org/tiny", "main", "c" * 40, (weights,)),)
     large = package(tmp_path, "large", {"large/core.py": "X = 1"})
     first = build(tmp_path, large, models=models)
     second = build(tmp_path, large, package(tmp_path, "small"), models=models)

@@ -25,7 +25,7 @@ async def sandboxes(tmp_path: Path) -> AsyncIterator[runtime.Sandboxes]:
     (tmp_path / "dev").mkdir()
     for name in ("nvidia0", "nvidia1", "nvidiactl"):
         (tmp_path / "dev" / name).touch()
-    made = runtime.Sandboxes(tmp_path / "logs", runtime.Settings(device_directory=tmp_path / "dev"))
+    made = runtime.Sandboxes(tmp_path / "logs", runtime.SandboxSettings(device_directory=tmp_path / "dev"))
     yield made
     await made.close(0)
 
@@ -72,9 +72,9 @@ async def test_nothing_runs_if_a_protection_cannot_be_set_up(
         ended.reason == "ClientStartFailed" and "absent" in ended.message and "it ran" not in ended.log_tail
     )
     assert "no sandbox starts" in await runtime.problem(
-        tmp_path / "trial", runtime.Settings(cgroup=tmp_path / "absent")
+        tmp_path / "trial", runtime.SandboxSettings(cgroup=tmp_path / "absent")
     )
-    assert await runtime.problem(tmp_path / "trial", runtime.Settings()) == ""
+    assert await runtime.problem(tmp_path / "trial", runtime.SandboxSettings()) == ""
 
 
 @pytest.mark.machine
@@ -194,7 +194,7 @@ def test_a_hard_limit_of_processes_below_the_setting(tmp_path: Path) -> None:
     sandbox_host.require_bubblewrap()
     trial = (
         "import asyncio, pathlib; from federation.runtime.sandboxes import runtime; "
-        f"print(asyncio.run(runtime.problem(pathlib.Path('{tmp_path}/trial'), runtime.Settings())))"
+        f"print(asyncio.run(runtime.problem(pathlib.Path('{tmp_path}/trial'), runtime.SandboxSettings())))"
     )
     limit = min(4000, resource.getrlimit(resource.RLIMIT_NPROC)[1] % 2**63)
     assert subprocess.check_output(["prlimit", f"--nproc={limit}", sys.executable, "-c", trial]) == b"\n"

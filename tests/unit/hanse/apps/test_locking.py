@@ -35,7 +35,7 @@ from hanse.session.reporter import Reporter
 from hanse.session.session import Session
 from tests.fakes import package_index, wheels
 
-IMAGES = locking.Place.of_images()
+IMAGES = locking.TargetEnvironment.of_images()
 
 
 class Notes(Reporter):

@@ -118,7 +118,7 @@ def test_a_declared_model_does_not_cut_a_simulation_off_from_an_undeclared_data_
     monkeypatch.delenv(environment.OFFLINE_VARIABLE, raising=False)
     plan = scenario.read(federations.SimulationFiles(federations.honest(2)).write(tmp_path / "study"))
     weights = wheels.blob(cache.directory("blobs"), "config.json", b"{}")
-    model = locks.Model("org/tiny", "main", "a" * 40, (weights,))
+    model = locks.LockedRepository("org/tiny", "main", "a" * 40, (weights,))
     (plan.app_directory / locks.FILE).write_bytes(
         locks.dump(locks.Lock("3.11", locks.MACHINES, models=(model,)))
     )

@@ -13,7 +13,7 @@ from federation.models.round_history import Reply
 from federation.models.runs import Record
 from federation.models.training_view import Training
 from hanse.display import report_page, report_sentence
-from hanse.display.model_matrix import Matrix, Model, Rivals
+from hanse.display.model_matrix import EvaluatedModel, Matrix, Rivals
 from hanse.session.session import Session
 from hanse.simulation import training_alone
 from tests.fakes import histories, resources
@@ -47,8 +47,8 @@ def words(matrix: Matrix) -> str:
 
 def compared(directory: Path, rows: int, metric: str = "accuracy") -> Matrix:
     own = {
-        "bern": Model(replies(rows, metric, bern=0.7, chur=0.5)),
-        "chur": Model(replies(rows, metric, bern=0.8, chur=1)),
+        "bern": EvaluatedModel(replies(rows, metric, bern=0.7, chur=0.5)),
+        "chur": EvaluatedModel(replies(rows, metric, bern=0.8, chur=1)),
     }
     return Matrix(run_of(directory, replies(rows, metric, bern=0.9, chur=0.9)), Rivals(own))
 
@@ -89,8 +89,8 @@ def test_the_size_that_a_gate_declares_makes_no_interval(tmp_path: Path) -> None
 
 def test_missing_cells_have_their_reasons_and_stay_out_of_sums(tmp_path: Path) -> None:
     own = {
-        "bern": Model(replies(100, bern=0.5, chur=0.5), {"sion": "Its owner refuses."}),
-        "sion": Model(problem="Its owner refuses."),
+        "bern": EvaluatedModel(replies(100, bern=0.5, chur=0.5), {"sion": "Its owner refuses."}),
+        "sion": EvaluatedModel(problem="Its owner refuses."),
     }
     page = words(Matrix(run_of(tmp_path, replies(100, bern=0.9, chur=0.9, sion=0.1)), Rivals(own)))
     assert "on the rows of bern and chur it is better than the own model of bern" in page
@@ -100,7 +100,7 @@ def test_missing_cells_have_their_reasons_and_stay_out_of_sums(tmp_path: Path) -
 
 
 def test_an_own_model_that_a_gate_has_held_back_is_named_in_the_first_sentence(tmp_path: Path) -> None:
-    own = {"bern": Model(replies(100, bern=0.5, chur=0.5), limits=("Clipped",))}
+    own = {"bern": EvaluatedModel(replies(100, bern=0.5, chur=0.5), limits=("Clipped",))}
     matrix = Matrix(run_of(tmp_path, replies(100, bern=0.9, chur=0.9)), Rivals(own))
     assert report_sentence.summarize(matrix).endswith("; the rules of bern have held back its own model.")
     assert "“bern alone” could be better without its gate: updates reach release.clipNorm" in words(matrix)

@@ -36,7 +36,7 @@ def test_what_is_missing_is_said_for_each_provider() -> None:
 
 def test_a_lab_stays_with_the_provider_that_made_it(tmp_path: Path) -> None:
     """If the user requests the other provider, the message says to delete the lab first."""
-    state.State("demo", tmp_path).write(interface.Plan("demo", (), "1.36"), BARE, interface.Phase.UP)
+    state.State("demo", tmp_path).write(interface.LabSpec("demo", (), "1.36"), BARE, interface.Phase.UP)
     assert choose.lab("demo", tmp_path).provider is BARE
     with pytest.raises(interface.LabError, match="of the provider bare"):
         choose.lab("demo", tmp_path, KIND)
@@ -46,7 +46,7 @@ def test_the_record_is_read_as_it_was_written(tmp_path: Path) -> None:
     """And a record that cannot be read is none: `down` does not need it."""
     saved = state.State("demo", tmp_path)
     assert saved.read() is None
-    plan = interface.Plan("demo", ("zurich",), "1.36")
+    plan = interface.LabSpec("demo", ("zurich",), "1.36")
     saved.write(plan, BARE, interface.Phase.STARTING)
     assert saved.read() == (plan, BARE, interface.Phase.STARTING)
     (tmp_path / "demo" / "lab.json").write_text("{")

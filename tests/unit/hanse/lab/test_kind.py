@@ -25,7 +25,7 @@ from hanse.lab.kind import Kind, commands, missing
 from tests.fakes import waiting
 
 HOSPITALS = Path(__file__).parents[4] / "simulations" / "hospitals"
-PLAN = interface.Plan("try", ("edge-1", "edge-2"), "1.36")
+PLAN = interface.LabSpec("try", ("edge-1", "edge-2"), "1.36")
 
 
 # --- commands and files ----------------------------------------------------------------------
@@ -392,7 +392,7 @@ def test_a_simulation_refuses_before_it_creates_a_cluster(
 def test_the_node_image_can_be_named(world: World, tmp_path: Path) -> None:
     """For a mirror. A cluster that is made again later has the same."""
     lab = Kind("try", tmp_path / "state")
-    lab.up(interface.Plan(PLAN.name, PLAN.edges, PLAN.kubernetes, "mirror.example/node:1"), quiet)
+    lab.up(interface.LabSpec(PLAN.name, PLAN.edges, PLAN.kubernetes, "mirror.example/node:1"), quiet)
     (world.directory / "clusters" / "hanse-try-edge-1").unlink()
     lab.up(PLAN, quiet)
     assert len(world.calls("kind create")) == 4
@@ -444,7 +444,7 @@ def test_down_cleans_up_after_an_up_that_failed(world: World, tmp_path: Path) ->
 def test_another_plan_needs_another_name(lab: Kind) -> None:
     """An existing lab is not changed, because it may be in use."""
     with pytest.raises(interface.LabError, match="take another --name"):
-        lab.up(interface.Plan("try", ("edge-1",), "1.36"), quiet)
+        lab.up(interface.LabSpec("try", ("edge-1",), "1.36"), quiet)
 
 
 def test_links_are_cut_limited_and_restored(world: World, lab: Kind) -> None:

@@ -30,7 +30,7 @@ def test_a_strategy_that_cannot_be_kept(
     keeper = snapshots.Compaction(
         cast(
             "call_history.History",
-            SimpleNamespace(begin_start=lambda *_, **__: (call_history.Place(1, 3, 0), None, None)),
+            SimpleNamespace(begin_start=lambda *_, **__: (call_history.StrategyStart(1, 3, 0), None, None)),
         ),
         cast("Any", None),
         cast("Any", None),

@@ -17,7 +17,7 @@ TRAINING = st.tuples(st.just("training"), st.sampled_from(("one", "two")), SELEC
 @given(st.lists(CLUSTER | TRAINING))
 def test_it_is_as_if_all_had_been_compared_anew(updates: list[tuple[str, str, dict[str, str]]]) -> None:
     """This holds for any order of changes to clusters and trainings."""
-    matching, last = cache.Matching(), dict[tuple[str, str], dict[str, str] | None]()
+    matching, last = cache.SelectorIndex(), dict[tuple[str, str], dict[str, str] | None]()
     for kind, name, value in updates:
         if kind == "training":
             matching.training(name, meta.LabelSelector.model_validate(value))

@@ -18,15 +18,17 @@ from federation.serving import server_objects
 
 ROOT = Path(__file__).resolve().parents[5]
 PYTHON = ROOT / ".venv-model-clients" / "bin" / "python"
-SETTINGS = service_objects.Settings(pods.Platform(), "hanse-aggregator", "hanse/coordinator", "hanse-system")
+SETTINGS = service_objects.ServiceSettings(
+    pods.Platform(), "hanse-aggregator", "hanse/coordinator", "hanse-system"
+)
 
 
-def plan(uri: str) -> service_objects.Plan:
+def plan(uri: str) -> service_objects.RunnableService:
     model = service.ModelInService(training="hospitals", version="20", uri=uri, secret_name="key")
     spec = service.ModelServiceSpec(
         model=service.ServedModel(training="hospitals"), replicas=service.Replicas(minimum=2, maximum=5)
     )
-    return service_objects.Plan("cardiology", "hospitals", "", spec, model, "hanse/coordinator")
+    return service_objects.RunnableService("cardiology", "hospitals", "", spec, model, "hanse/coordinator")
 
 
 def test_kserve_runs_the_pods_of_a_model_service() -> None:

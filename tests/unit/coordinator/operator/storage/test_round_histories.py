@@ -17,7 +17,7 @@ from federation.kube import round_history as stored
 from federation.models import round_history
 from tests.fakes import api_server
 
-PLACE = round_histories.Place("cardiology", "hospitals", "5b1c")
+PLACE = round_histories.TrainingIdentity("cardiology", "hospitals", "5b1c")
 TRAINING = {
     "apiVersion": "hanse.dev/v1alpha1",
     "kind": "FederatedTraining",
@@ -51,10 +51,10 @@ async def api(tmp_path: Path) -> AsyncIterator[client.Client]:
         yield connected
 
 
-async def uid_of(api: client.Client) -> round_histories.Place:
+async def uid_of(api: client.Client) -> round_histories.TrainingIdentity:
     """Create the training. The server chooses its uid."""
     created = await api.create(TRAINING)
-    return round_histories.Place(PLACE.namespace, PLACE.name, created["metadata"]["uid"])
+    return round_histories.TrainingIdentity(PLACE.namespace, PLACE.name, created["metadata"]["uid"])
 
 
 async def test_long_lists_leave_room_for_later_rounds(

@@ -23,7 +23,7 @@ from tests.fakes.client_pods import ASSIGNMENT, OFFER, make
 from tests.fakes.runtime import FakeRuntime
 
 PRIVACY = dataset_privacy.DatasetPrivacy(record_key="id", parts=3, copies_at_once=2)
-ORDER = division.Order(source=copy_workloads.SOURCE, privacy=PRIVACY, secret="of the division")
+ORDER = division.PartitionRequest(source=copy_workloads.SOURCE, privacy=PRIVACY, secret="of the division")
 
 
 def test_only_the_agents_image_mounts_the_data_set_and_the_secret() -> None:
@@ -45,7 +45,9 @@ def test_only_the_agents_image_mounts_the_data_set_and_the_secret() -> None:
         }
         assert reached == {"agent:1": 2, "client:1": 0}
     assert all("emptyDir" in mount.source for mount in copy.pod.mounts)
-    assert list(division.Order.model_validate_json(copy.pod.preparation.files["order.json"]).targets) == [2]
+    assert list(
+        division.PartitionRequest.model_validate_json(copy.pod.preparation.files["order.json"]).targets
+    ) == [2]
 
 
 class SlowToStop(FakeRuntime):

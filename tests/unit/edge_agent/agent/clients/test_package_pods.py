@@ -25,7 +25,7 @@ ASSIGNMENT = dataclasses.replace(
     image="theirs:1",
     packages=app_packages.Summary(("brought",), 10),
 )
-SETTINGS = workloads.Settings(
+SETTINGS = workloads.ClientSettings(
     "zurich",
     "hanse",
     "client:1",
@@ -35,7 +35,7 @@ SETTINGS = workloads.Settings(
 )
 
 
-def fetching_pod(settings: workloads.Settings = SETTINGS, proxy: str = "") -> interface.Workload:
+def fetching_pod(settings: workloads.ClientSettings = SETTINGS, proxy: str = "") -> interface.Workload:
     prepared = package_pods.Prepared(b"lock", {"tls.key": b"key"}, ["192.0.2.1:3128"], proxy)
     return package_pods.workload(
         "packages-1", ASSIGNMENT, prepared, settings, needed=(), last_uses={}, limit_bytes=1
@@ -68,7 +68,7 @@ def test_a_client_mounts_one_environment_read_only() -> None:
 
 
 def test_the_gate_does_not_answer_for_a_client_whose_packages_are_on_their_way() -> None:
-    table, uid = lifecycle.Table(), ASSIGNMENT.uid
+    table, uid = lifecycle.AssignmentStateMachine(), ASSIGNMENT.uid
     table.handle(0, facts.AssignmentsReceived((ASSIGNMENT,)), facts.Decided(uid, decision.Allowed("rule")))
     table.handle(1, facts.BundleFetched(uid, ASSIGNMENT.app_digest), facts.CertificateIssued(uid))
     (report,) = table.handle(2, facts.ClientPreparing(uid, reasons.ClusterReason.FETCHING_PACKAGES, "1 of 2"))

@@ -28,7 +28,7 @@ RESULTS = interface.Mount(volumes.RESULTS, {"persistentVolumeClaim": {"claimName
 class Owner:
     offer: offers.Offer = dataclasses.replace(OFFER, results_mount=RESULTS)  # noqa: RUF009
     allowed: decision.Allowed = decision.Allowed("rule", LIMITS)  # noqa: RUF009
-    settings: workloads.Settings = SETTINGS
+    settings: workloads.ClientSettings = SETTINGS
 
     def change(self, part: str, **fields: Any) -> "Owner":
         return dataclasses.replace(self, **{part: dataclasses.replace(getattr(self, part), **fields)})
@@ -62,8 +62,8 @@ HARMLESS = {
 }
 
 
-def start() -> lifecycle.Table:
-    table = lifecycle.Table()
+def start() -> lifecycle.AssignmentStateMachine:
+    table = lifecycle.AssignmentStateMachine()
     table.handle(
         0,
         facts.AssignmentsReceived((dataclasses.replace(ASSIGNMENT, maximum_restarts=0),)),
@@ -140,7 +140,7 @@ async def test_a_restarted_agent_replaces_only_outdated_pods(
         await runtime.close(0)
 
     def is_replaced(*edits: Owner) -> bool:
-        table = lifecycle.Table()
+        table = lifecycle.AssignmentStateMachine()
         table.handle(0, facts.ClientFound(existing.assignment, setup=existing.setup))
         orders = [order for owner in edits for order in table.handle(1, facts.Decided(UID, owner.decide()))]
         return "StopClient" in kinds(orders)

@@ -40,7 +40,7 @@ def make(assignment: assignments.Assignment = ASSIGNMENT) -> interface.Workload:
         paths=PLACES,
         node_config={"data-path": "/srv"},
         state_key=KEY,
-        way_out=workloads.WayOut("127.0.0.1:8444", "gate"),
+        way_out=workloads.Upstream("127.0.0.1:8444", "gate"),
         python="/usr/bin/python3",
         log_level="INFO",
     )

@@ -23,7 +23,7 @@ def backend_at(path: pathlib.Path) -> kubernetes_backend.KubernetesBackend:
         runtime=nothing,
         owner=nothing,
         paths=workloads.AgentPaths(path),
-        settings=workloads.Settings("zurich", "hanse", "client:1", exit_address="hub.example:443"),
+        settings=workloads.ClientSettings("zurich", "hanse", "client:1", exit_address="hub.example:443"),
         claims=None,
         stop_grace_seconds=1,
     )

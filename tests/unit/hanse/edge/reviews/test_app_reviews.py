@@ -22,6 +22,8 @@ def test_a_difference_names_each_changed_file_and_shows_invisible_characters() -
 
 def test_a_pretrained_model_that_brings_code_is_marked() -> None:
     files = (lock.Blob("config.json", "5c" * 32, 2), lock.Blob("modeling.py", "6d" * 32, 2))
-    locked = lock.Lock("3.11", lock.MACHINES, models=(lock.Model("lab/net", "main", "a1" * 20, files),))
+    locked = lock.Lock(
+        "3.11", lock.MACHINES, models=(lock.LockedRepository("lab/net", "main", "a1" * 20, files),)
+    )
     (listed,) = app_reviews.App(b"", {lock.FILE: lock.dump(locked)}).packages()
     assert listed.endswith("(with code that is not shown: modeling.py)")

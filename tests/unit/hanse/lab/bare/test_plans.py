@@ -20,7 +20,7 @@ TOOLS = components.Tools(Path("/cache/bin"), Path("/cache/cni"))
 
 @pytest.fixture
 def lab(tmp_path: Path) -> layout.Layout:
-    return layout.Layout(interface.Plan("demo", ("zurich", "basel"), "1.36"), tmp_path)
+    return layout.Layout(interface.LabSpec("demo", ("zurich", "basel"), "1.36"), tmp_path)
 
 
 @pytest.fixture
@@ -46,7 +46,7 @@ def programs(lab: layout.Layout, credentials: pki.Pki) -> dict[str, components.P
 
 def test_a_lab_with_ipv6_has_no_other_addresses(tmp_path: Path) -> None:
     """Except those by which a node's own programs reach each other."""
-    lab = layout.Layout(interface.Plan("demo", ("zurich",), "1.36", ipv6=True), tmp_path)
+    lab = layout.Layout(interface.LabSpec("demo", ("zurich",), "1.36", ipv6=True), tmp_path)
     edge = lab.cluster("zurich")
     issued = pki.make(
         tmp_path / "pki", users=components.users(edge), addresses=("::1",), names=("localhost",), now=NOW
@@ -68,7 +68,7 @@ def test_a_lab_with_ipv6_has_no_other_addresses(tmp_path: Path) -> None:
 
 def test_names_fit_the_kernels_limit() -> None:
     """An interface's name has at most 15 characters, also for the last of the edges."""
-    plan = interface.Plan("demo", interface.numbered(interface.MAXIMUM_EDGES), "1.36")
+    plan = interface.LabSpec("demo", interface.numbered(interface.MAXIMUM_EDGES), "1.36")
     assert max(len(cluster.uplink) for cluster in layout.Layout(plan, Path("/")).clusters) <= 15
 
 
@@ -76,13 +76,13 @@ def test_names_fit_the_kernels_limit() -> None:
 def test_names_that_could_be_mistaken_are_refused(name: str) -> None:
     """A dot or a slash would lead out of the lab's prefix."""
     with pytest.raises(interface.LabError, match="cannot name"):
-        interface.Plan(name, (), "1.36")
+        interface.LabSpec(name, (), "1.36")
 
 
 @pytest.mark.parametrize("edges", [("hub",), ("a", "a")])
 def test_edges_have_names_of_their_own(edges: tuple[str, ...]) -> None:
     with pytest.raises(interface.LabError, match="each edge needs a different name"):
-        interface.Plan("demo", edges, "1.36")
+        interface.LabSpec("demo", edges, "1.36")
 
 
 def test_only_edges_have_links(lab: layout.Layout) -> None:
