@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 
 from federation.apps import environment
-from federation.system import allocator, interpreter, lifeline, open_files
+from federation.system import allocator, interpreter, open_files, parent_death
 from federation.telemetry import logs
 from federation.trust import tls
 from federation.wire import proxies
@@ -25,8 +25,8 @@ def main() -> None:
         environment.activate_or_exit()
     else:
         interpreter.fork_by_default()
-    lifeline.hold()
-    lifeline.exit_on_sigterm()  # everything important is in the journal
+    parent_death.hold()
+    parent_death.exit_on_sigterm()  # everything important is in the journal
     allocator.return_large_blocks()
     open_files.raise_limit()  # each 64 MB of replies need an open file
     tls.require()  # before flwr, which imports grpc
@@ -50,7 +50,7 @@ def main() -> None:
     logs.configure("aggregator", level=settings.log_level)
     logs.bind(training=f"{settings.namespace}/{settings.name}")
     code = app.Aggregator(settings, guest).run()
-    lifeline.leave(code)
+    parent_death.leave(code)
 
 
 if __name__ == "__main__":

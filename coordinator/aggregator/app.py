@@ -27,7 +27,7 @@ from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator import driver as driver_module
 from coordinator.aggregator import final_report, progress_collector, service
 from coordinator.aggregator.journal import database, errors, lock, schema
-from coordinator.aggregator.masked import grid as masked_grid
+from coordinator.aggregator.masked import masked_grid as masked_grid
 from coordinator.aggregator.recording import tracing
 from coordinator.aggregator.serverapp import (
     call_history,

@@ -18,8 +18,8 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from coordinator.aggregator import config as aggregator_config
+from coordinator.aggregator import coordinator_link, final_report, hub_messages, progress_collector
 from coordinator.aggregator import driver as driver_module
-from coordinator.aggregator import final_report, hub_link, hub_messages, progress_collector
 from coordinator.aggregator.exchange import servicer, traffic
 from coordinator.aggregator.journal import database
 from coordinator.aggregator.packages import sending
@@ -162,7 +162,7 @@ class Service:
         # A separate generator, because the renewal of certificates must not affect an app's random numbers.
         self._rng = random.Random()  # noqa: S311  (spreads retries, not used for security)
         self._ready: concurrent.futures.Future[None] = concurrent.futures.Future()
-        self._hub: hub_link.HubLink | None = None
+        self._hub: coordinator_link.HubLink | None = None
         self._shutting_down = False
         self.models_in_use: frozenset[str] | None = None
         """The versions that keepRounds must not delete; None if it must delete none."""
@@ -242,14 +242,14 @@ class Service:
         self._exchange.add_to_server(self._server)
         port = self._bind()
         await self._server.start()
-        address = hub_link.advertised_address(config, port)
+        address = coordinator_link.advertised_address(config, port)
         identity = identities.AggregatorIdentity(config.trust_domain, config.namespace, config.name)
         self._follower.hold(_CREDENTIAL, self._credentials.bundle_sha256())
-        self._hub = hub_link.HubLink(
+        self._hub = coordinator_link.HubLink(
             config.hub_address,
             config.hub_server_name,
             self._credentials,
-            hello=hub_link.hello(address, identity.server_name),
+            hello=coordinator_link.hello(address, identity.server_name),
             report=self._progress.report,
             on_directive=self._handle_directive,
             rng=self._rng,
@@ -326,7 +326,7 @@ class Service:
     async def _try_renewal(self) -> bool:
         config, key = self._config, self._guest.key if self._guest else None
         try:
-            await hub_link.renew(self._credentials, config.hub_address, config.hub_server_name, key)
+            await coordinator_link.renew(self._credentials, config.hub_address, config.hub_server_name, key)
             self._follower.hold(_CREDENTIAL, self._credentials.bundle_sha256())
             self._notify_hub()
         except (grpc.aio.AioRpcError, OSError, directory.CredentialsUnusable) as error:

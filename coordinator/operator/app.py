@@ -17,7 +17,7 @@ from federation.trust import tls  # before grpc
 
 from coordinator.operator import server, suspension  # isort: skip
 from coordinator.operator import event_stream as publishing  # isort: skip
-from federation.system import hardening, lifeline, open_files, tasks
+from federation.system import hardening, open_files, parent_death, tasks
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -39,7 +39,7 @@ async def serve(settings: config.CoordinatorConfig) -> None:
 
         await cluster_hub.serve(settings, shutdown)
         return
-    lifeline.hold(functools.partial(loop.call_soon_threadsafe, shutdown.set), clean_end_seconds=15.0)
+    parent_death.hold(functools.partial(loop.call_soon_threadsafe, shutdown.set), clean_end_seconds=15.0)
     await _serve_processes(settings, shutdown)
 
 

@@ -26,7 +26,7 @@ from coordinator.operator.model_services import reconciler, service_objects
 from coordinator.operator.planning import prerequisites
 from coordinator.operator.sessions import agents
 from coordinator.operator.sni_router import envoy, files
-from coordinator.operator.storage import app_bundles, cluster_objects, package_claims, round_histories
+from coordinator.operator.storage import app_store, cluster_objects, package_claims, round_histories
 from coordinator.operator.trainings import index_fetches, pod_launcher
 from federation.kube import client, errors, leases
 from federation.runtime import jobs, pods, processes
@@ -214,14 +214,14 @@ class Replica:
         except ca_start.NoAuthority as error:
             raise server.StartFailure(str(error)) from error
         runtime = jobs.Jobs(api, None, owner="coordinator", platform=_platform(kubernetes))
-        bundles = app_bundles.BundleDirectory(self._settings.state_directory.absolute() / "bundles")
+        bundles = app_store.BundleDirectory(self._settings.state_directory.absolute() / "bundles")
         fetches = index_fetches.IndexFetches(api, runtime, kubernetes, bundles, time.time)
         return server.Parts(
             keyring=keyring,
             store=api,
             runtime=runtime,
             fetches=fetches,
-            apps=app_bundles.Apps(
+            apps=app_store.Apps(
                 bundles,
                 functools.partial(cluster_objects.config_map, api),
                 self._images.refusal,

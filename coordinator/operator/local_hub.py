@@ -14,7 +14,7 @@ from typing import Any
 
 from coordinator.operator import ca_rotator, config, server
 from coordinator.operator.enrollment import authority, ca_rotation, ca_secrets, token_secrets, tokens
-from coordinator.operator.storage import app_bundles, cluster_objects, round_histories
+from coordinator.operator.storage import app_store, cluster_objects, round_histories
 from coordinator.operator.trainings import process_launcher
 from federation.api import manifests, meta, training
 from federation.kube import memory, stores
@@ -74,7 +74,7 @@ def gather(
         keyring=ca_secrets.read(ca_secret["data"], settings.trust_domain).keyring,
         store=memory.MemoryStore([*resources, *secrets, ca_secret], on_change=on_change),
         runtime=runtime or processes.Processes(state / "logs", log_file=settings.aggregator_log),
-        apps=app_bundles.Apps(app_bundles.BundleDirectory(state / "bundles")),
+        apps=app_store.Apps(app_store.BundleDirectory(state / "bundles")),
         new_launcher=process_launcher.Launcher,
         histories=round_histories.Files(
             lambda place: settings.rounds_file or state / "rounds" / f"{place.uid}.jsonl"

@@ -25,8 +25,8 @@ from coordinator.operator.controllers import controller
 from coordinator.operator.enrollment import authority, ca_rotation, edge_clusters, service, token_store
 from coordinator.operator.planning import model_metrics, snapshot, status_metrics
 from coordinator.operator.sessions import agents, aggregators, links
-from coordinator.operator.storage import app_bundles, journal_claims, round_histories
-from coordinator.operator.trainings import workloads
+from coordinator.operator.storage import app_store, journal_claims, round_histories
+from coordinator.operator.trainings import aggregator_workloads
 from federation.kube import events, stores
 from federation.runtime import interface as runtimes
 from federation.runtime import processes
@@ -79,8 +79,8 @@ CLOSE_GRACE_SECONDS = 1.0
 
 Feed = Callable[[controller.Controller], Coroutine[Any, Any, None]]
 NewLauncher = Callable[
-    [config.CoordinatorConfig, authority.Authority, app_bundles.BundleDirectory, Callable[[], str]],
-    workloads.Launcher,
+    [config.CoordinatorConfig, authority.Authority, app_store.BundleDirectory, Callable[[], str]],
+    aggregator_workloads.Launcher,
 ]
 """Its last argument returns the address of the hub's control listener."""
 
@@ -105,7 +105,7 @@ class Parts:
     keyring: ca_rotation.Keyring
     store: stores.Store
     runtime: runtimes.Runtime
-    apps: app_bundles.Apps
+    apps: app_store.Apps
     new_launcher: NewLauncher
     histories: round_histories.HistoryStorage
     terms: agents.AssignmentSettings = agents.ONE_ADDRESS_EACH

@@ -14,7 +14,7 @@ from federation.models import model_store, round_history, stored_models
 from federation.models.runs import Record
 from federation.models.training_view import Training
 from federation.runtime import interface
-from federation.system import lifeline
+from federation.system import parent_death
 from federation.telemetry import logs
 
 log = logs.get_logger(__name__)
@@ -34,7 +34,7 @@ def main() -> int:
     settings = config.TrackerConfig.model_validate_json(
         parser.parse_args().config.read_bytes(), extra="ignore"
     )
-    lifeline.exit_on_sigterm()
+    parent_death.exit_on_sigterm()
     logs.configure("tracker")
     trained = Record(Training(settings.training))
     logs.bind(training=trained.training.full_name)

@@ -24,7 +24,7 @@ from edge_agent.agent import hub_link as links
 from edge_agent.agent.platforms import on_processes
 from federation.api.text import settings_files
 from federation.runtime import interface
-from federation.system import hardening, lifeline
+from federation.system import hardening, parent_death
 from federation.telemetry import logs
 from federation.trust import identity as identities
 from federation.trust import tls
@@ -67,7 +67,7 @@ async def run(config: configs.AgentConfig) -> int:
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
-    lifeline.hold(functools.partial(loop.call_soon_threadsafe, stop.set))
+    parent_death.hold(functools.partial(loop.call_soon_threadsafe, stop.set))
     try:
         if config.machine is not None:
             from edge_agent.agent.platforms import on_machine

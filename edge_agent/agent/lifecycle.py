@@ -32,7 +32,7 @@ from collections.abc import Mapping
 from typing import ClassVar, Literal
 
 from edge_agent.agent import facts
-from edge_agent.agent.clients import setups, workloads
+from edge_agent.agent.clients import client_workloads, setups
 from edge_agent.policy import decision as policy
 from federation.api import reasons
 from federation.system import backoff
@@ -345,7 +345,7 @@ class AssignmentStateMachine:
     def has_client(self, name: str) -> bool:
         """Whether a workload of this name belongs to an assignment, including one that is ending."""
         return any(
-            workloads.name_of(entry.assignment.uid, entry.assignment.name) == name
+            client_workloads.name_of(entry.assignment.uid, entry.assignment.name) == name
             for entry in self._entries.values()
         )
 

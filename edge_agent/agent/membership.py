@@ -15,9 +15,9 @@ from collections.abc import Callable
 import grpc
 import grpc.aio
 
+from edge_agent.agent import agent as agents
 from edge_agent.agent import config as configs
 from edge_agent.agent import credentials
-from edge_agent.agent import executor as agents
 from edge_agent.agent import hub_link as links
 from edge_agent.agent.platforms import backends
 from federation.api.text import typing_slips

@@ -6,7 +6,7 @@ import argparse
 from pathlib import Path
 
 from federation.apps import environment
-from federation.system import allocator, lifeline
+from federation.system import allocator, parent_death
 from federation.telemetry import logs
 from federation.trust import tls
 
@@ -17,8 +17,8 @@ def main() -> None:
     parser.add_argument("--config", type=Path, required=True, help="the client's configuration (JSON)")
     arguments = parser.parse_args()
     environment.activate_or_exit()
-    lifeline.hold()
-    lifeline.exit_on_sigterm()
+    parent_death.hold()
+    parent_death.exit_on_sigterm()
     # The threads of an app keep their own arenas.
     allocator.return_large_blocks(arenas=None, kept_free_bytes=allocator.CLIENT_KEPT_FREE_BYTES)
     tls.require()  # before flwr, which imports grpc
@@ -29,7 +29,7 @@ def main() -> None:
     logs.configure("client", level=settings.log_level)
     logs.bind(cluster=settings.cluster, training=f"{settings.training_namespace}/{settings.training_name}")
     code = app.run(settings)
-    lifeline.leave(code)
+    parent_death.leave(code)
 
 
 if __name__ == "__main__":

@@ -26,8 +26,8 @@ from federation.trust import calls, credentials, directory
 from federation.wire import (
     acknowledgements,
     codec,
+    delta_encoding,
     denials,
-    differences,
     encoders,
     exchange_call,
     frames,
@@ -125,7 +125,7 @@ class ExchangeLink:
         self._incoming = transfers.Incoming(
             cached=self._arriving.cached.__contains__,
             sink_factory=self._sink,
-            decode=functools.partial(differences.decode, base_of=self._arriving.cached.get),
+            decode=functools.partial(delta_encoding.decode, base_of=self._arriving.cached.get),
         )
         self.encoding = pb.ReplyEncoding()
         """How the aggregator wants replies. Any thread may read it."""

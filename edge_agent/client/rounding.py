@@ -13,7 +13,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from federation.wire import codec, differences, digests, npy
+from federation.wire import codec, delta_encoding, digests, npy
 from federation.wire import hanse_pb2 as pb
 
 STEP = 1 / 32
@@ -26,7 +26,7 @@ def rounded(reply: codec.OutgoingMessage, request: codec.OutgoingMessage) -> cod
     """Round the large float arrays that the request has with the same name, type and shape."""
     header, arrays = pb.MessageHeader(), dict(reply.arrays)
     header.CopyFrom(reply.header)
-    pairs = differences.pairs(reply, [request], request.digests)
+    pairs = delta_encoding.pairs(reply, [request], request.digests)
     new_digests: dict[bytes, bytes] = {}
     for record in header.records:
         for entry in record.arrays.entries:
@@ -39,8 +39,8 @@ def rounded(reply: codec.OutgoingMessage, request: codec.OutgoingMessage) -> cod
     )
 
 
-def _round_array(pair: differences.Pair) -> bytearray | None:
-    layout = differences.layout_of(pair.array)
+def _round_array(pair: delta_encoding.Pair) -> bytearray | None:
+    layout = delta_encoding.layout_of(pair.array)
     if layout is None or layout.dtype.str not in ("<f2", "<f4", "<f8"):
         return None
     with np.errstate(all="ignore"):
@@ -58,7 +58,7 @@ def _round_array(pair: differences.Pair) -> bytearray | None:
 
 
 def _blocks(
-    pair: differences.Pair, layout: npy.Header
+    pair: delta_encoding.Pair, layout: npy.Header
 ) -> Iterator[tuple[npt.NDArray[Any], npt.NDArray[Any]]]:
     for position in range(layout.start, layout.total_bytes, _BLOCK_BYTES):
         length = min(_BLOCK_BYTES, layout.total_bytes - position)
@@ -68,12 +68,12 @@ def _blocks(
 
 def _round_block(after: npt.NDArray[Any], before: npt.NDArray[Any], change: float) -> npt.NDArray[Any]:
     float_type = np.finfo(after.dtype)
-    origin = differences.ordered(before.data, after.itemsize)
+    origin = delta_encoding.ordered(before.data, after.itemsize)
     _, exponents = np.frexp(np.maximum(np.abs(after), max(change, float(float_type.tiny))))
     spare_bits = math.frexp(change * STEP)[1] - exponents + float_type.nmant
     zero_bits = np.maximum(spare_bits, 0).astype(origin.dtype)
-    distance = differences.ordered(after.data, after.itemsize) - origin
+    distance = delta_encoding.ordered(after.data, after.itemsize) - origin
     distance += (np.ones_like(origin) << zero_bits) >> 1
-    values = differences.bits_of(origin + (distance >> zero_bits << zero_bits)).view(after.dtype)
+    values = delta_encoding.bits_of(origin + (distance >> zero_bits << zero_bits)).view(after.dtype)
     # A pruned weight stays zero, and a variance stays positive.
     return np.where(np.isfinite(values) & (np.sign(values) == np.sign(after)), values, after)

@@ -14,7 +14,7 @@ from collections.abc import Callable
 
 from flwr.app import Context, Message
 
-from federation.system import lifeline
+from federation.system import parent_death
 from federation.telemetry import logs
 
 log = logs.get_logger(__name__)
@@ -69,4 +69,4 @@ class Shutdown:
 
 
 def _leave(*_: object) -> None:
-    lifeline.leave(128 + signal.SIGTERM)
+    parent_death.leave(128 + signal.SIGTERM)

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 
 from edge_agent.fetch import disk, storage
 from federation.runtime import interface
-from federation.system import hardening, lifeline
+from federation.system import hardening, parent_death
 from federation.telemetry import logs
 from federation.wire import proxies
 
@@ -34,7 +34,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--proxy-login", type=pathlib.Path, help="a directory with its username and password")
     parser.add_argument("--last-words", type=pathlib.Path, default=pathlib.Path(interface.TERMINATION_LOG))
     options = parser.parse_args(arguments)
-    lifeline.exit_on_sigterm()
+    parent_death.exit_on_sigterm()
     hardening.restrict_process()
     logs.configure("fetch")
     try:

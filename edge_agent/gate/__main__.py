@@ -18,7 +18,7 @@ import time
 from edge_agent.gate import app, audit_output, upstream
 from edge_agent.gate import config as configs
 from federation.api.text import settings_files
-from federation.system import allocator, hardening, lifeline, tasks
+from federation.system import allocator, hardening, parent_death, tasks
 from federation.telemetry import logs
 from federation.trust import tls
 from federation.wire import proxies
@@ -35,7 +35,7 @@ def main() -> int:
     arguments = parser.parse_args()
     path: pathlib.Path = arguments.config
     logs.configure("gate")
-    lifeline.exit_on_sigterm()
+    parent_death.exit_on_sigterm()
     while arguments.wait and not path.exists():
         time.sleep(app.POLL_SECONDS)
     try:
@@ -64,7 +64,7 @@ async def _run(config: configs.GateConfig) -> None:
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
-    lifeline.hold(functools.partial(loop.call_soon_threadsafe, stop.set))
+    parent_death.hold(functools.partial(loop.call_soon_threadsafe, stop.set))
     imports_seconds = time.process_time()
     gc.freeze()  # collections then skip the imported modules
     work = [app.Gate(config).run(), upstream.close_unused_connections()]

@@ -14,7 +14,7 @@ from edge_agent.gate import (
     attestation,
     egress,
     holds,
-    passes,
+    local_certificates,
     routes,
     server,
     sessions,
@@ -112,7 +112,7 @@ class Gate:
                 await asyncio.gather(*(open_route.close() for open_route in self._open.values()))
                 self._counts.close()
 
-    async def _serve(self, client: passes.Pass, call: sessions.ClientCall) -> None:
+    async def _serve(self, client: local_certificates.Pass, call: sessions.ClientCall) -> None:
         await self._refresh()
         open_route = self._open.get(client.route)
         if open_route is None or client.purpose != open_route.purpose:
@@ -163,7 +163,7 @@ class _OpenRoute:
 
     def __init__(self, route: routes.Route, handler: sessions.RouteHandler) -> None:
         self.route = route
-        self.purpose = passes.compute_purpose(route.dataset, route.app_digest)
+        self.purpose = local_certificates.compute_purpose(route.dataset, route.app_digest)
         self.is_over = False
         self._handler = handler
         self._calls: dict[int, asyncio.Task[None]] = {}

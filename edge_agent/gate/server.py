@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable
 import grpc
 import grpc.aio
 
-from edge_agent.gate import passes, sessions
+from edge_agent.gate import local_certificates, sessions
 from federation.telemetry import logs
 from federation.trust import credentials
 from federation.wire import denials, keepalive, limits
@@ -32,7 +32,7 @@ OPTIONS = (
     ("grpc.so_reuseport", 1),  # in a simulation, the agent keeps the port for the next gate
 )
 
-Serve = Callable[[passes.Pass, sessions.ClientCall], Awaitable[None]]
+Serve = Callable[[local_certificates.Pass, sessions.ClientCall], Awaitable[None]]
 
 
 async def listen(
@@ -54,7 +54,7 @@ async def listen(
 async def _handle_session(serve: Serve, _requests: object, context: grpc.aio.ServicerContext) -> None:
     denial, detail = None, ""
     try:
-        client = passes.read(bytes(context.auth_context()["x509_pem_cert"][0]))
+        client = local_certificates.read(bytes(context.auth_context()["x509_pem_cert"][0]))
         if client is None:
             raise denials.Denied(denials.Reason.UNKNOWN_IDENTITY, detail="it is not a pass")
         await serve(client, sessions.ClientCall(context, client.copy))

@@ -6,15 +6,15 @@ import os
 import pathlib
 import sys
 
+from edge_agent.packages import build_request as orders
 from edge_agent.packages import fetching
-from edge_agent.packages import order as orders
 from federation.runtime import interface
-from federation.system import lifeline
+from federation.system import parent_death
 from federation.trust import tls
 
 
 def main() -> int:
-    lifeline.exit_on_sigterm()
+    parent_death.exit_on_sigterm()
     tls.require()
     order = orders.BuildRequest.model_validate_json(pathlib.Path(sys.argv[1]).read_bytes())
     if order.proxy:

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import BinaryIO
 
-from edge_agent.packages import order as orders
+from edge_agent.packages import build_request as orders
 from federation.api import reasons
 from federation.apps import bundle, contents, errors, fetch_progress, image_probe, package_store
 from federation.apps import lock as locks

@@ -6,9 +6,9 @@ import argparse
 import pathlib
 import sys
 
-from edge_agent.parts import division, persons
+from edge_agent.parts import partitioning, persons
 from federation.runtime import interface
-from federation.system import hardening, lifeline
+from federation.system import hardening, parent_death
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -19,16 +19,18 @@ def main() -> int:
     parser.add_argument("--order", type=pathlib.Path, required=True, help="what to divide (JSON)")
     parser.add_argument("--summary", type=pathlib.Path, default=pathlib.Path(interface.TERMINATION_LOG))
     options = parser.parse_args()
-    lifeline.hold()
-    lifeline.exit_on_sigterm()
+    parent_death.hold()
+    parent_death.exit_on_sigterm()
     hardening.restrict_process()
     logs.configure("parts")
     try:
-        summary = division.divide(division.PartitionRequest.model_validate_json(options.order.read_bytes()))
+        summary = partitioning.divide(
+            partitioning.PartitionRequest.model_validate_json(options.order.read_bytes())
+        )
     except (persons.NotDivisible, OSError) as error:
         _log.error("data set not divided", error=str(error))
         problem = str(error).encode(errors="replace").decode()
-        summary = division.Summary(problem=problem[: division.MAXIMUM_TEXT_CHARACTERS])
+        summary = partitioning.Summary(problem=problem[: partitioning.MAXIMUM_TEXT_CHARACTERS])
     options.summary.write_bytes(summary.model_dump_json().encode())
     return 1 if summary.problem else 0
 

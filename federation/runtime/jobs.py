@@ -19,8 +19,8 @@ import structlog
 
 from federation.kube import client, containers, errors, kinds
 from federation.runtime import (
+    informer_cache,
     interface,
-    mirror,
     pod_defaults,
     pod_environments,
     pod_states,
@@ -91,7 +91,7 @@ class Jobs:
         self._api = api
         self._namespaces = namespaces
         self._owner = owner
-        self._mirror = mirror.Mirror(api, namespaces, owner, self._on_change)
+        self._mirror = informer_cache.Mirror(api, namespaces, owner, self._on_change)
         self._entries: dict[str, _Entry] = {}
         self._creating: set[str] = set()
         self._removing: dict[str, asyncio.Task[None]] = {}
@@ -588,7 +588,7 @@ class Jobs:
                     self._emit(
                         interface.Waiting(entry.name, pod_states.NOT_ADMITTED, _NOT_REMOVED.format(error))
                     )
-                await asyncio.sleep(backoff.seconds(attempt - 1, 1.0, mirror.RETRY_SECONDS))
+                await asyncio.sleep(backoff.seconds(attempt - 1, 1.0, informer_cache.RETRY_SECONDS))
 
 
 _NOT_REMOVED = "It has ended, and the cluster does not let its Job be removed, which is tried again: {}."

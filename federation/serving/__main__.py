@@ -20,7 +20,7 @@ from federation.apps import lock as locks
 from federation.models import stored_models
 from federation.runtime import interface
 from federation.serving import client_certificates, predictors, server, steps, stopping
-from federation.system import hardening, lifeline, scratch, tasks
+from federation.system import hardening, parent_death, scratch, tasks
 from federation.telemetry import logs
 from federation.wire import addresses
 
@@ -50,8 +50,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--last-words", type=pathlib.Path, default=pathlib.Path(interface.TERMINATION_LOG))
     options = parser.parse_args(arguments)
     environment.activate_or_exit()
-    lifeline.hold()
-    lifeline.exit_on_sigterm()  # until it serves
+    parent_death.hold()
+    parent_death.exit_on_sigterm()  # until it serves
     hardening.restrict_process()
     logs.configure("model-server")
     with scratch.directory("app") as place:

@@ -11,12 +11,12 @@ import asyncio
 from collections.abc import Callable
 from typing import Generic, TypeVar
 
-from federation.wire import differences, outbox
+from federation.wire import delta_encoding, outbox
 from federation.wire import hanse_pb2 as pb
 
 _Frame = TypeVar("_Frame", pb.ClientFrame, pb.AggregatorFrame)
 
-SHORT_BYTES = differences.SMALLEST_ARRAY_BYTES
+SHORT_BYTES = delta_encoding.SMALLEST_ARRAY_BYTES
 """The aggregator does not measure a line with a shorter transfer."""
 
 LONGEST_WAIT_SECONDS = 60.0

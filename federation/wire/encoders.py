@@ -6,7 +6,7 @@ import collections
 import functools
 from collections.abc import Container
 
-from federation.wire import codec, differences, transfers
+from federation.wire import codec, delta_encoding, transfers
 
 KEPT_MODELS = 4
 """A client whose model is older than these gets a whole one."""
@@ -23,8 +23,8 @@ _CACHE_ENTRY_BYTES = 512
 def for_reply(reply: codec.OutgoingMessage) -> dict[bytes, transfers.Encode]:
     """Return encoders by digest for the difference from the message that the reply answers."""
     request = reply.request
-    pairs = {} if request is None else differences.pairs(reply, [request], request.digests)
-    return {digest: functools.partial(differences.encode, pair) for digest, pair in pairs.items()}
+    pairs = {} if request is None else delta_encoding.pairs(reply, [request], request.digests)
+    return {digest: functools.partial(delta_encoding.encode, pair) for digest, pair in pairs.items()}
 
 
 class SentModels:
@@ -42,14 +42,14 @@ class SentModels:
         model = frozenset(
             digest
             for digest in message.digests
-            if len(message.arrays[digest]) >= differences.SMALLEST_ARRAY_BYTES
+            if len(message.arrays[digest]) >= delta_encoding.SMALLEST_ARRAY_BYTES
         )
         if not model:
             return {}
         self._models.setdefault(model, message)
         self._models.move_to_end(model)
         is_held = all(digest in held_digests for digest in model)
-        pairs = {} if is_held else differences.pairs(message, self._models.values(), held_digests)
+        pairs = {} if is_held else delta_encoding.pairs(message, self._models.values(), held_digests)
         for age, (key, earlier) in enumerate(reversed(list(self._models.items()))):
             if age >= KEPT_MODELS or (age >= 2 and _is_large(earlier)):
                 del self._models[key]
@@ -59,11 +59,11 @@ class SentModels:
             if digest not in held_digests
         }
 
-    def _encode(self, pair: differences.Pair, position: int, length: int) -> bytes | None:
+    def _encode(self, pair: delta_encoding.Pair, position: int, length: int) -> bytes | None:
         key = pair.digest, pair.base_digest, position, length
         if key in self._blocks:
             return self._blocks[key]
-        block = self._blocks[key] = differences.encode(pair, position, length)
+        block = self._blocks[key] = delta_encoding.encode(pair, position, length)
         self._cached_bytes += len(block or b"") + _CACHE_ENTRY_BYTES
         while self._cached_bytes > CACHED_BYTES:
             self._cached_bytes -= len(self._blocks.popitem(last=False)[1] or b"") + _CACHE_ENTRY_BYTES

@@ -23,7 +23,7 @@ from hanse.session import errors, suggestions, time_spans
 from hanse.session.errors import Refused
 from hanse.session.reporter import Reporter
 from hanse.session.session import Session
-from hanse.simulation import grid
+from hanse.simulation import sweep_settings
 
 PathLike = str | os.PathLike[str]
 Texts = str | Iterable[str]
@@ -133,9 +133,9 @@ def yaml_values(name: str, values: object) -> list[str]:
     """Return the values of one setting of a sweep. Raises: Refused."""
     if isinstance(values, str | Mapping) or not isinstance(values, Iterable):
         raise Refused(f"{name} is {values!r:.80}; want a list of values, such as [0.1, 0.3]")
-    first_values = list(itertools.islice(values, grid.MAX_RUNS + 1))
-    if len(first_values) > grid.MAX_RUNS:
-        raise Refused(f"{name} has too many values; a sweep has 1 to {grid.MAX_RUNS:,} runs")
+    first_values = list(itertools.islice(values, sweep_settings.MAX_RUNS + 1))
+    if len(first_values) > sweep_settings.MAX_RUNS:
+        raise Refused(f"{name} has too many values; a sweep has 1 to {sweep_settings.MAX_RUNS:,} runs")
     return [yaml_value(name, value) for value in first_values]
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from edge_agent.agent import hub_link
-from edge_agent.agent.machine import data_checks, disk, situation
+from edge_agent.agent.machine import agent_status, data_checks, disk
 from edge_agent.policy import rules
 from federation.api import dataset, policy
 from federation.system import version
@@ -27,7 +27,7 @@ _COPY_SHOWN_SECONDS = 24 * 3600
 
 def _agent(edge: _Edge) -> Iterator[Finding]:
     machine, current = edge.machine, edge.machine.situation()
-    if not situation.is_running(machine.at):
+    if not agent_status.is_running(machine.at):
         yield failed(current.end or "it does not run", machine.how_to_start)
         return
     yield ok(f"Hanse {current.version} runs as {'a service' if machine.is_service else 'a command'}")
@@ -37,8 +37,8 @@ def _agent(edge: _Edge) -> Iterator[Finding]:
         yield warning("it does not start with this machine", f"run `sudo systemctl enable {machines.UNIT}`")
 
 
-def _running(edge: _Edge) -> situation.Situation:
-    if not situation.is_running(edge.machine.at):
+def _running(edge: _Edge) -> agent_status.Situation:
+    if not agent_status.is_running(edge.machine.at):
         raise findings.NotChecked("the agent does not run")
     return edge.machine.situation()
 
@@ -114,7 +114,7 @@ def _modes(edge: _Edge) -> Iterator[Finding]:
 def _manifests(edge: _Edge) -> Iterator[Finding]:
     at, current = edge.machine.at, edge.machine.situation()
     resources = edge.resources()
-    if current.rules_problem and situation.is_running(at):
+    if current.rules_problem and agent_status.is_running(at):
         yield failed(current.rules_problem, "let the agent read the file; until then, nothing runs")
     policies = [item for item in resources if isinstance(item, policy.EdgePolicy)]
     datasets = [item.spec for item in resources if isinstance(item, dataset.EdgeDataset)]

@@ -13,7 +13,7 @@ import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from edge_agent.agent.machine import disk, owner_rules, situation
+from edge_agent.agent.machine import agent_status, disk, owner_rules
 from edge_agent.agent.owner import owner_objects, owner_report
 from federation.api import conditions, dataset, meta, policy, reasons
 from federation.kube import client
@@ -50,7 +50,7 @@ class OnMachine:
         ]
 
     async def objects(self, kind: str) -> Sequence[client.Object]:
-        current, is_running = self.machine.situation(), situation.is_running(self.machine.at)
+        current, is_running = self.machine.situation(), agent_status.is_running(self.machine.at)
         try:
             resources = self.resources()
             if current.rules_problem and is_running:  # root reads files that the agent cannot
@@ -73,7 +73,7 @@ class OnMachine:
         ]
 
     def _dataset(
-        self, item: dataset.EdgeDataset, current: situation.Situation, is_running: bool
+        self, item: dataset.EdgeDataset, current: agent_status.Situation, is_running: bool
     ) -> client.Object:
         reason = reasons.EdgeDatasetReason
         if not is_running:
@@ -138,7 +138,9 @@ class OnMachine:
 
     def trainings(self) -> list[str]:
         """Return those that use a data set now."""
-        return leaving.trainings_on(self._report().datasets) if situation.is_running(self.machine.at) else []
+        return (
+            leaving.trainings_on(self._report().datasets) if agent_status.is_running(self.machine.at) else []
+        )
 
     def _report(self) -> owner_report.Report:
         at = self.machine.at
@@ -182,7 +184,9 @@ def _statuses(reported: Sequence[client.Object]) -> dict[str, client.Object]:
     return {item["metadata"]["name"]: item["status"] for item in reported}
 
 
-def _policy(item: policy.EdgePolicy, reported: client.Object, current: situation.Situation) -> client.Object:
+def _policy(
+    item: policy.EdgePolicy, reported: client.Object, current: agent_status.Situation
+) -> client.Object:
     status = owner_objects.policy_status(item, dt.datetime.now(dt.UTC)).manifest() | reported
     if head := current.audit_head:
         status["audit"] = {"sequence": head.sequence, "head": head.digest, "publicKey": head.public_key}

@@ -11,7 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from edge_agent.agent import config as configs
-from edge_agent.agent.machine import places, situation
+from edge_agent.agent.machine import agent_status as situation
+from edge_agent.agent.machine import machine_paths
 from federation.api.text import settings_files
 from federation.trust import credentials
 from hanse.session.errors import Refused
@@ -33,8 +34,8 @@ class Machine:
     config: configs.AgentConfig
 
     @property
-    def at(self) -> places.Places:
-        return places.Places.of(self.config)
+    def at(self) -> machine_paths.Places:
+        return machine_paths.Places.of(self.config)
 
     @property
     def is_service(self) -> bool:
@@ -89,7 +90,7 @@ def foreground_directory() -> Path:
 
 def in_directory(directory: Path) -> Machine | None:
     """Return the edge whose settings are in a directory; None if there is none. Raises: Refused."""
-    file = directory / places.CONFIG_NAME
+    file = directory / machine_paths.CONFIG_NAME
     try:
         if b'"machine"' not in file.read_bytes():  # an agent's pod has such a file too
             return None

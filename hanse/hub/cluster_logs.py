@@ -105,12 +105,12 @@ async def _of_clients(api: client.Client, training: str, edge_namespace: str) ->
 async def _of_aggregator(session: Session, training: str) -> _Sources:
     from coordinator.operator.planning import runs
     from coordinator.operator.trainings import (
-        workloads,  # the import takes a quarter of a second, which the logs of a simulation do not need
+        aggregator_workloads,  # the import takes a quarter of a second, which the logs of a simulation do not need
     )
 
     current = await trainings.get(session, training)
     namespace = current.namespace
-    job = workloads.workload_name(runs.uid(current.resource))
+    job = aggregator_workloads.workload_name(runs.uid(current.resource))
     listed = (await session.api.list("Pod", namespace, labels=f"{JOB_LABEL}={job}")).items
     if listed:
         return listed, ()

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from edge_agent.agent import config as configs
-from edge_agent.agent.machine import places, situation
+from edge_agent.agent.machine import agent_status, machine_paths
 from federation.runtime.sandboxes import bubblewrap, cgroups
 from federation.system import interpreter, strict_paths, version
 from federation.wire import proxies
@@ -43,7 +43,7 @@ class MachineJoinPlan:
 
     @property
     def config_file(self) -> Path:
-        return self.machine.at.owner / places.CONFIG_NAME
+        return self.machine.at.owner / machine_paths.CONFIG_NAME
 
     @property
     def replaced_environments(self) -> list[Path]:
@@ -94,10 +94,12 @@ def plan(request: joining.Request, *, in_foreground: bool) -> MachineJoinPlan:
         service.check_own_python()
     directory = machines.foreground_directory() if in_foreground else machines.SERVICE_DIRECTORY
     earlier = machines.in_directory(directory)
-    if earlier is not None and in_foreground and situation.is_running(earlier.at):
+    if earlier is not None and in_foreground and agent_status.is_running(earlier.at):
         raise Refused(f"the agent of {directory} runs already; end it first, with Ctrl-C")
-    if earlier is None and strict_paths.exists(directory / places.CONFIG_NAME):
-        raise Refused(f"{directory / places.CONFIG_NAME} is not that of a machine's agent; move it away")
+    if earlier is None and strict_paths.exists(directory / machine_paths.CONFIG_NAME):
+        raise Refused(
+            f"{directory / machine_paths.CONFIG_NAME} is not that of a machine's agent; move it away"
+        )
     kept = {} if earlier is None else earlier.config.model_dump(mode="json", exclude_unset=True)
     installation = installed.Installed(kept, has_joined=earlier is not None and earlier.has_joined)
     invitation = joining.invitation(request, installation)
@@ -190,13 +192,13 @@ def _write_settings(planned: MachineJoinPlan, group: int) -> None:
 
 def _until_connected(
     session: Session, machine: machines.Machine, began_at: float, timeout: float
-) -> situation.Situation:
+) -> agent_status.Situation:
     deadline, shown = time.monotonic() + timeout, ""
     while time.monotonic() < deadline:
         has_failed = machines.systemctl("is-failed", "--quiet", machines.UNIT).returncode == 0
         current = machine.situation()
         if current.started_at < began_at:  # of the agent before
-            current = situation.Situation()
+            current = agent_status.Situation()
         if current.is_connected:
             return current
         if current.end or has_failed:

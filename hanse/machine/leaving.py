@@ -8,7 +8,7 @@ import os
 import time
 from pathlib import Path
 
-from edge_agent.agent.machine import situation
+from edge_agent.agent.machine import agent_status
 from edge_agent.gate import routes
 from federation.runtime import processes
 from federation.system import strict_paths
@@ -66,7 +66,7 @@ def leave(planned: MachineLeavePlan, *, timeout: float) -> leave_notice.Notice:
     began_at, deadline = time.time(), time.monotonic() + timeout
     machine_access.write_for_agent(at.leaving, "")
     has_unit = machine.is_service and machines.UNIT_FILE.exists()
-    if has_unit and notice.is_member and not situation.is_running(at):
+    if has_unit and notice.is_member and not agent_status.is_running(at):
         machines.systemctl("start", machines.UNIT)
         while machine.situation().started_at < began_at and time.time() < began_at + min(
             timeout, START_SECONDS
@@ -74,7 +74,7 @@ def leave(planned: MachineLeavePlan, *, timeout: float) -> leave_notice.Notice:
             time.sleep(POLL_SECONDS)
     if has_unit and not notice.is_member:
         service.remove()
-    while situation.is_running(at) and not (has_unit and machine.situation().end):
+    while agent_status.is_running(at) and not (has_unit and machine.situation().end):
         if time.monotonic() > deadline:
             raise Failed(f"the agent has not ended after {timeout:g} s, so nothing was deleted; try it again")
         time.sleep(POLL_SECONDS)

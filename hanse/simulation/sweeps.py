@@ -26,7 +26,7 @@ from hanse.results import earlier_runs, records, run_notes, selection, setting_p
 from hanse.session import suggestions
 from hanse.session.errors import Error, Interrupted, Refused
 from hanse.session.session import Session
-from hanse.simulation import app_environments, grid, local_run, summary, tracking
+from hanse.simulation import app_environments, local_run, summary, sweep_settings, tracking
 from hanse.simulation.local import checkpoints, engine, preflight, scenario
 
 
@@ -45,7 +45,7 @@ class Sweep:
         self,
         session: Session,
         request: checkpoints.Request,
-        values: grid.Grid,
+        values: sweep_settings.Grid,
         notes: Notes,
         timeout: float | None,
     ) -> None:
@@ -56,7 +56,7 @@ class Sweep:
         self.trials: list[Trial] = []
         self._session = session
         self._request = request
-        for combination in grid.combinations(values):
+        for combination in sweep_settings.combinations(values):
             label = " ".join(f"{name}={value}" for name, value in combination.items())
             settings = [f"{setting_paths.path_of(name)}={value}" for name, value in combination.items()]
             run_name = f"{notes.name} {label}"[: run_notes.MAX_NAME_CHARACTERS]
@@ -82,9 +82,9 @@ class Sweep:
 
     def run(self, parallel: int | None, display: view.View) -> None:
         """Run until all trials have ended or the user interrupts. Raises: Refused, SimulationError."""
-        if parallel is not None and not 1 <= parallel <= grid.MAX_PARALLEL:
+        if parallel is not None and not 1 <= parallel <= sweep_settings.MAX_PARALLEL:
             raise Refused(
-                f"--parallel {parallel}: between 1 and {grid.MAX_PARALLEL} runs can share a machine"
+                f"--parallel {parallel}: between 1 and {sweep_settings.MAX_PARALLEL} runs can share a machine"
             )
         edges = len(self.trials[0].simulation.plan.edges)
         parallel = min(parallel or _runs_at_once(edges, operating_system.cores()), len(self.trials))
@@ -224,7 +224,7 @@ async def _run_trial(trial: Trial, display: view.View) -> None:
 
 def _runs_at_once(edges: int, cores: int) -> int:
     """Return enough runs to give each core a client. With two, one trains while the other starts or ends."""
-    return min(max(cores // edges, 2 if edges <= 4 * cores else 1), cores, grid.MAX_PARALLEL)
+    return min(max(cores // edges, 2 if edges <= 4 * cores else 1), cores, sweep_settings.MAX_PARALLEL)
 
 
 def interruption(sweep: Sweep) -> Interrupted:

@@ -19,8 +19,8 @@ from coordinator.operator.controllers import controller, debounce
 from coordinator.operator.enrollment import edge_clusters
 from coordinator.operator.planning import snapshot
 from coordinator.operator.sessions import links
-from coordinator.operator.storage import app_bundles
-from coordinator.operator.trainings import workloads
+from coordinator.operator.storage import app_store
+from coordinator.operator.trainings import aggregator_workloads
 from federation.kube import events, memory
 from federation.runtime import interface as runtimes
 from federation.telemetry import logs
@@ -43,14 +43,14 @@ class _Launcher:
     """Its aggregators have a name only."""
 
     async def launch(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
-        name = workloads.workload_name(training.uid)
+        name = aggregator_workloads.workload_name(training.uid)
         return runtimes.Workload(name, ("aggregator",), pathlib.PurePath("/nowhere"))
 
     async def renew(self, training: snapshot.Training) -> None: ...
 
     def cleanup(self, training: snapshot.Training) -> runtimes.Workload:
         return runtimes.Workload(
-            workloads.cleanup_name(training.uid), ("tidy",), pathlib.PurePath("/nowhere")
+            aggregator_workloads.cleanup_name(training.uid), ("tidy",), pathlib.PurePath("/nowhere")
         )
 
     def track(self, training: snapshot.Training) -> None: ...
@@ -85,7 +85,7 @@ class PlanningHub:
             runtime=FakeRuntime(),
             agents=self._agents,
             aggregators=self._aggregators,
-            apps=app_bundles.Apps(app_bundles.BundleDirectory(pathlib.Path("/nowhere"))),
+            apps=app_store.Apps(app_store.BundleDirectory(pathlib.Path("/nowhere"))),
             launcher=_Launcher(),
             revoke=lambda revocations: None,
             cluster_store=edge_clusters.EdgeClusters(self._store, time.time),

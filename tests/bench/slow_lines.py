@@ -18,11 +18,11 @@ from typing import Any
 from flwr.app import Message
 
 from coordinator.aggregator import service
-from edge_agent.gate import passes
+from edge_agent.gate import local_certificates
 from federation.api import training
 from federation.flower import messages
 from federation.telemetry import logs
-from federation.wire import differences, encoders, transfers
+from federation.wire import delta_encoding, encoders, transfers
 from tests.bench import parts
 from tests.bench.figures import Target
 from tests.chaos import proxy as proxies
@@ -61,7 +61,7 @@ def line(
         edge.publish(aggregator_address=proxy.address if megabits else federation.address)
         edge.open()
         client = exchange.Client(
-            edge.address, edge.pass_, "zurich", train, server_name=passes.SERVER_NAME
+            edge.address, edge.pass_, "zurich", train, server_name=local_certificates.SERVER_NAME
         ).start()
         try:
             federation.started()
@@ -166,7 +166,7 @@ def processor_time() -> Iterator[Target]:
     began = time.process_time()
     for chunk in chunks:
         if chunk.decoded_bytes:
-            differences.decode(chunk.data, chunk.decoded_bytes, request.arrays.get)
+            delta_encoding.decode(chunk.data, chunk.decoded_bytes, request.arrays.get)
     yield Target("decoding 100 MB", 0.3, time.process_time() - began, "processor seconds")
 
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import yaml
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.serving import choice, server_pods
 from edge_agent.policy import decision
 from federation.runtime import pods
@@ -36,7 +36,7 @@ def test_the_owners_pods_ask_a_model_and_clients_stay_locked_in(lab: labs.TestLa
 
     record, settings = (
         choice.Record("hub", models.MODEL),
-        workloads.ClientSettings("kiel", namespace, labs.IMAGE),
+        client_workloads.ClientSettings("kiel", namespace, labs.IMAGE),
     )
     manifests = server_pods.build_objects(
         record, "hospitals.20", decision.Allowed("all", {}), settings, pods.Platform()

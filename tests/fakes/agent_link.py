@@ -9,10 +9,10 @@ from collections.abc import AsyncIterator, Callable
 import grpc.aio
 import pytest
 
+from edge_agent.agent import agent as agents
 from edge_agent.agent import config as agent_config
 from edge_agent.agent import credentials
-from edge_agent.agent import executor as agents
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.platforms import process_backend
 from federation.apps import bundle
@@ -202,7 +202,7 @@ class RunningAgent:
         self.declared.mkdir()
         (self.declared / "data.yaml").write_text(DATASET % SCHEMA_DIGEST)
         self.allow("Allow")
-        self.paths = workloads.AgentPaths(tmp_path / "state")
+        self.paths = client_workloads.AgentPaths(tmp_path / "state")
         (tmp_path / "token").write_text("hanse_1.secret\n")
         self.invitation = agent_config.AgentConfig(
             cluster=CLUSTER.cluster,

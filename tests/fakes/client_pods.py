@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import pathlib
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.policy import decision
 from federation.runtime import interface
@@ -23,9 +23,11 @@ OFFER = offers.Offer(
     mount=interface.Mount(pathlib.PurePosixPath("/data"), {"configMap": {"name": "rows"}}),
 )
 GATE = interface.Destination("10.96.0.7", 8444)
-BROUGHT = workloads.Prepared({"tls.key": b"k", "tls.crt": b"c", "ca.crt": b"a"}, b"PK", GATE, b"s" * 32)
+BROUGHT = client_workloads.Prepared(
+    {"tls.key": b"k", "tls.crt": b"c", "ca.crt": b"a"}, b"PK", GATE, b"s" * 32
+)
 GPU_NODES = {"key": "nvidia.com/gpu", "operator": "Exists"}
-SETTINGS = workloads.ClientSettings(
+SETTINGS = client_workloads.ClientSettings(
     "zurich", "hanse", "client:1",
     node_selector={"zone": "a"}, tolerations=(GPU_NODES,), closed_addresses=("10.96.0.1:443",),
 )  # fmt: skip
@@ -34,11 +36,11 @@ SETTINGS = workloads.ClientSettings(
 def make(
     assignment: assignments.Assignment = ASSIGNMENT,
     allowed: decision.Allowed | None = None,
-    settings: workloads.ClientSettings = SETTINGS,
+    settings: client_workloads.ClientSettings = SETTINGS,
     offer: offers.Offer = OFFER,
     **brought: object,
 ) -> interface.Workload:
     allowed = allowed or decision.Allowed("rule", {"memory": "2Gi"})
-    return workloads.pod(
+    return client_workloads.pod(
         "hub.example", assignment, allowed, offer, dataclasses.replace(BROUGHT, **brought), settings
     )

@@ -15,8 +15,8 @@ from coordinator.aggregator.rounds import round_rules
 from coordinator.operator.controllers import controller
 from coordinator.operator.enrollment import edge_clusters
 from coordinator.operator.planning import desired, snapshot
-from coordinator.operator.storage import app_bundles
-from coordinator.operator.trainings import exports, workloads
+from coordinator.operator.storage import app_store
+from coordinator.operator.trainings import aggregator_workloads, exports
 from federation.kube import events, memory, stores
 from federation.runtime import interface as runtimes
 from federation.trust import authorisation
@@ -181,7 +181,7 @@ class Scene:
     def __init__(
         self,
         finished_kept: int | None = None,
-        apps: app_bundles.Apps | None = None,
+        apps: app_store.Apps | None = None,
         stop_grace_seconds: float = 0.0,
         hub_namespace: str = "",
         first_uid: int = 1,
@@ -215,16 +215,16 @@ class Scene:
 
     async def launch(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
         return runtimes.Workload(
-            workloads.workload_name(training.uid), ("aggregator",), pathlib.PurePath("/nowhere")
+            aggregator_workloads.workload_name(training.uid), ("aggregator",), pathlib.PurePath("/nowhere")
         )
 
     async def renew(self, training: snapshot.Training) -> None: ...
 
     def cleanup(self, training: snapshot.Training) -> runtimes.Workload:
         ended_before = training.status.phase in ("Suspended", "Waiting", "Pending", "Stopped")
-        assert workloads.workload_name(training.uid) in self.runtime.running or ended_before
+        assert aggregator_workloads.workload_name(training.uid) in self.runtime.running or ended_before
         return runtimes.Workload(
-            workloads.cleanup_name(training.uid), ("tidy",), pathlib.PurePath("/nowhere")
+            aggregator_workloads.cleanup_name(training.uid), ("tidy",), pathlib.PurePath("/nowhere")
         )
 
     def track(self, training: snapshot.Training) -> runtimes.Workload | None:

@@ -12,7 +12,7 @@ from typing import Any
 import numpy as np
 from flwr.app import Array, ArrayRecord, ConfigRecord, MetricRecord, RecordDict
 
-from edge_agent.gate import app, config, passes, routes, server, sessions
+from edge_agent.gate import app, config, local_certificates, routes, server, sessions
 from federation.api.release import Release
 from federation.flower import messages
 from federation.trust import calls, credentials, directory
@@ -126,13 +126,13 @@ class FilteredEdge:
         self.hub_calls: asyncio.Queue[sessions.ClientCall] = asyncio.Queue()
 
     async def listen(self) -> None:
-        holder = passes.Pass(NAME, 0, passes.compute_purpose("rows", ""))
+        holder = local_certificates.Pass(NAME, 0, local_certificates.compute_purpose("rows", ""))
         for listener, caller in (("hub", "certificate"), (f"routes/{routes.SERVER}", "pass")):
-            authority = passes.Authority(self.path / f"{caller}-authority")
+            authority = local_certificates.Authority(self.path / f"{caller}-authority")
             directory.write(self.path / listener, authority.issue_for_gate())
             directory.write(self.path / caller, authority.issue(holder))
 
-        async def serve(_: passes.Pass, call: sessions.ClientCall) -> None:
+        async def serve(_: local_certificates.Pass, call: sessions.ClientCall) -> None:
             await call.admit()
             self.hub_calls.put_nowait(call)
             await asyncio.Event().wait()
@@ -151,7 +151,7 @@ class FilteredEdge:
             dataset="rows",
             rule="strict",
             aggregator_address=f"127.0.0.1:{self._hub_port}",
-            aggregator_server_name=passes.SERVER_NAME,
+            aggregator_server_name=local_certificates.SERVER_NAME,
             credential_directory=self.path / "certificate",
             release=Release(**{"arrays": ("weights", "bias"), "reply_interval_seconds": 0} | release),
             examples=EXAMPLES,
@@ -162,8 +162,10 @@ class FilteredEdge:
         """Give the route another data set, and the client a pass for it."""
         published = routes.RouteDirectory(self.path / "routes")
         published.publish(published.read()[NAME].model_copy(update={"dataset": dataset}))
-        holder = passes.Pass(NAME, 0, passes.compute_purpose(dataset, ""))
-        directory.write(self.path / "pass", passes.Authority(self.path / "pass-authority").issue(holder))
+        holder = local_certificates.Pass(NAME, 0, local_certificates.compute_purpose(dataset, ""))
+        directory.write(
+            self.path / "pass", local_certificates.Authority(self.path / "pass-authority").issue(holder)
+        )
 
     async def start(self) -> tuple[pb.ClientHello, pb.ClientWelcome]:
         """Start a gate and connect both peers. Return how it greets them."""
@@ -193,7 +195,7 @@ class FilteredEdge:
 
     async def dial(self) -> None:
         holder = credentials.CredentialDirectory(self.path / "pass")
-        channel = holder.channel(f"127.0.0.1:{self._gate.port}", passes.SERVER_NAME, ())
+        channel = holder.channel(f"127.0.0.1:{self._gate.port}", local_certificates.SERVER_NAME, ())
         await self._stack.enter_async_context(channel)
         self.client.use(channel.stream_stream(exchange_call.METHOD)())
         await calls.admitted(self.client.call)

@@ -13,7 +13,7 @@ import grpc.aio
 import pytest
 
 from edge_agent.client import link
-from edge_agent.gate import app, config, holds, passes, routes, upstream
+from edge_agent.gate import app, config, holds, local_certificates, routes, upstream
 from federation.audit import events, files
 from federation.flower import messages as flower_messages
 from federation.trust import calls, credentials, directory
@@ -37,10 +37,12 @@ class GatedEdge:
         self.now = dt.datetime(2031, 3, 4, 15, tzinfo=dt.UTC)
         self.routes = routes.RouteDirectory(federation.directory / "routes")
         self.state = federation.directory / "gate"
-        self.authority = passes.Authority(federation.directory / "authority")
+        self.authority = local_certificates.Authority(federation.directory / "authority")
         directory.write(self.routes.path / routes.SERVER, self.authority.issue_for_gate())
         self.pass_ = credentials.CredentialDirectory(federation.directory / "pass")
-        client = passes.Pass("client-a", 0, passes.compute_purpose("heart", "sha256:ab"))
+        client = local_certificates.Pass(
+            "client-a", 0, local_certificates.compute_purpose("heart", "sha256:ab")
+        )
         directory.write(self.pass_.path, self.authority.issue(client))
         self.route = routes.Route(
             name="client-a",
@@ -95,7 +97,7 @@ class GatedEdge:
 
         client = link.ExchangeLink(
             self.address,
-            passes.SERVER_NAME,
+            local_certificates.SERVER_NAME,
             self.pass_,
             on_message=answer,
             on_end=self.ends.put,
@@ -120,7 +122,7 @@ class GatedEdge:
         """Send a hello and these messages. Return the error with which the call ends."""
 
         async def converse() -> grpc.aio.AioRpcError | None:
-            async with self.pass_.channel(self.address, passes.SERVER_NAME) as channel:
+            async with self.pass_.channel(self.address, local_certificates.SERVER_NAME) as channel:
                 call = channel.stream_stream(exchange_call.METHOD)()
                 try:
                     await calls.admitted(call)

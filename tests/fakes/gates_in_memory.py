@@ -19,7 +19,7 @@ import grpc.aio
 import numpy as np
 
 from edge_agent.gate import app, egress, holds, routes, sessions
-from edge_agent.policy.privacy import budget, grid
+from edge_agent.policy.privacy import budget, integer_grid
 from federation.audit import events, files, writer
 from federation.wire import codec, frames
 from federation.wire import hanse_pb2 as pb
@@ -94,7 +94,7 @@ class Trainer:
                 await asyncio.sleep(self._seconds)
                 sums = {entry.name: np.zeros(entry.shape) for entry in codec.entries_of(message.header)}
                 for values in sums.values():
-                    values.flat[0] = self._persons * grid.STEPS // 2
+                    values.flat[0] = self._persons * integer_grid.STEPS // 2
                 self._replies[message_id] = filtered_edge.reply(message_id, trainers.sums(sums))
             await self._peer.send(self._replies[message_id])
 

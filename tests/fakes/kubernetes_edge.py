@@ -14,7 +14,7 @@ import pytest
 import yaml
 
 from edge_agent.agent import config as configs
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.platforms import on_kubernetes
 from federation.kube import client
 from tests.fakes import agent_link, controlplane, resources
@@ -194,8 +194,8 @@ class Agent:
             task.exception()
 
     @property
-    def paths(self) -> workloads.AgentPaths:
-        return workloads.AgentPaths(self.tmp_path / f"state-{self.restarts}")
+    def paths(self) -> client_workloads.AgentPaths:
+        return client_workloads.AgentPaths(self.tmp_path / f"state-{self.restarts}")
 
     def _now(self) -> dt.datetime:
         return dt.datetime.now(dt.UTC) + self.ahead

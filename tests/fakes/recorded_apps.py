@@ -72,7 +72,7 @@ def _run(app: Path, training: dict) -> dict:
     from federation.flower import host
 
     try:
-        from hanse.simulation.dry_run import edges, grid
+        from hanse.simulation.dry_run import edges, in_process_grid
     except ModuleNotFoundError:  # up to release 0.5.0
         from hanse.simulation.rehearsal import edges, grid
 
@@ -99,13 +99,13 @@ def _run(app: Path, training: dict) -> dict:
         for name, content in files.items():
             (directory / name).write_text(content)
         node_config = {"data": str(directory.resolve()), **training["node_config"]}
-        return kind(client_app, host.make_context(grid.RUN_ID, node, node_config, run_config))
+        return kind(client_app, host.make_context(in_process_grid.RUN_ID, node, node_config, run_config))
 
     first, second = training["edges"]
     nodes = {2: edges.plain(start(2, first, Recorder)), 3: edges.plain(start(3, second))}
-    context = host.make_context(grid.RUN_ID, host.SERVER_NODE_ID, {}, run_config)
+    context = host.make_context(in_process_grid.RUN_ID, host.SERVER_NODE_ID, {}, run_config)
     try:
-        server_app(grid.DirectGrid(nodes, {2: "north", 3: "south"}), context)
+        server_app(in_process_grid.DirectGrid(nodes, {2: "north", 3: "south"}), context)
         error = ""
     except ValueError as refusal:
         error = str(refusal)

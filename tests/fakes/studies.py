@@ -62,7 +62,7 @@ def _run(tables: dict[str, str], node_config: dict, config: dict) -> dict:
     from federation.apps import config as app_config
     from federation.apps.errors import NoResult
     from federation.flower import host
-    from hanse.simulation.dry_run import edges, grid
+    from hanse.simulation.dry_run import edges, in_process_grid
 
     run_config, nodes, sent = app_config.merge(app_config.load(APP).defaults, config), {}, {}
 
@@ -85,11 +85,13 @@ def _run(tables: dict[str, str], node_config: dict, config: dict) -> dict:
                     else "utf-8"
                 )
             )
-        context = host.make_context(grid.RUN_ID, node, {"data": str(table), **node_config}, run_config)
+        context = host.make_context(
+            in_process_grid.RUN_ID, node, {"data": str(table), **node_config}, run_config
+        )
         nodes[node] = edges.plain(worker.Worker(recorded, context))
-    sites = grid.DirectGrid(nodes, dict(zip(nodes, tables, strict=True)))
+    sites = in_process_grid.DirectGrid(nodes, dict(zip(nodes, tables, strict=True)))
     try:
-        server_app.app(sites, host.make_context(grid.RUN_ID, host.SERVER_NODE_ID, {}, run_config))
+        server_app.app(sites, host.make_context(in_process_grid.RUN_ID, host.SERVER_NODE_ID, {}, run_config))
         outcome = {}
     except NoResult as refusal:
         outcome = {"error": str(refusal)}

@@ -8,7 +8,7 @@ from typing import Any
 from flwr.app import RecordDict
 
 from edge_agent.policy import decision, private_data
-from edge_agent.policy.privacy import grid
+from edge_agent.policy.privacy import integer_grid
 from federation.api import dataset, policy, validation
 from tests.fakes import filtered_edge
 
@@ -87,4 +87,4 @@ def decided(*rules: dict[str, Any], request: decision.Request = REQUEST, **priva
 
 
 def sums(arrays: dict[str, Any], **metrics: Any) -> RecordDict:
-    return filtered_edge.records(arrays, **{"hanse.steps": grid.STEPS} | metrics)
+    return filtered_edge.records(arrays, **{"hanse.steps": integer_grid.STEPS} | metrics)

@@ -19,10 +19,10 @@ import pytest
 from aiohttp import test_utils, web
 
 from edge_agent.agent import credentials, hub_link
-from edge_agent.agent.clients import state_claims, workloads
+from edge_agent.agent.clients import client_workloads, state_claims
 from edge_agent.agent.owner import owner_watch, owner_webhook
 from edge_agent.agent.platforms import departure, identity_secret
-from edge_agent.gate import passes, routes
+from edge_agent.gate import local_certificates, routes
 from federation.api import leaving
 from federation.audit import events, writer
 from federation.audit import files as audit_files
@@ -79,10 +79,14 @@ async def test_from_joining_to_a_running_pod_and_back(cluster: Cluster, agent: A
         gate_ip = (await cluster.api.get("Service", "hanse-gate", cluster.namespace))["spec"]["clusterIP"]
         to_service, to_pod = policy["spec"]["egress"]
         assert to_service["to"] == [{"ipBlock": {"cidr": f"{gate_ip}/32"}}]
-        assert [peer["podSelector"] for peer in to_pod["to"]] == [{"matchLabels": workloads.AGENT_PODS}]
+        assert [peer["podSelector"] for peer in to_pod["to"]] == [
+            {"matchLabels": client_workloads.AGENT_PODS}
+        ]
         assert to_service["ports"] == to_pod["ports"] == [{"port": 8444, "protocol": "TCP"}]
         assert agent.address in json.loads(await client_file(cluster, "config.json"))["closed_addresses"]
-        assert passes.read(await client_file(cluster, "tls.crt")), "a pass, and no certificate of the hub"
+        assert local_certificates.read(await client_file(cluster, "tls.crt")), (
+            "a pass, and no certificate of the hub"
+        )
         await cluster.policy("Deny")
         assert (await agent.hub.hear_state("REFUSED")).reason == "PolicyDenied"
         await cluster.condition("EdgeDataset", "InUse", "False")
@@ -301,7 +305,7 @@ async def test_a_client_that_cannot_use_the_gate_starts_again_with_its_state(
     if cause == "lost authority":
         await cluster.api.delete("Secret", identity_secret.AUTHORITY_NAME, cluster.namespace)
     else:
-        unmarked = {"metadata": {"annotations": {workloads.GATE_ANNOTATION: None}}}
+        unmarked = {"metadata": {"annotations": {client_workloads.GATE_ANNOTATION: None}}}
         await cluster.api.patch("Job", earlier["labels"]["job-name"], cluster.namespace, unmarked)
     agent.hub.to_say.put_nowait(None)
     async with agent.working():
@@ -315,7 +319,7 @@ async def test_a_status_keeps_the_end_of_an_audit_log_that_was_cut(
 ) -> None:
     monkeypatch.setattr(owner_watch, "AUDIT_SECONDS", 0.05)
     agent.kubernetes = agent.kubernetes.model_copy(update={"gate_directory": str(agent.tmp_path)})
-    state = workloads.AgentPaths(agent.tmp_path, agent.tmp_path).gate_state
+    state = client_workloads.AgentPaths(agent.tmp_path, agent.tmp_path).gate_state
     state.mkdir(parents=True)
     log, event = writer.AuditLog(state, "budapest"), events.Event(events.Kind.SENT, training="a/b")
     log.append(event)

@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
+from edge_agent.agent import agent as agents
 from edge_agent.agent import app, credentials, hub_link
-from edge_agent.agent import executor as agents
 from edge_agent.agent.platforms import process_backend
-from edge_agent.gate import holds, passes, routes
+from edge_agent.gate import holds, local_certificates, routes
 from federation.api import reasons
 from federation.runtime import interface, processes
 from federation.system import durable
@@ -72,8 +72,10 @@ async def test_from_joining_to_a_running_client_and_back(edge: RunningAgent) -> 
         check_files(config)
         published = routes.RouteDirectory(edge.paths.routes)
         route = published.read()[workload.name]
-        purpose = passes.compute_purpose(route.dataset, route.app_digest)
-        assert passes.read(workload.files["tls.crt"]) == passes.Pass(route.name, 0, purpose)
+        purpose = local_certificates.compute_purpose(route.dataset, route.app_digest)
+        assert local_certificates.read(workload.files["tls.crt"]) == local_certificates.Pass(
+            route.name, 0, purpose
+        )
         chain = trust.CredentialDirectory(route.credential_directory).read().chain_pem
         assert certificates.summarise(chain).identity == identities.ClientIdentity(
             fakes.TRUST_DOMAIN, "budapest", "cardiology", "hospitals", "heart-disease"

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from edge_agent.agent.clients import environment_mounts
-from edge_agent.packages import order as orders
+from edge_agent.packages import build_request as orders
 from federation.api import kept_models
 from federation.apps import bundle
 from federation.apps import lock as locks

@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from coordinator.aggregator import final_report
-from coordinator.operator.trainings import workloads
+from coordinator.operator.trainings import aggregator_workloads
 from federation.wire import hanse_pb2 as pb
 from tests.fakes import flux, foreign_kinds, kubelet, kubernetes_hub, resources, waiting
 from tests.loopback import test_gitops as gitops
@@ -103,7 +103,7 @@ async def test_ready_follows_the_training(scene: kubernetes_hub.Scene, tmp_path:
             failed = final_report.Finished(
                 succeeded=False, reason="ServerAppFailed", message="The ServerApp raised KeyError."
             )
-            name = workloads.workload_name(second.uid)
+            name = aggregator_workloads.workload_name(second.uid)
             await node.run(name)
             await node.end(name, 1, message=final_report.write(failed))
             message = await ready(scene, "False", revision)

@@ -11,7 +11,7 @@ import socket
 import grpc.aio
 import pytest
 
-from edge_agent.gate import holds, passes, streaming, upstream
+from edge_agent.gate import holds, local_certificates, streaming, upstream
 from federation.audit import files
 from federation.trust import authorisation, credentials, directory
 from federation.wire import denials, frames
@@ -188,13 +188,15 @@ def test_a_pass_opens_only_its_own_route(edge: GatedEdge, fault: str) -> None:
         file = edge.routes.path / edge.route.name / "route.json"
         file.write_text(file.read_text().replace("{", '{"new_limit": 1,', 1))
     elif fault == "copy":
-        copy = passes.Pass(edge.route.name, 1, passes.compute_purpose("heart", "sha256:ab"))
+        copy = local_certificates.Pass(
+            edge.route.name, 1, local_certificates.compute_purpose("heart", "sha256:ab")
+        )
         directory.write(edge.pass_.path, edge.authority.issue(copy))
     elif fault == "other authority":
         own = edge.pass_.read()
-        client = passes.read(own.chain_pem)
+        client = local_certificates.read(own.chain_pem)
         assert client is not None
-        foreign = passes.Authority(edge.state.with_name("foreign")).issue(client)
+        foreign = local_certificates.Authority(edge.state.with_name("foreign")).issue(client)
         edge.pass_.write(foreign.key_pem, foreign.chain_pem, own.bundle_pem)
     else:
         edge.publish(**{"dataset" if fault == "other data" else "app_digest": "other"})

@@ -7,7 +7,7 @@ import pytest
 import structlog.testing
 
 from edge_agent.gate import routes
-from edge_agent.policy.privacy import budget, grid
+from edge_agent.policy.privacy import budget, integer_grid
 from federation.audit import events, files
 from federation.wire import frames
 from federation.wire import hanse_pb2 as pb
@@ -15,7 +15,7 @@ from tests.fakes import filtered_edge, trainers, waiting
 from tests.fakes.filtered_edge import content_of, message, reply
 
 MODEL = {"weights": np.ones(1000)}
-SUMS = trainers.sums({"weights": np.full(1000, trainers.PERSONS * grid.STEPS)})
+SUMS = trainers.sums({"weights": np.full(1000, trainers.PERSONS * integer_grid.STEPS)})
 
 
 @contextlib.asynccontextmanager

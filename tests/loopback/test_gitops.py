@@ -17,7 +17,7 @@ import pytest
 
 from coordinator.aggregator import final_report
 from coordinator.operator.planning import runs, snapshot
-from coordinator.operator.trainings import workloads
+from coordinator.operator.trainings import aggregator_workloads
 from federation.api import training as training_api
 from federation.kube import client, errors
 from federation.runtime import pods
@@ -45,7 +45,7 @@ def change(file: pathlib.Path, old: str, new: str) -> None:
 
 async def complete(scene: kubernetes_hub.Scene, node: kubelet.Kubelet, uid: str, round_: int) -> None:
     """The aggregator's pod ends with a stored model."""
-    name = workloads.workload_name(uid)
+    name = aggregator_workloads.workload_name(uid)
     await node.run(name)
     done = final_report.Finished(
         succeeded=True,
@@ -100,7 +100,7 @@ async def test_a_changed_file_trains_again(scene: kubernetes_hub.Scene, tmp_path
         await applied(repository, scene.plane)
 
         async def is_cleared() -> bool:
-            logs = {pods.log_name(workloads.workload_name(run.uid)) for run in (first, second)}
+            logs = {pods.log_name(aggregator_workloads.workload_name(run.uid)) for run in (first, second)}
             config_maps = (await scene.api.list("ConfigMap", scene.namespace)).items
             return not await scene.jobs() and not logs & {
                 config_map["metadata"]["name"] for config_map in config_maps

@@ -28,7 +28,7 @@ from coordinator.operator import server as hub
 from coordinator.operator.enrollment import token_secrets, token_store, tokens
 from coordinator.operator.sni_router import envoy
 from coordinator.operator.storage import finished_records
-from coordinator.operator.trainings import exports, workloads
+from coordinator.operator.trainings import aggregator_workloads, exports
 from federation.api import training
 from federation.kube import client, errors, leases
 from federation.runtime import interface, pods
@@ -63,7 +63,7 @@ async def test_a_training_becomes_a_job_and_goes_again(scene: Scene) -> None:
         assert assignment.app_digest == scene.packed.digest
         (job,) = await until(scene.jobs)
         uid = (await scene.stored())["metadata"]["uid"]
-        assert job["metadata"]["name"] == workloads.workload_name(uid)
+        assert job["metadata"]["name"] == aggregator_workloads.workload_name(uid)
         pod = job["spec"]["template"]["spec"]
         assert pod["serviceAccountName"] == "hanse-aggregator"
         assert pod["automountServiceAccountToken"] is False
@@ -89,7 +89,7 @@ async def test_a_training_becomes_a_job_and_goes_again(scene: Scene) -> None:
         await scene.api.delete("FederatedTraining", "hospitals", scene.namespace)
         while (await agent.read()).assignments.assignments:
             pass
-        cleanup_job = workloads.cleanup_name(uid)
+        cleanup_job = aggregator_workloads.cleanup_name(uid)
         await until(lambda: _empty(scene, but_for=cleanup_job))
         (job,) = await until(scene.jobs)
         assert job["metadata"]["name"] == cleanup_job

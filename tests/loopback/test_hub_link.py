@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from coordinator.aggregator import hub_link, progress_collector
+from coordinator.aggregator import coordinator_link, progress_collector
 from coordinator.aggregator.rounds import instructions
 from federation.api import reasons
 from federation.models import round_history
@@ -41,15 +41,15 @@ class Scene:
         self.proxy = await proxies.Proxy(host, int(port)).start()
         return self
 
-    def link(self, caller: identities.Identity = AGGREGATOR) -> hub_link.HubLink:
+    def link(self, caller: identities.Identity = AGGREGATOR) -> coordinator_link.HubLink:
         own: credentials.CredentialDirectory = hub.credentials_of(
             self.authority, caller, self.directory / "own"
         )
-        return hub_link.HubLink(
+        return coordinator_link.HubLink(
             self.proxy.address,
             HUB.server_name,
             own,
-            hello=hub_link.hello("127.0.0.1:1", AGGREGATOR.server_name),
+            hello=coordinator_link.hello("127.0.0.1:1", AGGREGATOR.server_name),
             report=self.told.report,
             on_directive=self.directives.append,
             rng=random.Random(1),

@@ -12,7 +12,7 @@ import pytest
 
 from coordinator.aggregator import final_report
 from coordinator.operator.storage import package_claims, package_mounts
-from coordinator.operator.trainings import workloads
+from coordinator.operator.trainings import aggregator_workloads
 from federation.apps import bundle, fetch_progress
 from federation.apps import lock as locks
 from federation.runtime import interface, pods
@@ -77,7 +77,7 @@ async def test_the_hub_fetches_a_missing_wheel_in_a_pod_of_its_own_and_reports_i
         await scene.training(server={"image": "theirs"})
         await agent.assignment()
         uid = (await scene.stored())["metadata"]["uid"]
-        aggregator, fetch = workloads.workload_name(uid), fetch_progress.WORKLOAD_PREFIX + uid
+        aggregator, fetch = aggregator_workloads.workload_name(uid), fetch_progress.WORKLOAD_PREFIX + uid
         pod = (await node.pod_of(aggregator))["spec"]
         assert writers(pod) == ["hanse/coordinator"] and len(await scene.jobs()) == 1
 

@@ -15,7 +15,7 @@ import pytest
 from coordinator.operator.controllers import controller
 from coordinator.operator.sessions import duplicates
 from edge_agent.agent import config, hub_link, membership
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.platforms import process_backend
 from federation.api import conditions
@@ -49,7 +49,7 @@ class Edge:
 
     @contextlib.asynccontextmanager
     async def running(self) -> AsyncIterator[asyncio.Task[None]]:
-        paths = workloads.AgentPaths(self.directory / "state")
+        paths = client_workloads.AgentPaths(self.directory / "state")
         settings = config.AgentConfig(
             cluster="zurich",
             enrollment_address=self._hub.endpoints.enrollment_address,
@@ -149,7 +149,9 @@ async def test_an_agent_that_overlaps_with_its_predecessor_follows_it_without_an
         await old.until_sessions(1)
         new = copy_of(old, hub)
         async with new.running():
-            own = credentials.CredentialDirectory(workloads.AgentPaths(old.directory / "state").identity)
+            own = credentials.CredentialDirectory(
+                client_workloads.AgentPaths(old.directory / "state").identity
+            )
             async with hub.channel(own) as channel:  # an agent of 0.2.0 gets an answer that it understands
                 older = running_hub.Agent(channel)
                 await older.say_hello(instance="")

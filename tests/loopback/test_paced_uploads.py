@@ -7,7 +7,7 @@ import pytest
 from flwr.app import Message
 
 from coordinator.aggregator import service
-from edge_agent.gate import passes
+from edge_agent.gate import local_certificates
 from federation.api import training
 from federation.api.release import Release
 from federation.wire import frames, pacing, protocol
@@ -50,7 +50,9 @@ def test_an_upload_continues_after_a_lost_link(federation, proxy):
 def test_an_upload_passes_a_gate_whose_link_is_lost(federation, proxy, edge, release):
     edge.publish(aggregator_address=proxy.address, release=release, examples=1, rounds=2)
     edge.open()
-    client = fakes.Client(edge.address, edge.pass_, "zurich", train, server_name=passes.SERVER_NAME)
+    client = fakes.Client(
+        edge.address, edge.pass_, "zurich", train, server_name=local_certificates.SERVER_NAME
+    )
     federation.clients.append(client.start())
     federation.started()
     federation.on_loop(lambda: proxy.cut_after(upward=MB))

@@ -18,8 +18,8 @@ import pytest
 
 from coordinator.aggregator import config, final_report
 from coordinator.aggregator.packages import preparation, receiver, sending
+from edge_agent.packages import build_request as orders
 from edge_agent.packages import fetching
-from edge_agent.packages import order as orders
 from federation.api import package_indexes
 from federation.apps import bundle, contents, image_probe, layout, package_store
 from federation.apps import lock as locks

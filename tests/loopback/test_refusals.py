@@ -12,10 +12,10 @@ from collections.abc import AsyncIterator
 import pytest
 
 from coordinator.operator.controllers import informer
-from edge_agent.agent.clients import kept_logs, workloads
+from edge_agent.agent.clients import client_workloads, kept_logs
 from edge_agent.agent.platforms import identity_secret
 from federation.kube import client, kinds, stores
-from federation.runtime import interface, jobs, mirror, pods
+from federation.runtime import informer_cache, interface, jobs, pods
 from hanse.hub import cluster_logs
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -40,7 +40,7 @@ async def server(tmp_path: pathlib.Path) -> AsyncIterator[api_server.ApiServer]:
 
 @pytest.fixture
 async def runtime(server: api_server.ApiServer, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[jobs.Jobs]:
-    monkeypatch.setattr(mirror, "RETRY_SECONDS", 0.01)
+    monkeypatch.setattr(informer_cache, "RETRY_SECONDS", 0.01)
     async with await client.Client.connect(server.kubeconfig, patience_seconds=0.5) as api:
         running = jobs.Jobs(api, [NAMESPACE], owner="test")
         yield running
@@ -109,7 +109,7 @@ async def test_a_clients_last_lines_stay_at_its_edge_for_a_week(
     """`hanse logs` finds them by the training, on a cluster that knows no trainings."""
     del server.served["federatedtrainings"]
     server.logs["client-pod"] = "epoch 1\nepoch 2\n"
-    labels = {**workloads.LABELS, "hanse.dev/training": "heart", "hanse.dev/training-namespace": "lab"}
+    labels = {**client_workloads.LABELS, "hanse.dev/training": "heart", "hanse.dev/training-namespace": "lab"}
     pod = dataclasses.replace(WORKLOAD.pod, annotations=pods.KEEP_LOG, labels=labels)
     await runtime.start(dataclasses.replace(WORKLOAD, pod=pod))
     await node.run("client")

@@ -12,7 +12,7 @@ from flwr.app import Message
 
 from coordinator.aggregator import driver, service
 from edge_agent.client import link, saved_state
-from edge_agent.gate import passes
+from edge_agent.gate import local_certificates
 from federation.api import training
 from federation.audit import events
 from federation.flower import messages
@@ -174,7 +174,9 @@ def test_a_gate_counts_and_audits_the_bytes_that_leave(federation, edge, monkeyp
     monkeypatch.setattr(link, "POSITION_SECONDS", 0)
     edge.publish(egress_bytes_per_day=7 * MB)
     edge.open()
-    client = fakes.Client(edge.address, edge.pass_, "zurich", train, server_name=passes.SERVER_NAME)
+    client = fakes.Client(
+        edge.address, edge.pass_, "zurich", train, server_name=local_certificates.SERVER_NAME
+    )
     federation.clients.append(client.start())
     federation.started()
     model = weights(3 * MB)

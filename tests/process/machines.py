@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from coordinator.operator import config, local_hub
-from edge_agent.agent.machine import places, situation
+from edge_agent.agent.machine import agent_status, machine_paths
 from hanse.edge import machines
 from hanse.edge.membership import joining
 from tests.fakes import sandbox_host, waiting
@@ -180,14 +180,14 @@ class Site:
         self.agent: subprocess.Popen[bytes] | None = None
 
     @property
-    def at(self) -> places.Places:
+    def at(self) -> machine_paths.Places:
         machine = machines.in_directory(self.directory)
         assert machine is not None
-        return places.Places.of(machine.config)
+        return machine_paths.Places.of(machine.config)
 
     def join(self, *words: str, variables: Mapping[str, str] | None = None) -> None:
         """Start the agent, and wait until it is connected. Without words, it joins as it did before."""
-        before = situation.read(self.at).started_at if self.agent else 0.0
+        before = agent_status.read(self.at).started_at if self.agent else 0.0
         command = (sys.executable, "-m", "hanse.cli.main", "join", "--machine", "--foreground", *words)
         with self.log.open("ab") as log:
             self.agent = subprocess.Popen(
@@ -202,7 +202,9 @@ class Site:
             assert self.agent is not None
             assert self.agent.poll() is None
             current = (
-                situation.read(self.at) if (self.directory / "state").exists() else situation.Situation()
+                agent_status.read(self.at)
+                if (self.directory / "state").exists()
+                else agent_status.Situation()
             )
             return current.is_connected and current.started_at > before
 

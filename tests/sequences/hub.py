@@ -18,8 +18,8 @@ from coordinator.operator.enrollment import edge_clusters
 from coordinator.operator.model_services import reconciler, service_objects
 from coordinator.operator.planning import prerequisites, snapshot
 from coordinator.operator.sessions import links
-from coordinator.operator.storage import app_bundles, cluster_objects
-from coordinator.operator.trainings import pod_launcher, workloads
+from coordinator.operator.storage import app_store, cluster_objects
+from coordinator.operator.trainings import aggregator_workloads, pod_launcher
 from federation.kube import events, memory, object_watch, stores
 from federation.runtime import interface
 from federation.runtime import pods as pod_objects
@@ -95,7 +95,7 @@ class Coordinator:
             state_directory=world.directory, kubernetes=kubernetes, link_grace_seconds=LINK_GRACE_SECONDS
         )
         images = prerequisites.ServerImages(kubernetes.aggregator_image)
-        bundles = app_bundles.BundleDirectory(world.directory / "bundles")
+        bundles = app_store.BundleDirectory(world.directory / "bundles")
         issuer = types.SimpleNamespace(
             trust_domain=settings.trust_domain,
             material=lambda identity: types.SimpleNamespace(files={"issued": str(world.now()).encode()}),
@@ -119,7 +119,7 @@ class Coordinator:
             runtime=self.runtime,
             agents=self.agents,
             aggregators=self.aggregators,
-            apps=app_bundles.Apps(bundles),
+            apps=app_store.Apps(bundles),
             launcher=pod_launcher.PodLauncher(
                 settings, issuer, bundles, lambda: "hub:8444", kubernetes, api, images, tracing={}
             ),
@@ -232,7 +232,7 @@ class Hub:
             if task.done():
                 task.result()
         for name, job in list(self.jobs.items()):
-            if not name.startswith(workloads.NAME_PREFIX):
+            if not name.startswith(aggregator_workloads.NAME_PREFIX):
                 self.end_job(name, interface.Exited(name, 0, None))
             elif job.process is None:
                 await self._schedule(name, job)

@@ -13,7 +13,7 @@ import sys
 
 import pytest
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.policy import decision as policy
 from federation.api import policy as api
 from federation.api import validation
@@ -62,11 +62,11 @@ def test_assignments_that_are_none(fields: dict[str, object]) -> None:
 
 def test_names_do_not_become_paths(tmp_path: pathlib.Path) -> None:
     """The client's directory is below the agent's directory for any uid and name that the hub sends."""
-    paths = workloads.AgentPaths(tmp_path)
+    paths = client_workloads.AgentPaths(tmp_path)
     for uid, name in (("../../x", "../../../etc"), ("/", "/"), ("a\x00b", "é" * 500), ("", "-")):
         read = assignments.Assignment(uid, "cardiology", name, "heart", DIGEST)
         assert paths.client(read).parent == tmp_path / "clients"
-        assert interface.Workload(workloads.name_of(uid, name), ("x",), paths.client(read))
+        assert interface.Workload(client_workloads.name_of(uid, name), ("x",), paths.client(read))
 
 
 def test_an_installed_app_has_no_digest_to_be_allowed_by() -> None:

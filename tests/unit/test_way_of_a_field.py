@@ -9,7 +9,7 @@ import pytest
 from coordinator.aggregator.rounds import round_rules
 from coordinator.operator.planning import desired, snapshot
 from edge_agent.agent import facts, lifecycle
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.policy import decision
 from federation.api import meta, training
 from federation.api.training import read_status
@@ -47,7 +47,7 @@ def pod(assignment: assignments.Assignment) -> interface.Workload:
     """Return the pod without the note of its whole assignment, which only the agent reads."""
     arrived = assignments.from_wire(assignments.to_wire(assignment))
     workload = client_pods.make(arrived, decision.Allowed("rule", arrived.limits))
-    annotations = {**workload.pod.annotations, workloads.ASSIGNMENT_ANNOTATION: ""}
+    annotations = {**workload.pod.annotations, client_workloads.ASSIGNMENT_ANNOTATION: ""}
     return dataclasses.replace(workload, pod=dataclasses.replace(workload.pod, annotations=annotations))
 
 
@@ -115,18 +115,18 @@ def test_each_other_field_of_an_assignment_changes_the_pod(name: str) -> None:
 
 def configuration(assignment: assignments.Assignment) -> bytes:
     """Return the configuration of a client on a machine or in a simulation."""
-    process = workloads.process(
+    process = client_workloads.process(
         assignment,
         decision.Allowed("rule"),
         cluster="zurich",
-        paths=workloads.AgentPaths(pathlib.Path("/state")),
+        paths=client_workloads.AgentPaths(pathlib.Path("/state")),
         node_config={},
         state_key=b"",
-        way_out=workloads.Upstream("127.0.0.1:8444", "gate"),
+        way_out=client_workloads.Upstream("127.0.0.1:8444", "gate"),
         python="python3",
         log_level="INFO",
     )
-    return process.files[workloads.CONFIG_NAME]
+    return process.files[client_workloads.CONFIG_NAME]
 
 
 @pytest.mark.parametrize(

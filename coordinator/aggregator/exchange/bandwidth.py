@@ -11,7 +11,7 @@ import dataclasses
 
 from coordinator.aggregator.rounds import events
 from federation.api.training import Direction
-from federation.wire import differences, frames, outbox
+from federation.wire import delta_encoding, frames, outbox
 from federation.wire import hanse_pb2 as pb
 
 FAST_BYTES_PER_SECOND = 500e6 / 8
@@ -56,7 +56,7 @@ class Meter:
         is_upload = self._direction is Direction.UPLOAD
         if is_upload:
             self.clear()
-        if frame.total_bytes >= differences.SMALLEST_ARRAY_BYTES and frame.offset < frame.total_bytes:
+        if frame.total_bytes >= delta_encoding.SMALLEST_ARRAY_BYTES and frame.offset < frame.total_bytes:
             self._open[frame.transfer_id] = _Measurement(
                 frame.total_bytes, frame.offset, frame.offset, None if is_upload else now
             )
@@ -83,7 +83,7 @@ class Meter:
             del self._open[transfer_id]
             if (
                 measurement.began_at is not None
-                and measurement.line_bytes >= differences.SMALLEST_ARRAY_BYTES
+                and measurement.line_bytes >= delta_encoding.SMALLEST_ARRAY_BYTES
             ):
                 seconds = now - measurement.began_at - outbox.DEFER_SECONDS  # a confirmation waits this long
                 self._speeds.append((measurement.line_bytes, measurement.line_bytes / max(seconds, 1e-6)))

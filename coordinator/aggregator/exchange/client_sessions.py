@@ -18,7 +18,7 @@ from coordinator.aggregator.journal import partial_replies, segments
 from coordinator.aggregator.updates import incoming
 from federation.system import tasks
 from federation.telemetry import logs
-from federation.wire import acknowledgements, codec, differences, frames, outbox, pacing, transfers
+from federation.wire import acknowledgements, codec, delta_encoding, frames, outbox, pacing, transfers
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
 
@@ -85,7 +85,7 @@ class Client:
         )
 
     def _decode(self, difference: codec.Buffer, length: int) -> codec.Buffer:
-        return differences.decode(difference, length, (self.request.arrays if self.request else {}).get)
+        return delta_encoding.decode(difference, length, (self.request.arrays if self.request else {}).get)
 
     def _sink(self, entry: pb.ArrayEntry) -> codec.Sink:
         return self.arriving().sink(entry)

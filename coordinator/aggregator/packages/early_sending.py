@@ -14,7 +14,7 @@ from collections.abc import AsyncIterator, Callable
 from typing import Any
 
 from coordinator.aggregator import config as aggregator_config
-from coordinator.aggregator import hub_link, hub_messages
+from coordinator.aggregator import coordinator_link, hub_messages
 from coordinator.aggregator.exchange import admission
 from coordinator.aggregator.packages import sending
 from federation.telemetry import logs
@@ -82,11 +82,13 @@ async def _serving(config: aggregator_config.AggregatorConfig, blobs: sending.Bl
     async def announce() -> None:
         identity = identities.AggregatorIdentity(config.trust_domain, config.namespace, config.name)
         try:
-            await hub_link.HubLink(
+            await coordinator_link.HubLink(
                 config.hub_address,
                 config.hub_server_name,
                 credential_directory,
-                hello=hub_link.hello(hub_link.advertised_address(config, port), identity.server_name),
+                hello=coordinator_link.hello(
+                    coordinator_link.advertised_address(config, port), identity.server_name
+                ),
                 report=lambda _: hub_messages.Progress(),
                 on_directive=exchange.handle,
                 rng=random.Random(),  # noqa: S311  (spreads retries)

@@ -20,7 +20,7 @@ from federation.api import package_indexes, reasons, sentences
 from federation.apps import bundle, contents, errors, fetch_progress, package_store
 from federation.apps import lock as locks
 from federation.runtime import interface
-from federation.system import durable, lifeline
+from federation.system import durable, parent_death
 
 _UPLOAD = "`hanse apply` with the app's directory uploads what is missing"
 
@@ -117,5 +117,5 @@ def main(order_file: str) -> int:
 
 
 if __name__ == "__main__":
-    lifeline.exit_on_sigterm()
+    parent_death.exit_on_sigterm()
     sys.exit(main(sys.argv[1]))

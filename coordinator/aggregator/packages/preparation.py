@@ -19,7 +19,7 @@ from federation.api import reasons, sentences
 from federation.apps import bundle, contents, errors, fetch_progress, image_probe, package_store
 from federation.apps import lock as locks
 from federation.runtime import interface
-from federation.system import durable, lifeline
+from federation.system import durable, parent_death
 
 UPLOAD_SECONDS = 15.0
 """How long to wait for the next bytes of an upload. `hanse apply` creates the training first."""
@@ -147,5 +147,5 @@ def _prepare(options: argparse.Namespace) -> None:
 
 
 if __name__ == "__main__":
-    lifeline.exit_on_sigterm()
+    parent_death.exit_on_sigterm()
     sys.exit(main())

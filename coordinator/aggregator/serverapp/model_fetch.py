@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from federation.apps import written_files
 from federation.models import model_store, stored_models
 from federation.runtime import interface
-from federation.system import hardening, lifeline
+from federation.system import hardening, parent_death
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -31,7 +31,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--credentials", type=pathlib.Path, help="a Secret's directory")
     parser.add_argument("--last-words", type=pathlib.Path, default=pathlib.Path(interface.TERMINATION_LOG))
     options = parser.parse_args(arguments)
-    lifeline.exit_on_sigterm()
+    parent_death.exit_on_sigterm()
     hardening.restrict_process()
     logs.configure("fetch")
     try:

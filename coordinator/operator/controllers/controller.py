@@ -29,13 +29,13 @@ from coordinator.operator.planning import (
 )
 from coordinator.operator.sessions import links
 from coordinator.operator.storage import (
-    app_bundles,
+    app_store,
     journal_claims,
     models_in_use,
     restored_trainings,
     unused_apps,
 )
-from coordinator.operator.trainings import exports, workloads
+from coordinator.operator.trainings import aggregator_workloads, exports
 from federation.api import cluster as cluster_api
 from federation.api import reasons
 from federation.api import training as training_api
@@ -108,8 +108,8 @@ class Controller:
         runtime: runtimes.Runtime,
         agents: links.AgentLinks,
         aggregators: links.AggregatorLinks,
-        apps: app_bundles.Apps,
-        launcher: workloads.Launcher,
+        apps: app_store.Apps,
+        launcher: aggregator_workloads.Launcher,
         revoke: Revoke,
         cluster_store: edge_clusters.EdgeClusters,
         now: Callable[[], float],
@@ -177,7 +177,7 @@ class Controller:
         self._written: dict[str, tuple[status.Status, status.Status]] = {}
         self._dirty = asyncio.Event()
         self._exports = exports.Exports(runtime, launcher.track, now, self.notify)
-        self._workloads = workloads.Workloads(
+        self._workloads = aggregator_workloads.Workloads(
             runtime=runtime,
             sessions=aggregators,
             launch=launcher.launch,

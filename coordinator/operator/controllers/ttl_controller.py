@@ -16,7 +16,7 @@ from typing import Any
 
 from coordinator.operator.planning import runs, snapshot
 from coordinator.operator.storage import cluster_objects, finished_records
-from coordinator.operator.trainings import workloads
+from coordinator.operator.trainings import aggregator_workloads
 from federation.api import reasons
 from federation.api import training as api
 from federation.kube import errors, round_history, stores
@@ -59,7 +59,7 @@ class TtlController:
         self,
         store: stores.Store,
         trainings: Mapping[stores.Key, stores.Object],
-        aggregators: workloads.Workloads,
+        aggregators: aggregator_workloads.Workloads,
         now: Callable[[], float],
         history_limit: int | None,
         *,
@@ -128,7 +128,7 @@ class TtlController:
         if training.uid in self._cleared:
             return
         with contextlib.suppress(errors.NotFound):
-            log_name = pods.log_name(workloads.workload_name(training.uid))
+            log_name = pods.log_name(aggregator_workloads.workload_name(training.uid))
             await self._store.delete("ConfigMap", log_name, training.namespace)
         with contextlib.suppress(errors.NotFound):
             for number in itertools.count():

@@ -22,7 +22,7 @@ from typing import Any, NoReturn
 from coordinator.operator.enrollment import authority, certificate_records, edge_clusters, service
 from coordinator.operator.planning import snapshot
 from coordinator.operator.sessions import admission, duplicates, links
-from coordinator.operator.storage import app_bundles
+from coordinator.operator.storage import app_store
 from federation.api import cluster as api
 from federation.api import cluster as cluster_api
 from federation.api import meta, reasons
@@ -134,7 +134,7 @@ class Control(pb_grpc.ControlServicer):
         registry: links.AgentLinks,
         cluster_store: edge_clusters.EdgeClusters,
         issuer: authority.Authority,
-        bundles: app_bundles.BundleDirectory,
+        bundles: app_store.BundleDirectory,
         on_log: OnLog,
         now: Callable[[], float],
         heartbeat_interval_seconds: float = 10.0,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 
 from coordinator.aggregator.confidential import confinement
-from coordinator.operator.trainings import workloads
+from coordinator.operator.trainings import aggregator_workloads
 from federation.attestation import guest_policy
 from federation.kube import errors, stores
 from federation.runtime import interface as runtimes
@@ -43,5 +43,5 @@ def build_workload(workload: runtimes.Workload, runtime_class: str) -> runtimes.
         egress=None,  # the guest itself pulls the image, and may ask AMD for the chip's certificate
     )
     return dataclasses.replace(
-        workload, argv=guest_policy.command(settings), environment=workloads.ENVIRONMENT, pod=pod
+        workload, argv=guest_policy.command(settings), environment=aggregator_workloads.ENVIRONMENT, pod=pod
     )

@@ -18,8 +18,8 @@ from collections.abc import Callable
 from coordinator.aggregator.packages import index_fetch
 from coordinator.operator import config
 from coordinator.operator.planning import desired, snapshot
-from coordinator.operator.storage import app_bundles, cluster_objects, package_claims, package_mounts
-from coordinator.operator.trainings import preparations, workloads
+from coordinator.operator.storage import app_store, cluster_objects, package_claims, package_mounts
+from coordinator.operator.trainings import aggregator_workloads, preparations
 from federation.api import meta, reasons, sentences
 from federation.api.text import untrusted_text
 from federation.apps import bundle, contents, fetch_progress
@@ -69,7 +69,7 @@ class IndexFetches:
         api: client.Client,
         runtime: interface.Runtime,
         settings: config.KubernetesConfig,
-        bundles: app_bundles.BundleDirectory,
+        bundles: app_store.BundleDirectory,
         now: Callable[[], float],
     ) -> None:
         self._api = api
@@ -101,7 +101,9 @@ class IndexFetches:
         if snap.aggregator.progress != snapshot.NO_PROGRESS:  # an init container reports nothing
             self._preparations.forget(training.uid)
         else:
-            self._preparations.follow(training.uid, training.namespace, workloads.workload_name(training.uid))
+            self._preparations.follow(
+                training.uid, training.namespace, aggregator_workloads.workload_name(training.uid)
+            )
         if not self._settings.package_indexes:
             return
         fetch = self._fetches.setdefault(training.uid, _Fetch(training.namespace))

@@ -17,8 +17,8 @@ from coordinator.aggregator import config
 from coordinator.operator import config as hub_config
 from coordinator.operator.enrollment import authority
 from coordinator.operator.planning import prerequisites, snapshot
-from coordinator.operator.storage import app_bundles, cluster_objects, package_mounts, round_histories
-from coordinator.operator.trainings import confidential_pod, exports, workloads
+from coordinator.operator.storage import app_store, cluster_objects, package_mounts, round_histories
+from coordinator.operator.trainings import aggregator_workloads, confidential_pod, exports
 from coordinator.tracker import config as tracker_config
 from federation.api import meta, queues
 from federation.apps import bundle, package_store, run_record
@@ -66,7 +66,7 @@ class PodLauncher:
 
     settings: hub_config.CoordinatorConfig
     issuer: authority.Authority
-    bundles: app_bundles.BundleDirectory
+    bundles: app_store.BundleDirectory
     control_address: Callable[[], str]
     kubernetes: hub_config.KubernetesConfig
     api: stores.Store
@@ -83,7 +83,7 @@ class PodLauncher:
 
         Raises: WorkloadNotStarted; RuntimeUnavailable if the API server does not answer.
         """
-        name = workloads.workload_name(training.uid)
+        name = aggregator_workloads.workload_name(training.uid)
         if training.namespace == self.kubernetes.namespace or training.namespace.startswith("kube-"):
             # Its app could mount any Secret in the namespace, including the federation's CA.
             raise runtimes.WorkloadImpossible(
@@ -199,7 +199,7 @@ class PodLauncher:
             if packed is None:
                 raise runtimes.WorkloadNotStarted(name, f"the app {training.app.digest} is not stored")
             blobs[APP] = await asyncio.to_thread(packed.read_bytes)
-        settings = workloads.configuration(
+        settings = aggregator_workloads.configuration(
             training,
             clusters,
             self.settings,
@@ -227,9 +227,9 @@ class PodLauncher:
             argv=("python3", "-P", "-m", "coordinator.aggregator", "--config",
                   str(CONFIGURATION / "aggregator.json")),
             directory=CONFIGURATION,
-            environment={**self.tracing, **workloads.ENVIRONMENT, "HOME": str(WORK)},
+            environment={**self.tracing, **aggregator_workloads.ENVIRONMENT, "HOME": str(WORK)},
             files={"aggregator.json": settings.model_dump_json(indent=1).encode()},
-            resources=workloads.resources_of(training),
+            resources=aggregator_workloads.resources_of(training),
             image=self.images.choose(training.spec),
             pod=runtimes.Pod(
                 namespace=training.namespace,
@@ -254,7 +254,7 @@ class PodLauncher:
         await self._ensure_claim(training.namespace, self._model_store(training))
         identity = identities.AggregatorIdentity(self.issuer.trust_domain, training.namespace, training.name)
         material = await asyncio.to_thread(self.issuer.material, identity)
-        name = pods.secret_name(workloads.workload_name(training.uid), CREDENTIALS)
+        name = pods.secret_name(aggregator_workloads.workload_name(training.uid), CREDENTIALS)
         await self.api.patch("Secret", name, training.namespace, {"data": pods.secret_data(material.files)})
 
     def cleanup(self, training: snapshot.Training) -> runtimes.Workload:
@@ -265,7 +265,7 @@ class PodLauncher:
         store = self._model_store(training)
         journal = str(_journal_of(training))
         return runtimes.Workload(
-            name=workloads.cleanup_name(training.uid),
+            name=aggregator_workloads.cleanup_name(training.uid),
             argv=("python3", "-P", "-m", "coordinator.aggregator.journal.removal", journal, training.uid),
             directory=CONFIGURATION,
             environment={"PYTHONUNBUFFERED": "1", "HOME": str(SCRATCH)},
@@ -383,7 +383,7 @@ async def app_of_aggregator(store: stores.Store, namespace: str, uid: str) -> by
 
     Raises: KubernetesError.
     """
-    name, parts = workloads.workload_name(uid), list[bytes]()
+    name, parts = aggregator_workloads.workload_name(uid), list[bytes]()
     while part := await cluster_objects.config_map(
         store, namespace, pods.blob_name(name, APP, len(parts)), pods.blob_key(len(parts))
     ):
@@ -421,7 +421,7 @@ def _history_of(uid: str) -> dict[str, Any]:
 def _first_model(
     training: snapshot.Training, store: prerequisites.FirstModelStore | None
 ) -> config.FirstModel | None:
-    first_model = workloads.first_model_of(training)
+    first_model = aggregator_workloads.first_model_of(training)
     if first_model is None or store is None:
         return None
     credentials = pathlib.Path(FIRST_CREDENTIALS) if store.secret else None

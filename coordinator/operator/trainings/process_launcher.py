@@ -11,8 +11,8 @@ from collections.abc import Callable
 from coordinator.operator import config as hub_config
 from coordinator.operator.enrollment import authority
 from coordinator.operator.planning import snapshot
-from coordinator.operator.storage import app_bundles
-from coordinator.operator.trainings import workloads
+from coordinator.operator.storage import app_store
+from coordinator.operator.trainings import aggregator_workloads
 from federation.runtime import interface as runtimes
 from federation.system import interpreter
 from federation.telemetry import trace_ids
@@ -25,7 +25,7 @@ class Launcher:
 
     settings: hub_config.CoordinatorConfig
     issuer: authority.Authority
-    bundles: app_bundles.BundleDirectory
+    bundles: app_store.BundleDirectory
     control_address: Callable[[], str]
 
     async def launch(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
@@ -37,7 +37,8 @@ class Launcher:
         """
         if training.spec.confidential:
             raise runtimes.WorkloadImpossible(
-                workloads.workload_name(training.uid), "spec.confidential needs a hub on Kubernetes"
+                aggregator_workloads.workload_name(training.uid),
+                "spec.confidential needs a hub on Kubernetes",
             )
         home = self._home(training)
         identity = identities.AggregatorIdentity(self.issuer.trust_domain, training.namespace, training.name)
@@ -45,7 +46,7 @@ class Launcher:
         await asyncio.to_thread(self.issuer.write_credentials, credentials, identity)
         assert isinstance(training.app, snapshot.App)
         volume = training.spec.server.data
-        aggregator_config = workloads.configuration(
+        aggregator_config = aggregator_workloads.configuration(
             training,
             clusters,
             self.settings,
@@ -58,19 +59,19 @@ class Launcher:
             model_store=self._model_store(training.spec.model.store or ""),
             data_directory=pathlib.Path(volume.path) if volume and volume.path else None,
             interim_models=self.settings.interim_models,
-            first_model=workloads.first_model_of(training),
+            first_model=aggregator_workloads.first_model_of(training),
         )
         return runtimes.Workload(
-            name=workloads.workload_name(training.uid),
+            name=aggregator_workloads.workload_name(training.uid),
             argv=interpreter.command("coordinator.aggregator", "--config", "aggregator.json"),
             directory=home,
             environment={
                 **_own_environment(training),
                 **trace_ids.settings(os.environ),
-                **workloads.ENVIRONMENT,
+                **aggregator_workloads.ENVIRONMENT,
             },
             files={"aggregator.json": aggregator_config.model_dump_json(indent=1).encode()},
-            resources=workloads.resources_of(training),
+            resources=aggregator_workloads.resources_of(training),
         )
 
     async def renew(self, training: snapshot.Training) -> None:
@@ -83,7 +84,7 @@ class Launcher:
         home = self._home(training)
         journal = str(home / "work" / "journal")
         return runtimes.Workload(
-            name=workloads.cleanup_name(training.uid),
+            name=aggregator_workloads.cleanup_name(training.uid),
             argv=interpreter.command("coordinator.aggregator.journal.removal", journal, training.uid),
             directory=home,
         )

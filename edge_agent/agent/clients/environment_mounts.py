@@ -6,7 +6,7 @@ import dataclasses
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from federation.apps import layout
 from federation.runtime import interface
 
@@ -18,7 +18,7 @@ _ENVIRONMENTS = f"{layout.ENVIRONMENTS}/"
 
 def with_environment(workload: interface.Workload, key: str) -> interface.Workload:
     """Return a workload that mounts one environment, read-only."""
-    mount = interface.Mount(workloads.ENVIRONMENT, SOURCE, sub_path=_ENVIRONMENTS + key, one_node=True)
+    mount = interface.Mount(client_workloads.ENVIRONMENT, SOURCE, sub_path=_ENVIRONMENTS + key, one_node=True)
     return dataclasses.replace(
         workload,
         environment={**workload.environment, layout.ENVIRONMENT_VARIABLE: str(mount.path)},
@@ -33,5 +33,5 @@ def mounted_keys(jobs: Iterable[Mapping[str, Any]]) -> set[str]:
         for job in jobs
         for container in job["spec"]["template"]["spec"]["containers"]
         for mount in container.get("volumeMounts") or ()
-        if mount["mountPath"] == str(workloads.ENVIRONMENT)
+        if mount["mountPath"] == str(client_workloads.ENVIRONMENT)
     }

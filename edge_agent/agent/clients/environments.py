@@ -18,15 +18,15 @@ import pydantic
 
 from edge_agent.agent import environment_turns
 from edge_agent.agent.clients import (
+    client_workloads,
     environment_mounts,
     known_environments,
     package_pods,
     state_claims,
-    workloads,
 )
 from edge_agent.agent.datasets import volumes
 from edge_agent.agent.platforms import backends, kube_objects
-from edge_agent.packages import order as orders
+from edge_agent.packages import build_request as orders
 from federation.api import dataset as datasets
 from federation.api import meta, reasons
 from federation.apps import fetch_progress
@@ -50,7 +50,7 @@ class Environments:
         self,
         api: client.Client,
         runtime: interface.Runtime,
-        settings: workloads.ClientSettings,
+        settings: client_workloads.ClientSettings,
         claim: state_claims.ClaimSettings,
         served_keys: Callable[[], Awaitable[set[str]]],
     ) -> None:
@@ -170,7 +170,7 @@ class Environments:
             await self._runtime.stop(earlier.name, 0.0)
         try:
             jobs = await self._api.list(
-                "Job", self._settings.namespace, labels=kube_objects.selector(workloads.LABELS)
+                "Job", self._settings.namespace, labels=kube_objects.selector(client_workloads.LABELS)
             )
         except errors.KubernetesError as error:
             raise interface.RuntimeUnavailable(f"claim {environment_mounts.CLAIM}: {error}") from error

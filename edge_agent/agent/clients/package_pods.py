@@ -12,9 +12,9 @@ import dataclasses
 import pathlib
 from collections.abc import Iterable, Mapping, Sequence
 
-from edge_agent.agent.clients import environment_mounts, workloads
+from edge_agent.agent.clients import client_workloads, environment_mounts
 from edge_agent.agent.platforms import kube_objects
-from edge_agent.packages import order as orders
+from edge_agent.packages import build_request as orders
 from federation.apps import layout
 from federation.apps import lock as locks
 from federation.runtime import index_access, interface
@@ -55,7 +55,7 @@ def workload(
     name: str,
     assignment: assignments.Assignment,
     prepared: Prepared,
-    settings: workloads.ClientSettings,
+    settings: client_workloads.ClientSettings,
     *,
     needed: Iterable[str],
     last_uses: Mapping[str, float],
@@ -65,7 +65,7 @@ def workload(
 
     needed: the keys of the environments that must stay. last_uses: see `Order`.
     """
-    directory = pathlib.Path(workloads.CONFIG_DIRECTORY)
+    directory = pathlib.Path(client_workloads.CONFIG_DIRECTORY)
     # As the gate, the pod connects only to the host with which the edge has joined, whatever the hub names.
     hub_host, number = addresses.split(settings.hub_address)
     if not prepared.proxy:
@@ -77,7 +77,7 @@ def workload(
         needed=tuple(sorted(needed)),
         last_uses=dict(last_uses),
         limit_bytes=limit_bytes,
-        credentials=pathlib.Path(workloads.CREDENTIALS),
+        credentials=pathlib.Path(client_workloads.CREDENTIALS),
         address=addresses.join(hub_host, number),
         server_name=assignment.aggregator_server_name,
         proxy=prepared.proxy,
@@ -119,7 +119,7 @@ def workload(
                 interface.Mount(_IMAGE.parent, {"emptyDir": {"sizeLimit": "4Mi"}}),
                 *index_access.mounts(settings.package_mirrors),
             ),
-            secret_directories={workloads.CREDENTIALS: dict(prepared.credentials)},
+            secret_directories={client_workloads.CREDENTIALS: dict(prepared.credentials)},
             egress=(*exits, *to_mirrors, _ROUTER_IN_THIS_CLUSTER),
             host_names=host_names,
             # The pod uses the clients' nodes, because the claim may be tied to one node.

@@ -16,7 +16,7 @@ from typing import Any
 
 import pydantic_core
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.datasets import offers, volumes
 from edge_agent.policy import decision
 from federation.api import meta
@@ -38,7 +38,7 @@ other field counts, also one that is added later.
 def describe_client(assignment: assignments.Assignment, allowed: decision.Allowed) -> Setup:
     """Return the setup with which a client would start now."""
     wheels = None if assignment.packages is None or allowed.hub_wheels is None else sorted(allowed.hub_wheels)
-    limits = workloads.resources(assignment, allowed).limits
+    limits = client_workloads.resources(assignment, allowed).limits
     return {**allowed.setup, LIMITS: _digest_limits(limits), WHEELS: _digest(wheels)}
 
 
@@ -56,7 +56,7 @@ def of_offer(offer: offers.Offer) -> Setup:
     return {DATASET: _digest(changed)}
 
 
-def of_pod(settings: workloads.ClientSettings, allowed: decision.Allowed) -> Setup:
+def of_pod(settings: client_workloads.ClientSettings, allowed: decision.Allowed) -> Setup:
     """Return the parts that only a pod has. Its image is none of them: an upgrade changes the edge's own."""
     confinement = [
         settings.node_selector,

@@ -15,7 +15,7 @@ import secrets
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.platforms import kube_objects
 from federation.kube import client, errors
 from federation.runtime import interface
@@ -28,7 +28,7 @@ LABELS = kube_objects.labels("client-state")
 
 _DATASET_LABEL = "hanse.dev/dataset"
 _SUFFIX = "-state"
-_KEY = workloads.STATE_KEY_NAME
+_KEY = client_workloads.STATE_KEY_NAME
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -116,10 +116,12 @@ class StateClaims:
             key = base64.b64decode((secret.get("data") or {}).get(_KEY, ""))
             owners = secret["metadata"].get("ownerReferences") or ()
             # The Secret of an earlier claim is about to be deleted with that claim.
-            if len(key) == workloads.STATE_KEY_BYTES and any(owner["uid"] == claim_uid for owner in owners):
+            if len(key) == client_workloads.STATE_KEY_BYTES and any(
+                owner["uid"] == claim_uid for owner in owners
+            ):
                 return key
             await self._api.delete("Secret", name, namespace)
-        key = secrets.token_bytes(workloads.STATE_KEY_BYTES)
+        key = secrets.token_bytes(client_workloads.STATE_KEY_BYTES)
         owner = {"apiVersion": "v1", "kind": "PersistentVolumeClaim", "name": name, "uid": claim_uid}
         await self._api.create(
             {

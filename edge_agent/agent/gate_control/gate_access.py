@@ -6,9 +6,9 @@ import functools
 import pathlib
 from collections.abc import Callable, Sequence
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.datasets import offers
-from edge_agent.gate import holds, passes, routes
+from edge_agent.gate import holds, local_certificates, routes
 from edge_agent.policy import decision
 from federation.runtime import processes
 from federation.trust import directory
@@ -28,8 +28,8 @@ class GateAccess:
         self._routes = routes.RouteDirectory(routes_directory)
 
     @functools.cached_property
-    def _authority(self) -> passes.Authority:
-        return passes.Authority(self._authority_directory)
+    def _authority(self) -> local_certificates.Authority:
+        return local_certificates.Authority(self._authority_directory)
 
     def certify_gate(self) -> None:
         """Write the gate's certificate. The gate listens once it has one."""
@@ -37,14 +37,14 @@ class GateAccess:
 
     def issue_pass(self, assignment: assignments.Assignment, copy: int = 0) -> directory.Material:
         """Return the credentials of a client. Earlier ones stay valid."""
-        purpose = passes.compute_purpose(assignment.dataset, assignment.proven_digest)
-        name = workloads.name_of(assignment.uid, assignment.name)
-        return self._authority.issue(passes.Pass(name, copy, purpose))
+        purpose = local_certificates.compute_purpose(assignment.dataset, assignment.proven_digest)
+        name = client_workloads.name_of(assignment.uid, assignment.name)
+        return self._authority.issue(local_certificates.Pass(name, copy, purpose))
 
     def route_of(
         self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
     ) -> routes.Route:
-        name = workloads.name_of(assignment.uid, assignment.name)
+        name = client_workloads.name_of(assignment.uid, assignment.name)
         return routes.Route(
             name=name,
             hub=hub,
@@ -58,7 +58,7 @@ class GateAccess:
             rule=allowed.rule,
             aggregator_address=assignment.aggregator_address,
             aggregator_server_name=assignment.aggregator_server_name,
-            credential_directory=self.routes_directory / name / workloads.CREDENTIALS.name,
+            credential_directory=self.routes_directory / name / client_workloads.CREDENTIALS.name,
             egress_bytes_per_day=allowed.egress_bytes_per_day,
             egress_rule=allowed.egress_rule,
             higher_limits=allowed.higher_limits,
@@ -110,7 +110,7 @@ class GateAccess:
 
     def remove_credentials(self) -> None:
         """Remove the certificates with which the gate connects. It waits until there are new ones."""
-        for path in list(self.routes_directory.glob(f"client-*/{workloads.CREDENTIALS.name}")):
+        for path in list(self.routes_directory.glob(f"client-*/{client_workloads.CREDENTIALS.name}")):
             processes.remove_tree(path)
 
     def prune(self, is_wanted: Callable[[str], bool]) -> None:

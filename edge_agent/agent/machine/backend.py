@@ -17,14 +17,20 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from edge_agent.agent import config as configs
-from edge_agent.agent.clients import app_bundles, workloads
-from edge_agent.agent.copies import copy_workloads
+from edge_agent.agent.clients import app_downloads, client_workloads
 from edge_agent.agent.datasets import offers
-from edge_agent.agent.machine import abilities, data_checks, environments, owner_rules, places
+from edge_agent.agent.machine import (
+    data_checks,
+    environments,
+    machine_capabilities,
+    machine_paths,
+    owner_rules,
+)
 from edge_agent.agent.owner import owner_report
 from edge_agent.agent.platforms import backends, process_backend
+from edge_agent.agent.sample_and_aggregate import copy_workloads
 from edge_agent.client import config as client_config
-from edge_agent.parts import division
+from edge_agent.parts import partitioning
 from edge_agent.policy import decision
 from federation.api import approvals, reasons
 from federation.apps import layout
@@ -39,10 +45,10 @@ KEPT_LOG_DAYS = 7
 
 
 class MachineBackend(process_backend.ProcessBackend):
-    bundle_store: app_bundles.Archives
+    bundle_store: app_downloads.Archives
 
     def __init__(self, config: configs.AgentConfig, settings: sandboxes.SandboxSettings) -> None:
-        self._at = at = places.Places.of(config)
+        self._at = at = machine_paths.Places.of(config)
         runtime = sandboxes.Sandboxes(at.agent.logs, settings)
         self.rules = owner_rules.Rules(at)
         report = owner_report.Report(
@@ -59,11 +65,11 @@ class MachineBackend(process_backend.ProcessBackend):
             gate_address=f"unix:{at.socket}",
             report=self.report_writer,
         )
-        self.bundle_store = app_bundles.Archives(at.agent.bundles)
+        self.bundle_store = app_downloads.Archives(at.agent.bundles)
         if config.machine is not None and config.machine.package_mirrors:
             falls_back = config.machine.package_mirror_fallback
             self.mirror = approvals.Mirror.FIRST if falls_back else approvals.Mirror.ONLY
-        self.abilities = abilities.Abilities(sandbox_problem="it has not been tried yet")
+        self.abilities = machine_capabilities.Abilities(sandbox_problem="it has not been tried yet")
         self.disk_problem = ""
         self.file_problems: dict[str, str] = {}
         """What the last start of a client has found among the files of a data set."""
@@ -139,12 +145,12 @@ class MachineBackend(process_backend.ProcessBackend):
             client,
             files=files,
             environment=environment,
-            resources=workloads.resources(assignment, allowed),
+            resources=client_workloads.resources(assignment, allowed),
             sandbox=interface.Sandbox(tuple(reads), writes),
         )
 
     async def division_workload(
-        self, client: interface.Workload, offer: offers.Offer, order: division.PartitionRequest
+        self, client: interface.Workload, offer: offers.Offer, order: partitioning.PartitionRequest
     ) -> interface.Workload:
         workload = await super().division_workload(client, offer, order)
         source, parts = (
@@ -160,20 +166,20 @@ class MachineBackend(process_backend.ProcessBackend):
         client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
-        order: division.PartitionRequest,
+        order: partitioning.PartitionRequest,
         copy: int,
     ) -> interface.Workload:
         workload = await super().copy_workload(client, assignment, offer, order, copy)
         # Not below `state`, in which an earlier client of this training may have left links.
         state = pathlib.Path(client.directory, "copies", copy_workloads.generation(order), str(copy))
         await asyncio.to_thread(processes.make_private_directory, state)
-        key_file = pathlib.Path(workload.directory, workloads.STATE_KEY_NAME)
+        key_file = pathlib.Path(workload.directory, client_workloads.STATE_KEY_NAME)
         files, _ = _reconfigured(workload, state_directory=state, state_key_file=key_file)
-        key = hmac.digest(client.files[workloads.STATE_KEY_NAME], str(copy).encode(), "sha256")
+        key = hmac.digest(client.files[client_workloads.STATE_KEY_NAME], str(copy).encode(), "sha256")
         part = self.paths.data / client.name / str(copy)
         return dataclasses.replace(
             workload,
-            files={**files, workloads.STATE_KEY_NAME: key},
+            files={**files, client_workloads.STATE_KEY_NAME: key},
             environment={**workload.environment, "HOME": str(state)},
             sandbox=interface.Sandbox((*client.sandbox.reads, part), (state,)),
         )
@@ -205,7 +211,7 @@ def _reconfigured(
     workload: interface.Workload, **changes: Any
 ) -> tuple[Mapping[str, bytes], client_config.ClientConfig]:
     """Return a client's files with a changed configuration, and that configuration."""
-    settings = client_config.ClientConfig.read(workload.files[workloads.CONFIG_NAME]).model_copy(
+    settings = client_config.ClientConfig.read(workload.files[client_workloads.CONFIG_NAME]).model_copy(
         update=changes
     )
-    return {**workload.files, workloads.CONFIG_NAME: settings.model_dump_json().encode()}, settings
+    return {**workload.files, client_workloads.CONFIG_NAME: settings.model_dump_json().encode()}, settings

@@ -6,14 +6,14 @@ from __future__ import annotations
 
 import os
 
-from edge_agent.agent.machine import places
+from edge_agent.agent.machine import machine_paths
 
 LEAST_FREE_BYTES = 2**20
 """With less, the disk counts as full: a client's start and a round's audit lines must fit."""
 _LEAST_FREE_FILES = 64
 
 
-def problem(at: places.Places) -> str:
+def problem(at: machine_paths.Places) -> str:
     """Return a sentence for the machine's owner; empty if there is room."""
     try:
         status = os.statvfs(at.state)

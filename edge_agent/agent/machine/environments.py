@@ -15,9 +15,9 @@ import sys
 
 from edge_agent.agent import config as configs
 from edge_agent.agent import environment_turns
-from edge_agent.agent.machine import places
+from edge_agent.agent.machine import machine_paths
 from edge_agent.agent.platforms import backends
-from edge_agent.packages import order as orders
+from edge_agent.packages import build_request as orders
 from federation.api import meta, reasons
 from federation.apps import fetch_progress, image_probe, layout
 from federation.apps import lock as locks
@@ -34,7 +34,7 @@ class Environments:
     def __init__(self, config: configs.AgentConfig, settings: sandboxes.SandboxSettings) -> None:
         assert config.machine is not None
         self._machine, self._hub_address, self._settings = config.machine, config.enrollment_address, settings
-        self._at = places.Places.of(config)
+        self._at = machine_paths.Places.of(config)
         self._store, self._directory = self._at.packages, self._at.building
         self._turns = environment_turns.Turns()
         self._keys: dict[str, str] = {}

@@ -11,7 +11,7 @@ import contextlib
 import math
 from collections.abc import Awaitable, Callable, Sequence
 
-from edge_agent.agent.clients import app_bundles
+from edge_agent.agent.clients import app_downloads
 from edge_agent.agent.platforms import kube_objects
 from federation.api import approvals
 from federation.kube import client, errors
@@ -77,7 +77,7 @@ class ReviewedApps:
                 continue
             try:
                 data = await download(digest)
-            except app_bundles.BundleNotFetched as error:
+            except app_downloads.BundleNotFetched as error:
                 _log.warning("app not fetched for review", digest=digest, error=error.message)
                 is_complete = is_complete and not error.may_retry
                 continue

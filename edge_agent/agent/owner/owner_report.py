@@ -12,7 +12,7 @@ from typing import Any
 
 import pydantic
 
-from edge_agent.agent.clients import app_bundles
+from edge_agent.agent.clients import app_downloads
 from edge_agent.agent.owner import owner_files, owner_webhook
 from federation.api import approvals, dataset_privacy
 from federation.system import durable, tasks
@@ -96,7 +96,7 @@ class Writer:
                 for digest in self._waiting:
                     if not (path := app_file(self._places.apps_directory, digest)).exists():
                         await asyncio.to_thread(_store, path, await download(digest))
-            except (app_bundles.BundleNotFetched, OSError) as error:
+            except (app_downloads.BundleNotFetched, OSError) as error:
                 _log.warning("apps not stored for review", error=str(error))
                 await tasks.at_most(RETRY_SECONDS, self._changed.wait())
                 self._changed.set()

@@ -13,11 +13,11 @@ import platform
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from edge_agent.agent.clients import app_bundles, setups, workloads
+from edge_agent.agent.clients import app_downloads, client_workloads, setups
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.gate_control import gate_access
 from edge_agent.agent.owner import owner_files, owner_report
-from edge_agent.parts import division
+from edge_agent.parts import partitioning
 from edge_agent.policy import decision
 from federation.api import app_packages, approvals, dataset_privacy, reasons, sentences
 from federation.apps import bundle, contents, lock_summary
@@ -57,7 +57,7 @@ HubWheels = Callable[[], tuple[str, ...] | None]
 """Returns `decision.Allowed.hub_wheels` by the owner's current rules."""
 
 
-def announced_lock(archives: app_bundles.Archives, assignment: assignments.Assignment) -> bytes:
+def announced_lock(archives: app_downloads.Archives, assignment: assignments.Assignment) -> bytes:
     """Return the app's lock, if it brings what the policy has decided about. Raises: NoEnvironment."""
     try:
         files = bundle.read(archives.read(assignment.app_digest)) if assignment.from_bundle else {}
@@ -79,8 +79,8 @@ class Backend(abc.ABC):
     """Where one agent's clients run and its owner's resources are. A backend overrides what applies to it."""
 
     runtime: interface.Runtime
-    paths: workloads.AgentPaths
-    bundle_store: app_bundles.BundleStore
+    paths: client_workloads.AgentPaths
+    bundle_store: app_downloads.BundleStore
     default_image = ""
     """The image of clients whose training names none. Empty where clients need no image."""
     processor = platform.machine()
@@ -163,7 +163,7 @@ class Backend(abc.ABC):
 
     @abc.abstractmethod
     async def division_workload(
-        self, client: interface.Workload, offer: offers.Offer, order: division.PartitionRequest
+        self, client: interface.Workload, offer: offers.Offer, order: partitioning.PartitionRequest
     ) -> interface.Workload:
         """Return what must succeed before the copies of a private client start. Raises: as `workload`."""
 
@@ -173,7 +173,7 @@ class Backend(abc.ABC):
         client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
-        order: division.PartitionRequest,
+        order: partitioning.PartitionRequest,
         copy: int,
     ) -> interface.Workload:
         """Return the client beside one part of the data. Raises: interface.RuntimeFailure, OSError."""

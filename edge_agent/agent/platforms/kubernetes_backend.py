@@ -14,21 +14,21 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from edge_agent.agent.clients import (
-    app_bundles,
+    app_downloads,
+    client_workloads,
     environment_mounts,
     environments,
     package_pods,
     setups,
     state_claims,
-    workloads,
 )
-from edge_agent.agent.copies import copy_workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.owner import owner_apps, owner_files, owner_watch
 from edge_agent.agent.platforms import backends, kube_objects
+from edge_agent.agent.sample_and_aggregate import copy_workloads
 from edge_agent.agent.serving import model_servers
 from edge_agent.gate import config as gate_config
-from edge_agent.parts import division
+from edge_agent.parts import partitioning
 from edge_agent.policy import decision
 from federation.api import app_packages, approvals, dataset_privacy
 from federation.kube import client, errors
@@ -54,8 +54,8 @@ class KubernetesBackend(backends.Backend):
         *,
         runtime: interface.Runtime,
         owner: owner_watch.Owner,
-        paths: workloads.AgentPaths,
-        settings: workloads.ClientSettings,
+        paths: client_workloads.AgentPaths,
+        settings: client_workloads.ClientSettings,
         claims: state_claims.StateClaims | None,
         stop_grace_seconds: float,
         servers: model_servers.ModelServers | None = None,
@@ -82,7 +82,7 @@ class KubernetesBackend(backends.Backend):
             )
         self.processor = _PROCESSORS.get(settings.node_selector.get(_ARCHITECTURE_LABEL, ""), self.processor)
         self._stop_grace_seconds = stop_grace_seconds
-        self.bundle_store: app_bundles.Archives = app_bundles.Archives(
+        self.bundle_store: app_downloads.Archives = app_downloads.Archives(
             paths.bundles
         )  # a pod receives the archive
         self._resolving = asyncio.Lock()
@@ -104,7 +104,7 @@ class KubernetesBackend(backends.Backend):
         """
         # List the running workloads first: the runtime also reports the end of each workload that it lists.
         running = {workload.name for workload in await self.runtime.list()}
-        labels = kube_objects.selector(workloads.LABELS)
+        labels = kube_objects.selector(client_workloads.LABELS)
         jobs = await self._api.list("Job", self._settings.namespace, labels=labels)
         clients = []
         for job in jobs.items:
@@ -115,17 +115,19 @@ class KubernetesBackend(backends.Backend):
             ):
                 continue  # the supervisor of copies stops them
             annotations = metadata.get("annotations") or {}
-            note = annotations.get(workloads.ASSIGNMENT_ANNOTATION, "")
+            note = annotations.get(client_workloads.ASSIGNMENT_ANNOTATION, "")
             try:
                 hub, assignment = assignments.from_text(note)
-                name = workloads.name_of(assignment.uid, assignment.name)
+                name = client_workloads.name_of(assignment.uid, assignment.name)
                 if name != metadata["name"]:
                     raise assignments.InvalidAssignment(f"the note is one of {name}")
-                mark = workloads.gate_mark(await self._gate_address(), self.gate.issue_pass(assignment).files)
-                if annotations.get(workloads.GATE_ANNOTATION) != mark:
+                mark = client_workloads.gate_mark(
+                    await self._gate_address(), self.gate.issue_pass(assignment).files
+                )
+                if annotations.get(client_workloads.GATE_ANNOTATION) != mark:
                     raise assignments.InvalidAssignment("it does not connect through this gate")
                 if not assignment.run_config:
-                    assignment = workloads.completed(assignment, await self._client_config(name))
+                    assignment = client_workloads.completed(assignment, await self._client_config(name))
                 if setups.ANNOTATION in annotations:
                     setup = json.loads(annotations[setups.ANNOTATION])
                 else:
@@ -149,7 +151,7 @@ class KubernetesBackend(backends.Backend):
             secret = await self._api.get("Secret", runtime_pods.files_name(name), self._settings.namespace)
         except errors.NotFound as error:
             raise assignments.InvalidAssignment("its configuration is not there any more") from error
-        return base64.b64decode(secret["data"][workloads.CONFIG_NAME])
+        return base64.b64decode(secret["data"][client_workloads.CONFIG_NAME])
 
     async def provide_environment(
         self, assignment: assignments.Assignment, report: backends.Report, hub_wheels: backends.HubWheels
@@ -190,7 +192,7 @@ class KubernetesBackend(backends.Backend):
             if assignment.from_bundle
             else None
         )
-        name = workloads.name_of(assignment.uid, assignment.name)
+        name = client_workloads.name_of(assignment.uid, assignment.name)
         state, state_key = await self._state(name, assignment, needs_claim=offer.protection is None)
         key = "" if self._packages is None else self._packages.key_of(assignment)
         models = (
@@ -198,10 +200,12 @@ class KubernetesBackend(backends.Backend):
             if self.servers is None
             else await self.servers.kept_model(assignment, key, is_filtered=allowed.release is not None)
         )
-        prepared = workloads.Prepared(pass_files, archive, gate, state_key, state, models, exit_addresses)
+        prepared = client_workloads.Prepared(
+            pass_files, archive, gate, state_key, state, models, exit_addresses
+        )
         if allowed.queue is not None and not await runtime_jobs.has_kueue(self._api, name):
             allowed = dataclasses.replace(allowed, queue=None)  # copies then need no reservation
-        workload = workloads.pod(hub, assignment, allowed, offer, prepared, self._settings)
+        workload = client_workloads.pod(hub, assignment, allowed, offer, prepared, self._settings)
         workload = setups.annotate(workload, setups.describe_client(assignment, allowed))
         return environment_mounts.with_environment(workload, key) if key else workload
 
@@ -222,7 +226,7 @@ class KubernetesBackend(backends.Backend):
         return dataclasses.replace(client, pod=pod)
 
     async def division_workload(
-        self, client: interface.Workload, offer: offers.Offer, order: division.PartitionRequest
+        self, client: interface.Workload, offer: offers.Offer, order: partitioning.PartitionRequest
     ) -> interface.Workload:
         if not self._settings.agent_image:
             raise interface.RuntimeFailure("the agent does not know its own image; set kubernetes.agentImage")
@@ -234,7 +238,7 @@ class KubernetesBackend(backends.Backend):
         client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
-        order: division.PartitionRequest,
+        order: partitioning.PartitionRequest,
         copy: int,
     ) -> interface.Workload:
         """A node attaches few disks. So only copies that take turns, and end in each round, get claims."""
@@ -300,7 +304,7 @@ class KubernetesBackend(backends.Backend):
         """Remove the client's saved state. Its other objects were removed when it ended."""
         if self._packages is not None:
             self._packages.forget(assignment.uid)
-        name = workloads.name_of(assignment.uid, assignment.name)
+        name = client_workloads.name_of(assignment.uid, assignment.name)
         if self._claims is not None:
             await self._claims.remove(name)
             await self._claims.prune(lambda copy: copy == name or copy_workloads.client_of(copy) != name)
@@ -316,5 +320,5 @@ class KubernetesBackend(backends.Backend):
     ) -> tuple[dict[str, Any] | None, bytes]:
         if self._claims is None or not needs_claim:
             # Without a claim a new pod has no saved state, so any key will do.
-            return None, secrets.token_bytes(workloads.STATE_KEY_BYTES)
-        return await self._claims.provide(name, workloads.labels_of(assignment))
+            return None, secrets.token_bytes(client_workloads.STATE_KEY_BYTES)
+        return await self._claims.provide(name, client_workloads.labels_of(assignment))

@@ -18,12 +18,12 @@ from collections.abc import Callable, Sequence
 from edge_agent.agent import config as configs
 from edge_agent.agent import credentials, membership
 from edge_agent.agent import hub_link as links
-from edge_agent.agent.clients import environments, kept_logs, state_claims, workloads
-from edge_agent.agent.copies import budget_witness
+from edge_agent.agent.clients import client_workloads, environments, kept_logs, state_claims
 from edge_agent.agent.datasets import bucket_claims
 from edge_agent.agent.gate_control import gate_claim
 from edge_agent.agent.owner import owner_events, owner_metrics, owner_watch, owner_webhook
 from edge_agent.agent.platforms import departure, identity_secret, kubernetes_backend, lost_agents, ownership
+from edge_agent.agent.sample_and_aggregate import budget_backup
 from edge_agent.agent.serving import model_servers
 from edge_agent.gate import config as gate_config
 from federation.kube import client, connection, errors
@@ -59,7 +59,7 @@ async def run(
     owner leaves.
     """
     gate_volume = pathlib.Path(kubernetes.gate_directory) if kubernetes.gate_directory else None
-    paths = workloads.AgentPaths(config.state_directory.absolute(), gate_volume)
+    paths = client_workloads.AgentPaths(config.state_directory.absolute(), gate_volume)
     await asyncio.to_thread(processes.make_private_directory, paths.state_directory)
     leaving, evicted = asyncio.Event(), asyncio.Event()
     try:
@@ -80,7 +80,7 @@ async def run(
 
 async def _until_stopped(
     kubernetes: configs.KubernetesConfig,
-    paths: workloads.AgentPaths,
+    paths: client_workloads.AgentPaths,
     api: client.Client,
     stop: asyncio.Event,
     leaving: asyncio.Event,
@@ -126,7 +126,7 @@ async def _connect(
 async def _run(
     config: configs.AgentConfig,
     kubernetes: configs.KubernetesConfig,
-    paths: workloads.AgentPaths,
+    paths: client_workloads.AgentPaths,
     patient: client.Client,
     api: client.Client,
     leaving: asyncio.Event,
@@ -136,7 +136,7 @@ async def _run(
     tolerations = runtime_pods.leaving_lost_nodes(
         [toleration.model_dump(exclude_defaults=True) for toleration in kubernetes.tolerations]
     )
-    inside = workloads.closed_addresses(os.environ, _resolv_conf())
+    inside = client_workloads.closed_addresses(os.environ, _resolv_conf())
     platform = runtime_pods.Platform(
         runtime_class=kubernetes.runtime_class,
         priority_class=kubernetes.priority_class,
@@ -168,7 +168,7 @@ async def _run(
     )
     hub = config.enrollment_address
     proxy = proxies.choose(hub, os.environ)
-    settings = workloads.ClientSettings(
+    settings = client_workloads.ClientSettings(
         cluster=config.cluster,
         namespace=kubernetes.namespace,
         default_image=kubernetes.client_image,
@@ -216,7 +216,7 @@ async def _run(
     )
     identity = identity_secret.IdentitySecret(patient, kubernetes.namespace, paths.identity)
     await identity.fetch()
-    backend.witnessed_budgets.update(await budget_witness.read(patient, kubernetes.namespace))
+    backend.witnessed_budgets.update(await budget_backup.read(patient, kubernetes.namespace))
     backend.gate_storage_problem = await gate_claim.attach(
         patient, kubernetes.namespace, kubernetes.pod, claims
     )
@@ -253,7 +253,7 @@ async def _run(
             _webhook(api, config.cluster, kubernetes.namespace, paths, owner, now).run(),
             *([owner_metrics.serve(metrics_port, lambda: events.samples)] if metrics_port else []),
             *([] if packages is None else [packages.run()]),
-            budget_witness.keep(api, kubernetes.namespace, backend.witnessed_budgets),
+            budget_backup.keep(api, kubernetes.namespace, backend.witnessed_budgets),
             kept_logs.run(api, kubernetes.namespace),
             owner.follow_audit_log(paths.gate_state, storage),
             membership.take_part(
@@ -290,7 +290,7 @@ def _webhook(
     api: client.Client,
     cluster: str,
     namespace: str,
-    paths: workloads.AgentPaths,
+    paths: client_workloads.AgentPaths,
     owner: owner_watch.Owner,
     now: Callable[[], dt.datetime],
 ) -> owner_webhook.Webhook:

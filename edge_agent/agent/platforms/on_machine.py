@@ -19,7 +19,7 @@ from edge_agent.agent import config as configs
 from edge_agent.agent import credentials, membership
 from edge_agent.agent import hub_link as links
 from edge_agent.agent.gate_control import gate_process
-from edge_agent.agent.machine import abilities, data_checks, disk, places, situation
+from edge_agent.agent.machine import agent_status, data_checks, disk, machine_capabilities, machine_paths
 from edge_agent.agent.machine import backend as machine_backend
 from edge_agent.agent.owner import owner_files, owner_webhook
 from edge_agent.agent.platforms import departure, on_processes
@@ -45,18 +45,18 @@ _COSTS = pydantic.TypeAdapter(dict[str, budget.Cost])
 
 async def run(config: configs.AgentConfig, stop: asyncio.Event) -> None:
     """Run until `stop`, or until the owner leaves. Raises: as `on_kubernetes.run`."""
-    at = places.Places.of(config)
+    at = machine_paths.Places.of(config)
     try:
         for directory in (at.state, at.sockets):
             processes.make_private_directory(directory)
-        with situation.as_only_agent(at):
+        with agent_status.as_only_agent(at):
             await _Machine(config, at).run(stop)
     except OSError as error:
         raise interface.RuntimeFailure(str(error)) from error
 
 
 class _Machine:
-    def __init__(self, config: configs.AgentConfig, at: places.Places) -> None:
+    def __init__(self, config: configs.AgentConfig, at: machine_paths.Places) -> None:
         assert config.machine is not None
         self._config, self._at = config, at
         cgroup: pathlib.Path | None = None
@@ -68,7 +68,7 @@ class _Machine:
         scratch_bytes = int(meta.quantity(config.machine.scratch_size))
         self._settings = sandboxes.SandboxSettings(scratch_bytes, config.machine.most_processes, cgroup)
         self._backend = machine_backend.MachineBackend(config, self._settings)
-        self._situation = situation.Situation(
+        self._situation = agent_status.Situation(
             version=version.VERSION, python=sys.executable, started_at=time.time()
         )
         self._leaving = asyncio.Event()
@@ -167,7 +167,7 @@ class _Machine:
         gpu_problem = "" if problem else await sandboxes.gpu_problem(at.state / "trial", self._settings)
         if gpu_problem and gpu_problem != self._backend.abilities.gpu_problem:
             _log.warning("trainings with a GPU are refused", error=gpu_problem)
-        self._backend.abilities = self._situation.abilities = abilities.Abilities(
+        self._backend.abilities = self._situation.abilities = machine_capabilities.Abilities(
             sandbox_problem=problem, limits_problem=self._limits_problem, gpus=gpus, gpu_problem=gpu_problem
         )
 

@@ -9,7 +9,7 @@ import asyncio
 
 from edge_agent.agent import config as configs
 from edge_agent.agent import membership
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.gate_control import gate_process
 from edge_agent.agent.owner import owner_files, owner_report
 from edge_agent.agent.platforms import process_backend
@@ -51,7 +51,7 @@ def prepare_gate(
 
 async def _run(config: configs.AgentConfig, gate_address: str, stop: asyncio.Event) -> None:
     assert config.resource_directory is not None
-    paths = workloads.AgentPaths(config.state_directory.absolute())
+    paths = client_workloads.AgentPaths(config.state_directory.absolute())
     await asyncio.to_thread(processes.make_private_directory, paths.state_directory)
     runtime = processes.Processes(paths.logs, log_file=config.client_log)
     directory = owner_files.Directory(config.resource_directory)

@@ -13,14 +13,14 @@ import secrets
 import sys
 from collections.abc import Callable, Mapping, Sequence
 
-from edge_agent.agent.clients import app_bundles, workloads
-from edge_agent.agent.copies import copy_workloads
+from edge_agent.agent.clients import app_downloads, client_workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.owner import owner_files, owner_report
 from edge_agent.agent.platforms import backends
+from edge_agent.agent.sample_and_aggregate import copy_workloads
 from edge_agent.client import config as client_config
-from edge_agent.gate import passes
-from edge_agent.parts import division
+from edge_agent.gate import local_certificates
+from edge_agent.parts import partitioning
 from edge_agent.policy import decision
 from federation.api import approvals, dataset_privacy
 from federation.runtime import interface, processes
@@ -32,7 +32,7 @@ class ProcessBackend(backends.Backend):
         self,
         *,
         cluster: str,
-        paths: workloads.AgentPaths,
+        paths: client_workloads.AgentPaths,
         runtime: interface.Runtime,
         directory: owner_files.Directory,
         log_path: Callable[[str], pathlib.Path],
@@ -54,7 +54,7 @@ class ProcessBackend(backends.Backend):
         self._keeps_earlier_clients = keeps_earlier_clients
         self.reviewed_apps = self._report = report
         self._tails: dict[str, LogTail] = {}
-        self.bundle_store = app_bundles.Unpacked(paths.bundles)  # clients read them from the agent's disk
+        self.bundle_store = app_downloads.Unpacked(paths.bundles)  # clients read them from the agent's disk
 
     async def declared(self) -> owner_files.Resources:
         return await asyncio.to_thread(self._directory.read)
@@ -64,7 +64,7 @@ class ProcessBackend(backends.Backend):
     ) -> interface.Workload:
         location = await asyncio.to_thread(offers.place, offer, self.paths.data)
         state_key = await asyncio.to_thread(_key_in, self.paths.state_key(assignment))
-        return workloads.process(
+        return client_workloads.process(
             assignment,
             allowed,
             cluster=self._cluster,
@@ -79,13 +79,13 @@ class ProcessBackend(backends.Backend):
 
     def _way_out(
         self, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
-    ) -> workloads.Upstream:
-        return workloads.Upstream(
-            self._gate_address, passes.SERVER_NAME, self.gate.issue_pass(assignment).files
+    ) -> client_workloads.Upstream:
+        return client_workloads.Upstream(
+            self._gate_address, local_certificates.SERVER_NAME, self.gate.issue_pass(assignment).files
         )
 
     async def division_workload(
-        self, client: interface.Workload, offer: offers.Offer, order: division.PartitionRequest
+        self, client: interface.Workload, offer: offers.Offer, order: partitioning.PartitionRequest
     ) -> interface.Workload:
         if not offers.named_files(offer):  # a process has no mount that could replace a fixed path
             raise offers.DatasetUnavailable("spec.nodeConfig must name the data with $(MOUNT_PATH)")
@@ -102,7 +102,7 @@ class ProcessBackend(backends.Backend):
         client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
-        order: division.PartitionRequest,
+        order: partitioning.PartitionRequest,
         copy: int,
     ) -> interface.Workload:
         return copy_workloads.copy_process(
@@ -133,7 +133,7 @@ class ProcessBackend(backends.Backend):
 
     async def discard(self, assignment: assignments.Assignment) -> None:
         """Remove the client's directory with its keys and state."""
-        name = workloads.name_of(assignment.uid, assignment.name)
+        name = client_workloads.name_of(assignment.uid, assignment.name)
         self._tails.pop(name, None)
         await asyncio.to_thread(processes.remove_tree, self.paths.data / name)  # its parts
         await asyncio.to_thread(processes.remove_tree, self.paths.client(assignment))
@@ -155,7 +155,11 @@ def _key_in(path: pathlib.Path) -> bytes:
         key = path.read_bytes()
     except FileNotFoundError:
         key = b""
-    return key if len(key) == workloads.STATE_KEY_BYTES else secrets.token_bytes(workloads.STATE_KEY_BYTES)
+    return (
+        key
+        if len(key) == client_workloads.STATE_KEY_BYTES
+        else secrets.token_bytes(client_workloads.STATE_KEY_BYTES)
+    )
 
 
 BYTES_PER_READ = 64 * 1024

@@ -14,7 +14,7 @@ import datetime as dt
 import pathlib
 from collections.abc import Awaitable, Callable, Sequence
 
-from edge_agent.agent.clients import state_claims, workloads
+from edge_agent.agent.clients import client_workloads, state_claims
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.platforms import kube_objects
 from edge_agent.agent.serving import choice, concealment, server_pods
@@ -78,7 +78,7 @@ class ModelServers:
     def __init__(
         self,
         api: client.Client,
-        settings: workloads.ClientSettings,
+        settings: client_workloads.ClientSettings,
         platform: runtime_pods.Platform,
         claims: state_claims.ClaimSettings,
         declared: Callable[[], Awaitable[owner_files.Resources]],
@@ -151,7 +151,7 @@ class ModelServers:
                 raise interface.RuntimeUnavailable(f"the model cannot be stored: {error}") from error
         rule = record.wanted.rule
         return _claim_of(record), client_config.KeptModel(
-            directory=pathlib.Path(workloads.MODELS),
+            directory=pathlib.Path(client_workloads.MODELS),
             name=name,
             training=f"{assignment.namespace}/{evaluated.training}",
             beside=record.serves,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 
-from edge_agent.agent.clients import environment_mounts, workloads
+from edge_agent.agent.clients import client_workloads, environment_mounts
 from edge_agent.agent.serving import choice
 from edge_agent.policy import decision
 from federation.api import service
@@ -54,13 +54,13 @@ def build_objects(
     record: choice.Record,
     serves: str,
     allowed: decision.Allowed,
-    settings: workloads.ClientSettings,
+    settings: client_workloads.ClientSettings,
     platform: runtime_pods.Platform,
 ) -> list[server_objects.Object]:
     """Return the objects that answer with a stored model, in the order in which they are applied."""
     model = record.wanted
     name = name_of(*model.key)
-    granted = workloads.granted(model.requests, model.limits, allowed)
+    granted = client_workloads.granted(model.requests, model.limits, allowed)
     workload = interface.Workload(
         name=name,
         argv=server_objects.command(model.name, choice.version_of(serves), model.predictor),
@@ -132,5 +132,5 @@ def callers_policy(name: str, deny: server_objects.Object) -> server_objects.Obj
     }
 
 
-def image_of(model: served_models.ServedModel, settings: workloads.ClientSettings) -> str:
+def image_of(model: served_models.ServedModel, settings: client_workloads.ClientSettings) -> str:
     return model.image or settings.default_image

@@ -18,10 +18,10 @@ import numpy as np
 import numpy.typing as npt
 
 from edge_agent.gate.filters import replies
-from edge_agent.policy.privacy import budget, grid
+from edge_agent.policy.privacy import budget, integer_grid
 from federation.api import dataset_privacy
 
-SENSITIVITY = 2 * grid.STEPS
+SENSITIVITY = 2 * integer_grid.STEPS
 
 
 def compute_sigma(cost: float) -> float:
@@ -29,12 +29,14 @@ def compute_sigma(cost: float) -> float:
     return SENSITIVITY / math.sqrt(cost)
 
 
-def add_noise(total: grid.Integers, sigma: float, secret: bytes, message_digest: bytes) -> grid.Integers:
+def add_noise(
+    total: integer_grid.Integers, sigma: float, secret: bytes, message_digest: bytes
+) -> integer_grid.Integers:
     """Add noise. Equal noise on two sums would reveal their difference, so all arguments are in its seed."""
     seed = secret
     for ingredient in (message_digest, sigma.hex().encode(), total.astype("<i8").tobytes()):
         seed = hmac.digest(seed, ingredient, "sha256")
-    return total + grid.draw_noise(seed, total.size, sigma)
+    return total + integer_grid.draw_noise(seed, total.size, sigma)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -61,12 +63,12 @@ class Changes:
     def size(self) -> int:
         return sum(array.size for array in self.unchanged.arrays)
 
-    def compute_contribution(self, reply: replies.Reply) -> grid.Integers:
+    def compute_contribution(self, reply: replies.Reply) -> integer_grid.Integers:
         with np.errstate(all="ignore"):
             change = np.concatenate(list(reply.changes()))
-            return grid.clip(np.where(self._may_change(), change, 0), self.clip_norm)
+            return integer_grid.clip(np.where(self._may_change(), change, 0), self.clip_norm)
 
-    def reply(self, noisy: grid.Integers, divisor: int) -> replies.Reply:
+    def reply(self, noisy: integer_grid.Integers, divisor: int) -> replies.Reply:
         ends = np.cumsum([array.size for array in self.unchanged.arrays])
         changed = functools.partial(_apply_steps, compute_step(self.clip_norm, divisor))
         steps = np.split(np.where(self._may_change(by_message=self.shares_noise), noisy, 0), ends[:-1])
@@ -82,10 +84,10 @@ class Changes:
 
 def compute_step(clip_norm: float, divisor: int) -> float:
     """Return the change of the average for one step of the sum."""
-    return clip_norm / grid.STEPS / divisor
+    return clip_norm / integer_grid.STEPS / divisor
 
 
-def _apply_steps(step: float, array: replies.Array, noisy: grid.Integers) -> replies.Array:
+def _apply_steps(step: float, array: replies.Array, noisy: integer_grid.Integers) -> replies.Array:
     changed = array.with_change(lambda start, stop: noisy[start:stop].astype(np.float64) * step)
     return dataclasses.replace(changed, noisy_steps=noisy)
 
@@ -106,15 +108,15 @@ class Metrics:
     def size(self) -> int:
         return len(self.ranges)
 
-    def compute_contribution(self, reply: replies.Reply) -> grid.Integers:
+    def compute_contribution(self, reply: replies.Reply) -> integer_grid.Integers:
         positions = [
             np.interp(reply.metrics.get(metric.name, math.nan), _read_bounds(metric), (-1, 1))
             for metric in self.ranges
         ]
-        return grid.clip(np.nan_to_num(np.array(positions)), math.sqrt(self.size))
+        return integer_grid.clip(np.nan_to_num(np.array(positions)), math.sqrt(self.size))
 
-    def reply(self, noisy: grid.Integers, divisor: int) -> replies.Reply:
-        positions = noisy * (math.sqrt(self.size) / self.reach / grid.STEPS / divisor)
+    def reply(self, noisy: integer_grid.Integers, divisor: int) -> replies.Reply:
+        positions = noisy * (math.sqrt(self.size) / self.reach / integer_grid.STEPS / divisor)
         metrics = {
             metric.name: float(np.interp(position, (-1, 1), _read_bounds(metric)))
             for metric, position in zip(self.ranges, positions, strict=True)

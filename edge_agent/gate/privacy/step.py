@@ -24,7 +24,7 @@ from edge_agent.gate import routes
 from edge_agent.gate.filtering import reading, steps, waiting
 from edge_agent.gate.filters import chain, replies, standard
 from edge_agent.gate.privacy import budget_file, mechanism, trainer, turns
-from edge_agent.policy.privacy import budget, grid
+from edge_agent.policy.privacy import budget, integer_grid
 from federation.api import release
 from federation.masks import messages as mask_messages
 from federation.system import durable
@@ -108,7 +108,7 @@ class PrivacyStep:
 
     async def _compute_noisy_sum(
         self, request: reading.Request, question: mechanism.Question, ask: steps.Ask
-    ) -> grid.Integers:
+    ) -> integer_grid.Integers:
         digest = self._compute_digest(request)
         cost = await waiting.run_in_thread(self._charge, question.kind, digest, request.release)
         if (stored := await waiting.run_in_thread(self._read_stored_sum, digest)) is not None:
@@ -140,7 +140,7 @@ class PrivacyStep:
         )
         return hashlib.sha256(repr(identity).encode()).hexdigest()[:32]
 
-    def _read_stored_sum(self, digest: str) -> grid.Integers | None:
+    def _read_stored_sum(self, digest: str) -> integer_grid.Integers | None:
         """Return the sum of a charged message; None if it has none yet."""
         try:
             content = (self._sums / digest).read_bytes()
@@ -148,7 +148,7 @@ class PrivacyStep:
             raise replies.Refused("this message was answered before; send a new one") from None
         return np.frombuffer(content, "<i8") if content else None
 
-    def _store(self, digest: str, total: grid.Integers, sigma: float) -> grid.Integers:
+    def _store(self, digest: str, total: integer_grid.Integers, sigma: float) -> integer_grid.Integers:
         """Add noise and store the sum. A charge pays for one sum, so an earlier one is returned instead."""
         noisy = mechanism.add_noise(total, sigma, self._secret, digest.encode())
         with self._budgets.locked():

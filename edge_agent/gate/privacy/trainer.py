@@ -19,7 +19,7 @@ import numpy as np
 from edge_agent.gate.filtering import reading
 from edge_agent.gate.filters import replies
 from edge_agent.gate.privacy import mechanism
-from edge_agent.policy.privacy import grid
+from edge_agent.policy.privacy import integer_grid
 from federation.api import dataset_privacy
 
 MAXIMUM_MESSAGE_BYTES = 16 * 2**20
@@ -42,7 +42,7 @@ def check(request: reading.Request) -> None:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Changes(mechanism.Changes):
-    def compute_contribution(self, reply: replies.Reply) -> grid.Integers:
+    def compute_contribution(self, reply: replies.Reply) -> integer_grid.Integers:
         return _read_sums(reply, np.concatenate([array.values(0, array.size) for array in reply.arrays]))
 
 
@@ -54,16 +54,16 @@ class Metrics(mechanism.Metrics):
     def reach(self) -> float:
         return math.sqrt(self.size)
 
-    def compute_contribution(self, reply: replies.Reply) -> grid.Integers:
+    def compute_contribution(self, reply: replies.Reply) -> integer_grid.Integers:
         return _read_sums(reply, np.array([reply.metrics.get(metric.name, 0.0) for metric in self.ranges]))
 
 
-def _read_sums(reply: replies.Reply, sums: grid.Reals) -> grid.Integers:
+def _read_sums(reply: replies.Reply, sums: integer_grid.Reals) -> integer_grid.Integers:
     """Return a trainer's sums as integers.
 
     Raises: replies.Stopped for the reply of an ordinary app, which an owner has trusted by mistake.
     """
-    if reply.claimed_steps != grid.STEPS:
+    if reply.claimed_steps != integer_grid.STEPS:
         raise replies.Stopped(f"the app is no trainer: it does not report {dataset_privacy.TRAINER_STEPS}")
     if not (np.abs(sums) <= _LARGEST_SUM).all() or (sums != np.trunc(sums)).any():
         raise replies.Stopped("the trainer's sums are no whole numbers of steps")

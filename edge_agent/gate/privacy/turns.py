@@ -15,7 +15,7 @@ import numpy as np
 from edge_agent.gate.filtering import steps
 from edge_agent.gate.filters import replies
 from edge_agent.gate.privacy import mechanism, notes
-from edge_agent.policy.privacy import budget, grid
+from edge_agent.policy.privacy import budget, integer_grid
 from federation.api import dataset_privacy
 from federation.telemetry import logs
 
@@ -34,7 +34,7 @@ class Turns:
         self._clock = asyncio.get_running_loop().time
         self._ends_at = self._clock()
 
-    async def compute_total(self, question: mechanism.Question, ask: steps.Ask) -> grid.Integers:
+    async def compute_total(self, question: mechanism.Question, ask: steps.Ask) -> integer_grid.Integers:
         """Return the sum of the copies' contributions. Nothing that a copy does raises an error."""
         total, answered = np.zeros(question.size, np.int64), 0
 

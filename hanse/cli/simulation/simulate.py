@@ -20,7 +20,7 @@ from hanse.cli.simulation import lab
 from hanse.display import view
 from hanse.results import outcomes, run_notes
 from hanse.session.errors import Refused
-from hanse.simulation import examples, grid, local_run, resuming, summary
+from hanse.simulation import examples, local_run, resuming, summary, sweep_settings
 from hanse.simulation.local import checkpoints, engine, fork_servers, pools
 
 
@@ -64,7 +64,7 @@ def simulate(
         typer.Option(
             metavar="NAME=A,B",
             help="Run once with each value of a setting of the app, or of a field spec.PATH. Repeat it for "
-            f"all combinations, up to {grid.MAX_RUNS:,}.",
+            f"all combinations, up to {sweep_settings.MAX_RUNS:,}.",
         ),
     ] = None,
     parallel: Annotated[
@@ -72,7 +72,7 @@ def simulate(
         typer.Option(
             help="With --sweep: the runs at a time, each with its own memory (default: by the cores).",
             min=1,
-            max=grid.MAX_PARALLEL,
+            max=sweep_settings.MAX_PARALLEL,
         ),
     ] = None,
     name: note_options.Name = None,
@@ -232,7 +232,7 @@ def simulate(
             from hanse.cli.experiment import sweep_summary  # a single run does not wait for these imports
             from hanse.simulation import sweeps
 
-            experiment = sweeps.Sweep(session, request, grid.parse(sweep), notes, timeout)
+            experiment = sweeps.Sweep(session, request, sweep_settings.parse(sweep), notes, timeout)
             experiment.run(parallel, view.Silent() if is_quiet else view.Lines(console))
             sweep_summary.show(session, experiment, form)
             return

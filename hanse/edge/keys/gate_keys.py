@@ -8,7 +8,7 @@ import subprocess
 from collections.abc import Collection
 
 from edge_agent.agent.gate_control import gate_process
-from edge_agent.agent.machine import situation
+from edge_agent.agent.machine import agent_status
 from federation.kube import client, containers, errors
 from federation.system import interpreter
 from hanse.edge import machines
@@ -38,7 +38,7 @@ def replace(session: Session, namespace: str, purposes: Collection[Purpose]) -> 
 
 
 def _on_machine(machine: machines.Machine, purposes: Collection[Purpose]) -> dict[str, str]:
-    if not situation.is_running(machine.at):
+    if not agent_status.is_running(machine.at):
         raise Refused(f"the agent does not run; {machine.how_to_start}")
     settings = str(machine.at.agent.routes / gate_process.CONFIG_NAME)
     command = interpreter.command(_PROGRAM, settings, *purposes, python=machine.situation().python)

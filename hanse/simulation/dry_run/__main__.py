@@ -31,7 +31,7 @@ from federation.flower import host, messages, model_files
 from federation.models import stored_models
 from hanse.apps import signature_files
 from hanse.session.errors import SimulationError
-from hanse.simulation.dry_run import edges, grid, instances
+from hanse.simulation.dry_run import edges, in_process_grid, instances
 from hanse.simulation.local import engine, known_members, private, reviewed_apps, scenario
 
 
@@ -55,7 +55,7 @@ class Federation:
         described = app_config.load(directory)
         app_config.check_server_app(of_app=bool(described.server_app), of_strategy=bool(spec.strategy))
         self._run_config = app_config.merge(described.defaults, spec.app.run_config)
-        host.prepare_process(grid.RUN_ID, host.SERVER_NODE_ID, home=scratch)
+        host.prepare_process(in_process_grid.RUN_ID, host.SERVER_NODE_ID, home=scratch)
         self._instances = instances.Instances(described, directory, self._server_config)
         self._rounds = (
             spec.strategy.rounds if spec.strategy else int(self._run_config.get("num-server-rounds", 0))
@@ -93,13 +93,15 @@ class Federation:
         columns: dict[str, Any] = json.loads(Path(private.FOUND_COLUMNS).read_bytes())
         return columns
 
-    def _run(self, epsilon: float | None, run_config: app_config.RunConfig) -> grid.DirectGrid:
+    def _run(self, epsilon: float | None, run_config: app_config.RunConfig) -> in_process_grid.DirectGrid:
         with tempfile.TemporaryDirectory(dir=self._scratch) as directory:
-            nodes = grid.DirectGrid(
+            nodes = in_process_grid.DirectGrid(
                 {node: self._edge(node, epsilon, Path(directory, str(node))) for node in self._nodes},
                 {node: edge.name for node, (edge, _) in self._nodes.items()},
             )
-            context = host.make_context(grid.RUN_ID, host.SERVER_NODE_ID, self._server_config, run_config)
+            context = host.make_context(
+                in_process_grid.RUN_ID, host.SERVER_NODE_ID, self._server_config, run_config
+            )
             self._new_server()(nodes, context)
         self._instances.check()
         return nodes
@@ -138,7 +140,9 @@ class Federation:
         offer = offers.adapt_to_training(offer, None if route is None else route.privacy)
 
         def new_worker(data: Path) -> worker.Worker:
-            context = host.make_context(grid.RUN_ID, node, offers.node_config(offer, data), self._run_config)
+            context = host.make_context(
+                in_process_grid.RUN_ID, node, offers.node_config(offer, data), self._run_config
+            )
             return self._instances.new_worker(context)
 
         if epsilon is None or route is None:

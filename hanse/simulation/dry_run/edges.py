@@ -16,7 +16,7 @@ from edge_agent.gate import routes
 from edge_agent.gate.filtering import drafts, reading
 from edge_agent.gate.filters import chain, replies
 from edge_agent.gate.privacy import step
-from edge_agent.parts import division
+from edge_agent.parts import partitioning
 from federation.flower import messages
 from federation.masks import rules
 from federation.wire import codec
@@ -57,7 +57,7 @@ def private(
     terms, release = route.privacy, route.release
     assert terms is not None
     assert release is not None
-    order = division.PartitionRequest(
+    order = partitioning.PartitionRequest(
         source=offers.place(offer, directory),
         privacy=terms.privacy,
         secret=secrets.token_hex(),
@@ -65,7 +65,7 @@ def private(
         targets={part: directory / str(part) for part in range(terms.copies)},
         is_for_trainer=terms.has_trainer,
     )
-    division.divide(order)
+    partitioning.divide(order)
     copies = [plain(new_worker(part)) for part in order.targets.values()]
     gate = step.PrivacyStep(route, terms, directory)
     filters = gate.load_filters(release)

@@ -31,7 +31,7 @@ from federation.api import failures, sentences
 from federation.api import training as training_api
 from federation.models import round_history
 from federation.runtime.processes import Child, remove_tree, write_private_file
-from federation.system import lifeline, open_files, operating_system
+from federation.system import open_files, operating_system, parent_death
 from federation.telemetry import trace_ids
 from hanse.display import view
 from hanse.results import edge_reports, live_status, outcomes
@@ -73,7 +73,7 @@ STOP_SECONDS = 10.0
 end.
 """
 
-AGGREGATOR_END_SECONDS = lifeline.CLEAN_END_SECONDS + STOP_SECONDS
+AGGREGATOR_END_SECONDS = parent_death.CLEAN_END_SECONDS + STOP_SECONDS
 """How long an aggregator may take to end by itself after its last report, with the app's exit handlers."""
 
 LINK_GRACE_SECONDS = 5.0

@@ -23,7 +23,7 @@ import pydantic
 from federation.models import round_history
 from federation.models.training_view import Training
 from federation.runtime import processes
-from federation.system import durable, interpreter, lifeline
+from federation.system import durable, interpreter, parent_death
 from hanse.results import live_status, outcomes
 from hanse.simulation.local import checkpoints
 
@@ -86,7 +86,7 @@ def _save(left: _Record) -> None:
 
 
 def _wait_for_rest(state: Path) -> None:
-    deadline = time.monotonic() + 2 * lifeline.CLEAN_END_SECONDS
+    deadline = time.monotonic() + 2 * parent_death.CLEAN_END_SECONDS
     before = None
     while (versions := _file_versions(state)) != before and time.monotonic() < deadline:
         before = versions

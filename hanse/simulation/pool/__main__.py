@@ -6,7 +6,7 @@ import argparse
 import asyncio
 import pathlib
 
-from federation.system import allocator, hardening, lifeline, operating_system
+from federation.system import allocator, hardening, operating_system, parent_death
 from federation.trust import tls
 from hanse.simulation.pool import agents, config, edge_logs
 
@@ -21,7 +21,7 @@ def main() -> None:
     tls.require()
     hardening.restrict_process()
     asyncio.run(agents.run(settings))
-    lifeline.leave(0)
+    parent_death.leave(0)
 
 
 if __name__ == "__main__":

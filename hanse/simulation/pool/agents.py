@@ -11,12 +11,12 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from typing import Any
 
 from edge_agent.agent import credentials, membership
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.gate_control import gate_process
 from edge_agent.agent.platforms import on_processes
 from edge_agent.gate import app as gate_app
 from federation.runtime import processes
-from federation.system import lifeline, tasks
+from federation.system import parent_death, tasks
 from federation.telemetry import logs
 from federation.trust import pinning
 from hanse.simulation.pool import backends, config, edge_logs, runtime
@@ -71,7 +71,7 @@ async def run(settings: config.PoolConfig) -> None:
     stop, loop = asyncio.Event(), asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
-    lifeline.hold(functools.partial(loop.call_soon_threadsafe, stop.set))
+    parent_death.hold(functools.partial(loop.call_soon_threadsafe, stop.set))
     if not any(edge.has_gate for edge in settings.edges):
         loop.set_default_executor(_WithoutThreads())
     shared = runtime.SharedProcess(settings)
@@ -110,7 +110,7 @@ async def _run_edge(
     """
     agent = edge.agent
     assert agent.resource_directory is not None
-    paths = workloads.AgentPaths(
+    paths = client_workloads.AgentPaths(
         agent.state_directory.absolute(), shared_bundles=settings.directory.absolute() / "bundles"
     )
     clients = runtime.PooledRuntime(shared, paths.logs, agent.client_log)

@@ -8,7 +8,7 @@ import json
 import pathlib
 from collections.abc import Callable, Sequence
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.gate_control import gate_access
 from edge_agent.agent.owner import owner_files
@@ -72,7 +72,7 @@ class DirectBackend(PooledBackend):
 
     def _way_out(
         self, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
-    ) -> workloads.Upstream:
+    ) -> client_workloads.Upstream:
         # This names the fields that need no gate, so that a new restriction is refused too.
         restrictions = dataclasses.replace(
             allowed, limits={}, policy="", other_rules=(), signed_by=(), queue=None, setup={}
@@ -81,7 +81,7 @@ class DirectBackend(PooledBackend):
             raise interface.WorkloadImpossible(
                 assignment.name, f"rule {allowed.rule} needs a gate, and this edge has none; use --no-pool"
             )
-        return workloads.Upstream(
+        return client_workloads.Upstream(
             assignment.aggregator_address,
             assignment.aggregator_server_name,
             credential_directory=self.paths.client_credentials(assignment),

@@ -35,7 +35,7 @@ from edge_agent.client import config as client_config
 from federation.api import reasons
 from federation.apps import environment as app_environment
 from federation.flower import generators, randomness
-from federation.system import allocator, lifeline, operating_system
+from federation.system import allocator, operating_system, parent_death
 from federation.telemetry import logs
 from federation.trust import credentials, tls
 from hanse.simulation.pool import (
@@ -142,7 +142,7 @@ class Host:
         for hosted in list(self._clients.values()):
             if hosted.has_exit_handlers:
                 self._take_turn(hosted, _Step.EXIT_HANDLERS)
-        lifeline.leave(0)  # in the turn of an owner, for the exit handlers of its libraries
+        parent_death.leave(0)  # in the turn of an owner, for the exit handlers of its libraries
 
     # -- the main thread -------------------------------------------------------------------------
 
@@ -236,7 +236,7 @@ class Host:
             self._loop.run_until_complete(self._follow_orders(agents))
         except Exception:
             _log.exception("link failed")
-        os._exit(lifeline.EXIT_CODE)
+        os._exit(parent_death.EXIT_CODE)
 
     async def _follow_orders(self, agents: socket.socket) -> None:
         reader, self._agents = await asyncio.open_unix_connection(sock=agents)
@@ -254,8 +254,8 @@ class Host:
             # The last turn may still be ending. An app that goes on is not waited for; exit handlers are.
             await asyncio.sleep(shutdown.LAST_CALL_SECONDS)
             if self._is_leaving or self._runs_exit_handlers():
-                await asyncio.sleep(lifeline.CLEAN_END_SECONDS)
-            os._exit(lifeline.EXIT_CODE)
+                await asyncio.sleep(parent_death.CLEAN_END_SECONDS)
+            os._exit(parent_death.EXIT_CODE)
 
     def _runs_exit_handlers(self) -> bool:
         return any(hosted.is_exiting and hosted.in_turn.locked() for hosted in self._clients.values())

@@ -17,8 +17,8 @@ import pathlib
 import signal
 import socket
 
-from edge_agent.agent.clients import workloads
-from edge_agent.agent.copies import copy_workloads
+from edge_agent.agent.clients import client_workloads
+from edge_agent.agent.sample_and_aggregate import copy_workloads
 from federation.runtime import interface, processes, variables
 from federation.system import forks, interpreter, tasks
 from federation.telemetry import logs
@@ -62,7 +62,7 @@ class SharedProcess:
                 await self._launch()
         client = _Client(next(self._numbers), workload.name)
         self._clients[client.number] = client
-        path = pathlib.Path(workload.directory, workloads.CONFIG_NAME)
+        path = pathlib.Path(workload.directory, client_workloads.CONFIG_NAME)
         self._send(config.Start(number=client.number, config=path, log=log))
         await client.loaded.wait()
         return client

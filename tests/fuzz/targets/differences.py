@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from federation.wire import codec, differences
+from federation.wire import codec, delta_encoding
 from tests.fuzz import inputs
 
 _DIGEST = b"d" * 32
@@ -18,17 +18,17 @@ def seeds() -> Iterator[list[bytes]]:
     changed[::50] += 1e-3
     for width in (1, 2, 4, 8):
         for position, length in ((0, 512), (8192, 4096)):
-            pair = differences.Pair(b"", changed.tobytes(), _DIGEST, _BASE, width)
-            yield [str(length).encode(), differences.encode(pair, position, length) or b""]
-        unchanged = differences.Pair(b"", _BASE, _DIGEST, _BASE, width)
-        yield [str(2**20).encode(), differences.encode(unchanged, 0, 2**20) or b""]
+            pair = delta_encoding.Pair(b"", changed.tobytes(), _DIGEST, _BASE, width)
+            yield [str(length).encode(), delta_encoding.encode(pair, position, length) or b""]
+        unchanged = delta_encoding.Pair(b"", _BASE, _DIGEST, _BASE, width)
+        yield [str(2**20).encode(), delta_encoding.encode(unchanged, 0, 2**20) or b""]
 
 
 def read(parts: list[bytes]) -> bool:
     digits, encoded = inputs.padded(parts, 2)
     length = int(digits[:20]) if digits.isdigit() else 0
     try:
-        block = bytes(differences.decode(encoded, length, {_DIGEST: _BASE}.get))
+        block = bytes(delta_encoding.decode(encoded, length, {_DIGEST: _BASE}.get))
     except codec.WireError:
         return False
     assert len(block) == length

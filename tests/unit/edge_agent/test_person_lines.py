@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from edge_agent.agent.datasets import offers
-from edge_agent.parts import division, person_lines
+from edge_agent.parts import partitioning, person_lines
 from federation.api import dataset_privacy
 from tests.fakes import trainers
 
@@ -17,15 +17,15 @@ def persons_of(directory, files, **privacy):
         (directory / "data" / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / "data" / name).write_bytes(content)
     part = directory / "part"
-    order = division.PartitionRequest(
+    order = partitioning.PartitionRequest(
         source=directory / "data",
         privacy=dataset_privacy.DatasetPrivacy(**privacy),
         secret="of this test",
         targets={0: part},
         is_for_trainer=True,
     )
-    notes = division.divide(order).notes
-    assert division.divide(order.model_copy(update={"targets": {}})).notes == notes
+    notes = partitioning.divide(order).notes
+    assert partitioning.divide(order.model_copy(update={"targets": {}})).notes == notes
     lines = list(map(json.loads, (part / person_lines.FILE).read_text().splitlines()))
     return lines, sorted(str(path.relative_to(part)) for path in part.rglob("[!.]*.*")), notes
 

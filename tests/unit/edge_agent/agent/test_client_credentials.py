@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from edge_agent.agent import credentials, facts
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from federation.trust import identity as identities
 from federation.wire import assignments, hanse_pb2
 from tests.fakes import certificates as fakes
@@ -29,7 +29,7 @@ class CertificateRenewal:
     """A directory for one client's certificate, and a hub that answers if `answers` is set."""
 
     def __init__(self, path: pathlib.Path) -> None:
-        self.paths = workloads.AgentPaths(path)
+        self.paths = client_workloads.AgentPaths(path)
         self.authority = fakes.Authority()
         self.clock = renewals.Clock(self.authority.now + dt.timedelta(minutes=41), dt.timedelta(minutes=5))
         self.issued = 0

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.client import app, network, network_check
 from edge_agent.client import config as client_config
 from edge_agent.policy import decision
@@ -171,7 +171,7 @@ def test_under_a_release_an_open_network_stops_the_pod_before_the_trainings_imag
     with listener() as (_, hub), listener() as (_, gate):
         workload = client_pods.make(
             allowed=decision.Allowed("rule", release=release.Release()),
-            settings=workloads.ClientSettings("zurich", "hanse", "client:1", agent_image="agent:1"),
+            settings=client_workloads.ClientSettings("zurich", "hanse", "client:1", agent_image="agent:1"),
             gate=interface.Destination(*addresses.split(gate)),
             exit_addresses=(hub,),
         )

@@ -30,7 +30,7 @@ from hypothesis import strategies as st
 
 from edge_agent.gate import routes
 from edge_agent.gate.privacy import mechanism
-from edge_agent.policy.privacy import budget, grid
+from edge_agent.policy.privacy import budget, integer_grid
 from federation import gate_key
 from federation.audit import events
 from federation.masks import messages, ring, rules, unmasking
@@ -345,7 +345,7 @@ class AnyHub(stateful.RuleBasedStateMachine):
             for name, steps in arrays.items():
                 if steps.any():  # otherwise it is the hub's own array
                     assert steps[1:].std() > 0.92 * PROMISED_SIGMA, f"{name} has too little noise"
-                    trainers_in_it = steps[0] / (PERSONS * grid.STEPS / 2)
+                    trainers_in_it = steps[0] / (PERSONS * integer_grid.STEPS / 2)
                     assert trainers_in_it == pytest.approx(count, abs=0.3), "a trainer's turn was cut short"
                     self.checked_sums[hub.has_masks] += 1
 

@@ -12,14 +12,14 @@ import threading
 import numpy as np
 import pytest
 
-from edge_agent.agent.clients import workloads
-from edge_agent.agent.copies import admission, pinning
+from edge_agent.agent.clients import client_workloads
+from edge_agent.agent.sample_and_aggregate import admission, pinning
 from edge_agent.gate import routes
 from edge_agent.gate.filtering import drafts, reading
 from edge_agent.gate.filters import replies
 from edge_agent.gate.privacy import mechanism, notes, step, turns
 from edge_agent.policy import decision, private_data
-from edge_agent.policy.privacy import accountant, budget, grid
+from edge_agent.policy.privacy import accountant, budget, integer_grid
 from federation.api import dataset
 from federation.api.release import Release
 from federation.masks import messages, rules
@@ -129,10 +129,13 @@ def test_no_change_is_longer_than_the_clipping_norm_after_rounding():
     rng = np.random.default_rng(1)
     for _ in range(300):
         change = rng.normal(size=rng.choice([1, 2, 31, 5000])) * 10.0 ** rng.choice([-320, -2, 0, 200, 307])
-        steps = grid.clip(change, 0.1)
-        assert int(steps @ steps) <= grid.STEPS**2
-    assert grid.clip(np.array([0.025, -0.05]), 0.1).tolist() == [grid.STEPS // 4, -grid.STEPS // 2]
-    assert not any(grid.clip(np.array([1.0, value]), 0.1).any() for value in (math.nan, math.inf))
+        steps = integer_grid.clip(change, 0.1)
+        assert int(steps @ steps) <= integer_grid.STEPS**2
+    assert integer_grid.clip(np.array([0.025, -0.05]), 0.1).tolist() == [
+        integer_grid.STEPS // 4,
+        -integer_grid.STEPS // 2,
+    ]
+    assert not any(integer_grid.clip(np.array([1.0, value]), 0.1).any() for value in (math.nan, math.inf))
 
 
 def test_noise_is_gaussian_and_belongs_to_one_secret_message_and_sum():
@@ -243,8 +246,8 @@ def test_a_counter_beside_the_weights_neither_uses_the_norm_nor_gets_noise(count
     request = reading.read_request(message, Release(arrays=("*",)), examples=1, is_last_round=False)
     question = mechanism.Changes(request.unchanged, 0.1)
     total = question.compute_contribution(request.unchanged.with_changes(lambda zeros: zeros + 100))
-    assert total.tolist() == [grid.STEPS, 0]
-    reply = dataclasses.replace(question.reply(total + grid.STEPS, 1), passed=("privacy",))
+    assert total.tolist() == [integer_grid.STEPS, 0]
+    reply = dataclasses.replace(question.reply(total + integer_grid.STEPS, 1), passed=("privacy",))
     assert values(reply) == pytest.approx([0.2, 0])
     assert {"NoiseAdded", "CountersUnchanged"} <= set(drafts.draft_reply(request, reply).header.notices)
 
@@ -382,7 +385,7 @@ def test_an_epsilon_that_nothing_would_enforce_is_refused(edge):
 
 
 def test_a_training_keeps_its_division_and_its_data_set(edge):
-    directory = routes.locate_state(edge.state, workloads.name_of("a", "a"))
+    directory = routes.locate_state(edge.state, client_workloads.name_of("a", "a"))
     pinning.write(directory, pinning.Pin(settings=pinning.settings_of(protection())))
     assert edge.decide("a", protection(epsilon="5", copiesAtOnce=1)).privacy
     for changed in (None, protection(parts=5), protection(recordKey="id"), protection("other")):

@@ -11,7 +11,7 @@ from edge_agent.gate import routes
 from edge_agent.gate.filtering import reading
 from edge_agent.gate.filters import chain, replies
 from edge_agent.gate.privacy import budget_file, mechanism, step
-from edge_agent.policy.privacy import accountant, grid
+from edge_agent.policy.privacy import accountant, integer_grid
 from federation.flower import messages as flower_messages
 from federation.masks import messages, rules
 from hanse.scaffolding import private_template
@@ -58,7 +58,7 @@ async def test_the_best_attack_on_neighbouring_data_sets(tmp_path, noise_factor,
     trials, rounds, gate = 100_000, 4, Gate(tmp_path, {"metrics": "Never"}, rounds=4)
 
     def clipped(gradient):
-        return CLIPPING["clipped"](np.array([gradient]), grid.STEPS)
+        return CLIPPING["clipped"](np.array([gradient]), integer_grid.STEPS)
 
     others = [0.3, -2.0, 1e9, math.nan]
     known, down, up = (CLIPPING["total"](clipped, [*others, last], 1)[0] for last in (0.0, -1e30, 1e30))
@@ -86,9 +86,9 @@ def test_the_shipped_clipping_bounds_any_gradient():
         vector = rng.normal(size=rng.choice([1, 2, 31, 5000])) * 10.0 ** rng.choice([-320, -2, 0, 30, 307])
         vector[0] = rng.choice([vector[0]] * 8 + [math.nan, math.inf])
         steps = CLIPPING["total"](
-            lambda person: CLIPPING["clipped"](person, grid.STEPS), [vector], vector.size
+            lambda person: CLIPPING["clipped"](person, integer_grid.STEPS), [vector], vector.size
         )
-        assert int(steps @ steps) <= grid.STEPS**2
+        assert int(steps @ steps) <= integer_grid.STEPS**2
     assert CLIPPING["clipped"](np.array([0.25, -0.5]), 100).tolist() == [25, -50]
 
 
@@ -96,15 +96,15 @@ def test_the_shipped_clipping_bounds_any_gradient():
 async def test_neither_the_hubs_weights_nor_the_release_touch_the_sum_before_its_noise(tmp_path, weight):
     gate = Gate(tmp_path, {"clipNorm": "1e-9", "integerClipNorm": "1"}, rounds=1, epsilon="100")
     message = filtered_edge.message("m", {"weights": np.full(10_000, weight)})
-    reply = await gate.answer(message, trainers.sums({"weights": np.full(10_000, 30 * grid.STEPS)}))
-    assert reply.arrays[0].noisy_steps.mean() == pytest.approx(30 * grid.STEPS, rel=1e-3)
+    reply = await gate.answer(message, trainers.sums({"weights": np.full(10_000, 30 * integer_grid.STEPS)}))
+    assert reply.arrays[0].noisy_steps.mean() == pytest.approx(30 * integer_grid.STEPS, rel=1e-3)
     assert reply.arrays[0].noisy_steps.std() == pytest.approx(mechanism.compute_sigma(gate.spent), rel=0.05)
 
 
 async def test_the_reply_is_the_model_plus_the_mean_change_of_the_declared_persons(tmp_path):
     gate = Gate(tmp_path, rounds=1, epsilon="100")
     message = filtered_edge.message("m", {"weights": np.full(10_000, 5.0)})
-    content = trainers.sums({"weights": np.full(10_000, 10 * grid.STEPS)}, **{"num-examples": 7})
+    content = trainers.sums({"weights": np.full(10_000, 10 * integer_grid.STEPS)}, **{"num-examples": 7})
     reply = await gate.answer(message, content)
     assert reply.arrays[0].values(0, 10_000).mean() == pytest.approx(
         5 + 0.1 * 10 / trainers.PERSONS, abs=1e-4
@@ -131,7 +131,7 @@ async def test_the_noise_of_metrics_grows_with_their_number(tmp_path):
     names = [f"m{number}" for number in range(16)]
     metrics = [{"name": name} for name in names]
     gate = Gate(tmp_path, {"metrics": "EachRound", "metricNames": names}, 30, metrics=metrics, epsilon="100")
-    half_of_the_persons = dict.fromkeys(names, trainers.PERSONS // 2 * grid.STEPS)
+    half_of_the_persons = dict.fromkeys(names, trainers.PERSONS // 2 * integer_grid.STEPS)
     values = []
     for number in range(30):
         message = filtered_edge.message(str(number), {}, "evaluate")

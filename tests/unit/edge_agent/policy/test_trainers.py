@@ -4,8 +4,8 @@ import dataclasses
 
 import pytest
 
-from edge_agent.agent.clients import workloads
-from edge_agent.agent.copies import admission, pinning
+from edge_agent.agent.clients import client_workloads
+from edge_agent.agent.sample_and_aggregate import admission, pinning
 from edge_agent.gate import routes
 from edge_agent.policy import decision, private_data, reviews, summaries
 from federation.api import errors
@@ -104,6 +104,6 @@ def test_a_training_never_changes_between_trainer_and_copies(tmp_path, first, la
         return admission.Admission(tmp_path, {}).restrict(assignment, REQUEST, allowed, protection(), ())
 
     pin = pinning.Pin(settings=pinning.settings_of(admitted(first).privacy))
-    pinning.write(routes.locate_state(tmp_path, workloads.name_of("uid", "study")), pin)
+    pinning.write(routes.locate_state(tmp_path, client_workloads.name_of("uid", "study")), pin)
     assert isinstance(admitted(first), decision.Allowed)
     assert "start another training" in admitted(later).message

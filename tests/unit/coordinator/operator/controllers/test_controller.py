@@ -17,7 +17,7 @@ from coordinator.aggregator.hub_messages import ClusterProgress, Progress
 from coordinator.aggregator.rounds import round_rules
 from coordinator.operator.controllers import controller
 from coordinator.operator.planning import prerequisites, snapshot
-from coordinator.operator.trainings import aggregator_state, exports, workloads
+from coordinator.operator.trainings import aggregator_state, aggregator_workloads, exports
 from federation.kube import errors, stores
 from federation.runtime import interface as runtimes
 from federation.trust import authorisation
@@ -244,7 +244,7 @@ async def test_a_changed_training_trains_again_where_its_spec_says_so(scene: Sce
     running = await scene.status()
     assert (running["phase"], running["run"]["number"]) == ("Preparing", 2)
     assert running["model"] == ended["model"]
-    assert list(scene.runtime.running) == [workloads.workload_name(second.uid)]
+    assert list(scene.runtime.running) == [aggregator_workloads.workload_name(second.uid)]
     await finish(scene)
     assert ((await scene.status())["phase"], scene.runtime.starts) == ("Completed", 2)
 
@@ -457,7 +457,7 @@ async def test_the_journal_of_a_training_that_is_deleted_goes(state: str, scene:
         await scene.notify()
     await scene.store.delete(*KEY)
     await scene.settle()
-    tidies = [name for name in scene.runtime.running if name.startswith(workloads.CLEANUP_PREFIX)]
+    tidies = [name for name in scene.runtime.running if name.startswith(aggregator_workloads.CLEANUP_PREFIX)]
     assert tidies == ([] if state in ("finished", "not begun") else ["tidy-uid-3"])
     assert "aggregator-uid-3" not in scene.runtime.running
 
@@ -838,7 +838,7 @@ async def test_what_an_earlier_hub_knew_is_not_forgotten_when_its_aggregator_had
         model_sha256="5b" * 32,
         model_round=20,
     )
-    name = workloads.workload_name(stored["metadata"]["uid"])
+    name = aggregator_workloads.workload_name(stored["metadata"]["uid"])
     scene.runtime.durable = True
     for event in (
         runtimes.Started(name, "1"),
@@ -965,7 +965,7 @@ async def test_a_stop_while_nobody_led_still_gives_the_model(phase: str) -> None
         assert scene.edges.stop.reason == "StopRequested"
         await asyncio.sleep(aggregator_state.RECONNECT_SECONDS / 2)
         await dials(scene)
-        await asyncio.sleep(workloads.STORING_SECONDS / 2)
+        await asyncio.sleep(aggregator_workloads.STORING_SECONDS / 2)
         assert (AGGREGATOR in scene.runtime.running, (await scene.status())["phase"]) == (True, "Running")
         words = final_report.Finished(
             succeeded=False,
@@ -1128,4 +1128,4 @@ async def test_an_aggregator_that_cannot_be_removed_is_not_asked_for_without_a_p
     await asyncio.sleep(60)
     work.cancel()
     await asyncio.gather(work, return_exceptions=True)
-    assert 2 <= scene.runtime.stops <= 60 / workloads.REFUSED_SECONDS + 1
+    assert 2 <= scene.runtime.stops <= 60 / aggregator_workloads.REFUSED_SECONDS + 1

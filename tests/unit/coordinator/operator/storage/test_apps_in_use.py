@@ -14,7 +14,7 @@ import pytest
 from coordinator.aggregator import final_report
 from coordinator.aggregator.hub_messages import Progress
 from coordinator.operator.planning import prerequisites, snapshot
-from coordinator.operator.storage import app_bundles
+from coordinator.operator.storage import app_store
 from coordinator.operator.trainings import aggregator_state
 from federation.apps import bundle
 from federation.kube import errors
@@ -45,10 +45,10 @@ class HubWithApp:
         self.scene = controller_scene.Scene(apps=self._apps())
         self.work = asyncio.create_task(self.scene.controller.run())
 
-    def _apps(self) -> app_bundles.Apps:
+    def _apps(self) -> app_store.Apps:
         self.lives += 1
-        self.bundles = app_bundles.BundleDirectory(self.directory / f"bundles-{self.lives}")
-        return app_bundles.Apps(
+        self.bundles = app_store.BundleDirectory(self.directory / f"bundles-{self.lives}")
+        return app_store.Apps(
             self.bundles,
             self._read,
             lambda spec: self.refused,

@@ -9,14 +9,14 @@ from typing import Any
 import pytest
 import structlog
 
-from coordinator.operator.trainings import journal_cleanup, workloads
+from coordinator.operator.trainings import aggregator_workloads, journal_cleanup
 from federation.runtime import interface as runtimes
 from tests.fakes.runtime import FakeRuntime
-from tests.unit.coordinator.operator.trainings import test_workloads
+from tests.unit.coordinator.operator.trainings import test_aggregator_workloads
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.looptime]
 
-NAME = workloads.cleanup_name("u1")
+NAME = aggregator_workloads.cleanup_name("u1")
 TIDY = runtimes.Workload(NAME, ("tidy",), pathlib.PurePath("/nowhere"))
 
 Lines = list[MutableMapping[str, Any]]
@@ -42,10 +42,10 @@ async def runtime() -> AsyncIterator[Refusing]:
 
 
 @pytest.fixture
-async def hub(runtime: Refusing) -> AsyncIterator[workloads.Workloads]:
-    aggregators = workloads.Workloads(
+async def hub(runtime: Refusing) -> AsyncIterator[aggregator_workloads.Workloads]:
+    aggregators = aggregator_workloads.Workloads(
         runtime=runtime,
-        sessions=test_workloads.Sessions(),  # type: ignore[arg-type]
+        sessions=test_aggregator_workloads.Sessions(),  # type: ignore[arg-type]
         launch=lambda training, clusters: pytest.fail("nothing is launched"),
         now=lambda: 5000.0,
         stop_grace_seconds=0.0,
@@ -65,7 +65,7 @@ def said(lines: Lines) -> list[tuple[str, int]]:
 
 
 async def test_one_that_fails_is_logged_and_started_again(
-    runtime: Refusing, hub: workloads.Workloads
+    runtime: Refusing, hub: aggregator_workloads.Workloads
 ) -> None:
     """With the end of its log, after a minute, three times; then it stays."""
     with structlog.testing.capture_logs() as lines:
@@ -83,7 +83,9 @@ async def test_one_that_fails_is_logged_and_started_again(
     assert (lines[0]["error"], lines[0]["detail"]) == ("exit status 1", "starting\nread-only file system")
 
 
-async def test_one_that_succeeds_is_not_started_again(runtime: Refusing, hub: workloads.Workloads) -> None:
+async def test_one_that_succeeds_is_not_started_again(
+    runtime: Refusing, hub: aggregator_workloads.Workloads
+) -> None:
     """At the first try, or at the second."""
     with structlog.testing.capture_logs() as lines:
         hub.forget("u1", TIDY)
@@ -95,7 +97,9 @@ async def test_one_that_succeeds_is_not_started_again(runtime: Refusing, hub: wo
     assert (runtime.starts, said(lines)) == (2, [("journal not removed", 1)])
 
 
-async def test_one_that_cannot_be_started_is_tried_again(runtime: Refusing, hub: workloads.Workloads) -> None:
+async def test_one_that_cannot_be_started_is_tried_again(
+    runtime: Refusing, hub: aggregator_workloads.Workloads
+) -> None:
     """A quota may have room a minute later."""
     runtime.full = True
     with structlog.testing.capture_logs() as lines:
@@ -111,7 +115,7 @@ async def test_one_that_cannot_be_started_is_tried_again(runtime: Refusing, hub:
 
 
 async def test_one_that_an_earlier_coordinator_started_is_logged(
-    runtime: Refusing, hub: workloads.Workloads
+    runtime: Refusing, hub: aggregator_workloads.Workloads
 ) -> None:
     """Its specification is unknown, so it is not started again. Only a failure is logged."""
     with structlog.testing.capture_logs() as lines:

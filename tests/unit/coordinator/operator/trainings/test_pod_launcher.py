@@ -9,7 +9,7 @@ import pytest
 
 from coordinator.operator import config
 from coordinator.operator.planning import prerequisites, snapshot
-from coordinator.operator.trainings import pod_launcher, workloads
+from coordinator.operator.trainings import aggregator_workloads, pod_launcher
 from federation.api.training import read_status
 from federation.runtime import interface
 from tests.fakes import specs
@@ -49,7 +49,7 @@ def test_the_next_aggregator_counts_on() -> None:
     training = snapshot.Training(
         "cardiology", "hospitals", "u1", 1, specs.spec(), read_status(status), snapshot.App("sha256:0")
     )
-    settings = workloads.configuration(
+    settings = aggregator_workloads.configuration(
         training,
         1,
         SETTINGS,

@@ -7,13 +7,13 @@ import dataclasses
 
 import pytest
 
-from edge_agent.agent.clients import workloads
-from edge_agent.agent.copies import copy_workloads, supervisor
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.platforms import process_backend
+from edge_agent.agent.sample_and_aggregate import copy_workloads, supervisor
 from edge_agent.gate import routes
 from edge_agent.gate.privacy import notes
-from edge_agent.parts import division
+from edge_agent.parts import partitioning
 from edge_agent.policy import decision
 from edge_agent.policy.privacy import budget
 from federation.api import dataset_privacy
@@ -23,7 +23,7 @@ from tests.fakes.client_pods import ASSIGNMENT, OFFER, make
 from tests.fakes.runtime import FakeRuntime
 
 PRIVACY = dataset_privacy.DatasetPrivacy(record_key="id", parts=3, copies_at_once=2)
-ORDER = division.PartitionRequest(source=copy_workloads.SOURCE, privacy=PRIVACY, secret="of the division")
+ORDER = partitioning.PartitionRequest(source=copy_workloads.SOURCE, privacy=PRIVACY, secret="of the division")
 
 
 def test_only_the_agents_image_mounts_the_data_set_and_the_secret() -> None:
@@ -46,7 +46,7 @@ def test_only_the_agents_image_mounts_the_data_set_and_the_secret() -> None:
         assert reached == {"agent:1": 2, "client:1": 0}
     assert all("emptyDir" in mount.source for mount in copy.pod.mounts)
     assert list(
-        division.PartitionRequest.model_validate_json(copy.pod.preparation.files["order.json"]).targets
+        partitioning.PartitionRequest.model_validate_json(copy.pod.preparation.files["order.json"]).targets
     ) == [2]
 
 
@@ -68,7 +68,7 @@ async def started(tmp_path, request):
     """Yield a supervisor that has been asked to start a client, its backend, and the client's name."""
     backend = process_backend.ProcessBackend(
         cluster="north",
-        paths=workloads.AgentPaths(tmp_path),
+        paths=client_workloads.AgentPaths(tmp_path),
         runtime=SlowToStop(),
         directory=owner_files.Directory(tmp_path),
         log_path=tmp_path.joinpath,
@@ -93,7 +93,7 @@ async def started(tmp_path, request):
 async def end_division(runtime: FakeRuntime, problem: str = "") -> None:
     name = (await runtime.started.get()).name
     del runtime.running[name]
-    summary = division.Summary(problem=problem).model_dump_json()
+    summary = partitioning.Summary(problem=problem).model_dump_json()
     runtime.happened.put_nowait(interface.Exited(name, int(bool(problem)), None, termination_message=summary))
 
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from edge_agent.agent import facts, lifecycle
-from edge_agent.agent.clients import environment_mounts, package_pods, workloads
+from edge_agent.agent.clients import client_workloads, environment_mounts, package_pods
 from edge_agent.agent.platforms import backends, kubernetes_backend
 from edge_agent.policy import decision
 from federation.api import app_packages, reasons
@@ -25,7 +25,7 @@ ASSIGNMENT = dataclasses.replace(
     image="theirs:1",
     packages=app_packages.Summary(("brought",), 10),
 )
-SETTINGS = workloads.ClientSettings(
+SETTINGS = client_workloads.ClientSettings(
     "zurich",
     "hanse",
     "client:1",
@@ -35,7 +35,7 @@ SETTINGS = workloads.ClientSettings(
 )
 
 
-def fetching_pod(settings: workloads.ClientSettings = SETTINGS, proxy: str = "") -> interface.Workload:
+def fetching_pod(settings: client_workloads.ClientSettings = SETTINGS, proxy: str = "") -> interface.Workload:
     prepared = package_pods.Prepared(b"lock", {"tls.key": b"key"}, ["192.0.2.1:3128"], proxy)
     return package_pods.workload(
         "packages-1", ASSIGNMENT, prepared, settings, needed=(), last_uses={}, limit_bytes=1
@@ -93,7 +93,7 @@ async def test_a_lock_that_the_hub_did_not_announce_starts_no_client(
         nothing,
         runtime=nothing,
         owner=nothing,
-        paths=workloads.AgentPaths(tmp_path),
+        paths=client_workloads.AgentPaths(tmp_path),
         settings=SETTINGS,
         claims=None,
         stop_grace_seconds=1,

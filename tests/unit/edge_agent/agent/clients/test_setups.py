@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from edge_agent.agent import facts, lifecycle
-from edge_agent.agent.clients import setups, workloads
+from edge_agent.agent.clients import client_workloads, setups
 from edge_agent.agent.datasets import offers, volumes
 from edge_agent.agent.platforms import kubernetes_backend
 from edge_agent.policy import decision
@@ -28,7 +28,7 @@ RESULTS = interface.Mount(volumes.RESULTS, {"persistentVolumeClaim": {"claimName
 class Owner:
     offer: offers.Offer = dataclasses.replace(OFFER, results_mount=RESULTS)  # noqa: RUF009
     allowed: decision.Allowed = decision.Allowed("rule", LIMITS)  # noqa: RUF009
-    settings: workloads.ClientSettings = SETTINGS
+    settings: client_workloads.ClientSettings = SETTINGS
 
     def change(self, part: str, **fields: Any) -> "Owner":
         return dataclasses.replace(self, **{part: dataclasses.replace(getattr(self, part), **fields)})
@@ -118,7 +118,7 @@ async def test_a_restarted_agent_replaces_only_outdated_pods(
             api,
             runtime=runtime,
             owner=nobody,
-            paths=workloads.AgentPaths(tmp_path),
+            paths=client_workloads.AgentPaths(tmp_path),
             settings=dataclasses.replace(SETTINGS, exit_address="127.0.0.1:443"),
             claims=None,
             stop_grace_seconds=1,

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from edge_agent.agent.datasets import offers
-from edge_agent.agent.machine import abilities, data_checks, owner_rules, places
+from edge_agent.agent.machine import data_checks, machine_capabilities, machine_paths, owner_rules
 from edge_agent.policy import decision
 from federation.api import queues, reasons
 from federation.wire import assignments
@@ -39,7 +39,7 @@ WAITING = decision.Waiting(reasons.ClusterReason.APPROVAL_NEEDED, "rule", None, 
 def test_a_refusal_comes_before_the_approval(has: dict, asked: dict, allowed: dict, words: str) -> None:
     assignment, eventual = dataclasses.replace(ASSIGNMENT, **asked), decision.Allowed("rule", **allowed)
     for decided in (WAITING, eventual):
-        outcome = abilities.Abilities(**has).restrict(assignment, decided, eventual)
+        outcome = machine_capabilities.Abilities(**has).restrict(assignment, decided, eventual)
         if words:
             assert isinstance(outcome, decision.Refused) and words in outcome.message
             assert "secret" not in outcome.message
@@ -48,14 +48,18 @@ def test_a_refusal_comes_before_the_approval(has: dict, asked: dict, allowed: di
 
 
 @pytest.fixture
-def at(tmp_path: Path) -> places.Places:
-    made = places.Places(*(tmp_path / "edge" / name for name in ("etc", "etc/resources", "state", "run")))
+def at(tmp_path: Path) -> machine_paths.Places:
+    made = machine_paths.Places(
+        *(tmp_path / "edge" / name for name in ("etc", "etc/resources", "state", "run"))
+    )
     for directory in (made.resources, made.state / "identity", tmp_path / "data" / "below"):
         directory.mkdir(parents=True)
     return made
 
 
-def test_a_directory_that_would_show_keys_or_that_all_clients_see(at: places.Places, tmp_path: Path) -> None:
+def test_a_directory_that_would_show_keys_or_that_all_clients_see(
+    at: machine_paths.Places, tmp_path: Path
+) -> None:
     (tmp_path / "link").symlink_to(at.state / "identity")
     assert data_checks.of_place(tmp_path / "data", at) == ""
     for directory in (tmp_path, at.state / "identity", tmp_path / "link", at.resources):
@@ -67,7 +71,7 @@ def test_a_directory_that_would_show_keys_or_that_all_clients_see(at: places.Pla
 
 
 @pytest.mark.linux
-def test_a_pipe_among_the_files(at: places.Places, tmp_path: Path) -> None:
+def test_a_pipe_among_the_files(at: machine_paths.Places, tmp_path: Path) -> None:
     (tmp_path / "data" / "dangling").symlink_to("absent")
     (tmp_path / "link").symlink_to("data")
     assert data_checks.of_files(tmp_path / "link") == ""
@@ -88,7 +92,7 @@ def test_a_pipe_among_the_files(at: places.Places, tmp_path: Path) -> None:
     ],
 )
 def test_an_unusable_file_leaves_no_offer_usable(
-    at: places.Places, name: str, text: str | None, words: str
+    at: machine_paths.Places, name: str, text: str | None, words: str
 ) -> None:
     dataset = federations.dataset(at.state, {})
     federations.write_yaml(at.resources / "data.yaml", dataset)
@@ -118,7 +122,7 @@ def test_an_unusable_file_leaves_no_offer_usable(
     ],
 )
 def test_a_data_set_that_would_show_private_data_or_results_is_unavailable(
-    at: places.Places, tmp_path: Path, place: str, results: str, is_private: bool, refused: list[str]
+    at: machine_paths.Places, tmp_path: Path, place: str, results: str, is_private: bool, refused: list[str]
 ) -> None:
     (tmp_path / "link").symlink_to("data/below")
     other = federations.dataset(tmp_path / place, {"table": "$(MOUNT_PATH)/table.csv"})
@@ -133,7 +137,7 @@ def test_a_data_set_that_would_show_private_data_or_results_is_unavailable(
     assert ("data set secret" in data_checks.of_neighbours(declared[0], declared)) == bool(refused)
 
 
-def test_a_manifest_that_cannot_be_examined_does_not_count_as_absent(at: places.Places) -> None:
+def test_a_manifest_that_cannot_be_examined_does_not_count_as_absent(at: machine_paths.Places) -> None:
     (at.resources / "deny.yaml").symlink_to("x" * 300)  # unlike a missing permission, this also stops root
     with pytest.raises(owner_rules.Unusable, match="cannot be read"):
         owner_rules.load(at)

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.platforms import kubernetes_backend
 from edge_agent.policy import decision
 from federation.runtime import interface
@@ -22,8 +22,10 @@ def backend_at(path: pathlib.Path) -> kubernetes_backend.KubernetesBackend:
         nothing,
         runtime=nothing,
         owner=nothing,
-        paths=workloads.AgentPaths(path),
-        settings=workloads.ClientSettings("zurich", "hanse", "client:1", exit_address="hub.example:443"),
+        paths=client_workloads.AgentPaths(path),
+        settings=client_workloads.ClientSettings(
+            "zurich", "hanse", "client:1", exit_address="hub.example:443"
+        ),
         claims=None,
         stop_grace_seconds=1,
     )

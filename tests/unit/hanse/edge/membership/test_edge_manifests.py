@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from edge_agent.agent import config as agent_config
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.gate_control import gate_claim
 from edge_agent.agent.platforms import kubernetes_backend
 from edge_agent.gate import config as gate_config
@@ -69,7 +69,7 @@ def test_the_gate_shares_one_volume_with_the_agent() -> None:
     agent, gate = pod["containers"]
     (shared,) = (mount["mountPath"] for mount in gate["volumeMounts"] if mount in agent["volumeMounts"])
     assert {"name": "HANSE_GATE_DIRECTORY", "value": shared} in agent["env"]
-    paths = workloads.AgentPaths(pathlib.Path(edge_manifests.STATE_DIRECTORY), pathlib.Path(shared))
+    paths = client_workloads.AgentPaths(pathlib.Path(edge_manifests.STATE_DIRECTORY), pathlib.Path(shared))
     assert paths.gate_state.is_relative_to(gate_claim.MOUNT_PATH)
     assert not paths.routes.is_relative_to(gate_claim.MOUNT_PATH), "certificates do not stay after leaving"
     assert not any(path.is_relative_to(shared) for path in (paths.identity, paths.pass_authority))

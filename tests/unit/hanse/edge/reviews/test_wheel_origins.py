@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.platforms import process_backend
 from federation.api import app_packages, approvals
@@ -86,7 +86,7 @@ def test_only_what_this_edge_has_replaces_a_wheel(
 def test_a_machine_reports_its_own_versions_of_the_apps_packages(tmp_path: Path) -> None:
     backend = process_backend.ProcessBackend(
         cluster="north",
-        paths=workloads.AgentPaths(tmp_path),
+        paths=client_workloads.AgentPaths(tmp_path),
         runtime=runtime.FakeRuntime(),
         directory=owner_files.Directory(tmp_path),
         log_path=tmp_path.joinpath,

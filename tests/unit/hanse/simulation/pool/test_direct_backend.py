@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.policy import decision
 from federation.api.release import Release
 from federation.runtime import interface, processes
@@ -25,7 +25,7 @@ async def test_a_restricted_client_does_not_start(tmp_path: Path, restriction: d
     runtime = processes.Processes(tmp_path)
     backend = backends.DirectBackend(
         cluster="north",
-        paths=workloads.AgentPaths(tmp_path),
+        paths=client_workloads.AgentPaths(tmp_path),
         runtime=runtime,
         directory=backends.FixedDirectory(tmp_path),
         log_path=runtime.log_path,

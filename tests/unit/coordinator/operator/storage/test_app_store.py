@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from coordinator.operator.planning import snapshot
-from coordinator.operator.storage import app_bundles
+from coordinator.operator.storage import app_store
 from federation.apps import bundle
 from federation.apps import lock as locks
 from tests.fakes import apps as tiny
@@ -19,15 +19,15 @@ def resource(source: dict[str, Any], **spec: Any) -> dict[str, Any]:
 
 
 async def resolve(directory: pathlib.Path, training: dict[str, Any]) -> snapshot.App | snapshot.Problem:
-    return await app_bundles.Apps(app_bundles.BundleDirectory(directory / "bundles")).resolve(training)
+    return await app_store.Apps(app_store.BundleDirectory(directory / "bundles")).resolve(training)
 
 
 async def test_an_app_by_path_is_packed_and_kept_by_digest(tmp_path: pathlib.Path) -> None:
     """An accepted app does not change when its directory changes later."""
     app = tiny.write(tmp_path / "app")
     packed = bundle.pack(app)
-    bundles = app_bundles.BundleDirectory(tmp_path / "bundles")
-    apps = app_bundles.Apps(bundles)
+    bundles = app_store.BundleDirectory(tmp_path / "bundles")
+    apps = app_store.Apps(bundles)
     training = resource({"path": str(app)})
     expected = snapshot.App(digest=packed.digest, server_app="tiny:server")
     assert await apps.resolve(training) == expected
@@ -84,7 +84,7 @@ async def test_a_strategy_makes_up_for_a_missing_server_app(tmp_path: pathlib.Pa
 
 async def test_an_app_that_was_put_right_is_found(tmp_path: pathlib.Path) -> None:
     """A problem is not remembered."""
-    apps = app_bundles.Apps(app_bundles.BundleDirectory(tmp_path / "bundles"))
+    apps = app_store.Apps(app_store.BundleDirectory(tmp_path / "bundles"))
     training = resource({"path": str(tmp_path / "app")})
     problem = await apps.resolve(training)
     assert isinstance(problem, snapshot.Problem)
@@ -102,7 +102,7 @@ async def test_a_source_that_this_hub_cannot_read_is_named(tmp_path: pathlib.Pat
 
 def test_the_shelf_takes_digests_only(tmp_path: pathlib.Path) -> None:
     """A digest is no way out of the directory."""
-    bundles = app_bundles.BundleDirectory(tmp_path)
+    bundles = app_store.BundleDirectory(tmp_path)
     assert bundles.path("sha256:../../etc/passwd") is None
     assert bundles.path("") is None
 
@@ -110,8 +110,8 @@ def test_the_shelf_takes_digests_only(tmp_path: pathlib.Path) -> None:
 async def test_a_spec_that_is_refused_is_refused_before_its_app_is_read(tmp_path: pathlib.Path) -> None:
     """Until it is refused no more; nothing of it is kept."""
     refusals = [snapshot.Problem("ImageNotAllowed", "no"), None]
-    bundles = app_bundles.BundleDirectory(tmp_path / "bundles")
-    apps = app_bundles.Apps(bundles, refusal=lambda spec: refusals.pop(0))
+    bundles = app_store.BundleDirectory(tmp_path / "bundles")
+    apps = app_store.Apps(bundles, refusal=lambda spec: refusals.pop(0))
     training = resource({"path": str(tiny.write(tmp_path / "app"))})
     assert await apps.resolve(training) == snapshot.Problem("ImageNotAllowed", "no")
     assert not (tmp_path / "bundles").exists()
@@ -126,7 +126,7 @@ async def test_the_app_of_a_training_that_is_over_is_not_looked_for(tmp_path: pa
         requests.append(name)
         return None
 
-    apps = app_bundles.Apps(app_bundles.BundleDirectory(tmp_path / "bundles"), read)
+    apps = app_store.Apps(app_store.BundleDirectory(tmp_path / "bundles"), read)
     training = resource({"configMap": {"name": "tiny-app"}})
     status = {
         "startedAt": "2026-01-01T00:00:00Z",
@@ -139,8 +139,8 @@ async def test_the_app_of_a_training_that_is_over_is_not_looked_for(tmp_path: pa
 
 async def test_an_app_goes_with_the_last_training_that_has_it(tmp_path: pathlib.Path) -> None:
     """The hub's disk holds what is used, and no more."""
-    bundles = app_bundles.BundleDirectory(tmp_path / "bundles")
-    apps = app_bundles.Apps(bundles)
+    bundles = app_store.BundleDirectory(tmp_path / "bundles")
+    apps = app_store.Apps(bundles)
     app = tiny.write(tmp_path / "app")
     first, second = resource({"path": str(app)}), resource({"path": str(app)})
     second["metadata"] = second["metadata"] | {"uid": "another"}

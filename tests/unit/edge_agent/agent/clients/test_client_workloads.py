@@ -9,7 +9,7 @@ import pydantic
 import pytest
 from hypothesis import strategies as st
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.client import config as client_config
 from edge_agent.policy import decision
 from federation.api import training as training_api
@@ -28,19 +28,19 @@ ASSIGNMENT = assignments.Assignment(
     "h.c",
     '{"lr": 0.5, "n": 1}',
 )
-PLACES = workloads.AgentPaths(pathlib.Path("/state"))
-KEY = b"k" * workloads.STATE_KEY_BYTES
+PLACES = client_workloads.AgentPaths(pathlib.Path("/state"))
+KEY = b"k" * client_workloads.STATE_KEY_BYTES
 
 
 def make(assignment: assignments.Assignment = ASSIGNMENT) -> interface.Workload:
-    return workloads.process(
+    return client_workloads.process(
         assignment,
         decision.Allowed("rule", {"memory": "2Gi"}),
         cluster="budapest",
         paths=PLACES,
         node_config={"data-path": "/srv"},
         state_key=KEY,
-        way_out=workloads.Upstream("127.0.0.1:8444", "gate"),
+        way_out=client_workloads.Upstream("127.0.0.1:8444", "gate"),
         python="/usr/bin/python3",
         log_level="INFO",
     )
@@ -72,12 +72,12 @@ def test_a_run_config_with_other_than_scalars_is_refused() -> None:
 @hypothesis.given(st.text(max_size=80), st.text(max_size=300))
 def test_law_every_uid_and_name_make_a_valid_name(uid: str, name: str) -> None:
     """Names come from the hub and become files here."""
-    interface.Workload(name=workloads.name_of(uid, name), argv=("x",), directory=pathlib.Path("/x"))
+    interface.Workload(name=client_workloads.name_of(uid, name), argv=("x",), directory=pathlib.Path("/x"))
 
 
 def test_two_trainings_of_one_name_have_two_workloads() -> None:
     """A training that is deleted and created again has another uid."""
-    assert workloads.name_of("u1", "hospitals") != workloads.name_of("u2", "hospitals")
+    assert client_workloads.name_of("u1", "hospitals") != client_workloads.name_of("u2", "hospitals")
 
 
 def test_an_assignment_comes_whole_from_the_wire() -> None:
@@ -146,4 +146,6 @@ def test_a_note_that_is_none_is_refused(text: str) -> None:
 @pytest.mark.parametrize(("privacy", "is_promised"), [("{}", False), ('{"differentialPrivacy": {}}', True)])
 def test_the_client_learns_of_a_promise_of_privacy(privacy: str, is_promised: bool) -> None:
     files = make(dataclasses.replace(ASSIGNMENT, privacy=privacy)).files
-    assert client_config.ClientConfig.read(files[workloads.CONFIG_NAME]).promises_privacy is is_promised
+    assert (
+        client_config.ClientConfig.read(files[client_workloads.CONFIG_NAME]).promises_privacy is is_promised
+    )

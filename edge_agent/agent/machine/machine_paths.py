@@ -6,7 +6,7 @@ import dataclasses
 import pathlib
 
 from edge_agent.agent import config as configs
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from federation.audit import files as audit_files
 
 CONFIG_NAME = "config.json"
@@ -29,8 +29,8 @@ class Places:
         )
 
     @property
-    def agent(self) -> workloads.AgentPaths:
-        return workloads.AgentPaths(self.state)
+    def agent(self) -> client_workloads.AgentPaths:
+        return client_workloads.AgentPaths(self.state)
 
     @property
     def decisions(self) -> pathlib.Path:

@@ -9,8 +9,8 @@ from __future__ import annotations
 import pathlib
 from collections.abc import Iterable
 
-from edge_agent.agent.clients import workloads
-from edge_agent.agent.copies import pinning
+from edge_agent.agent.clients import client_workloads
+from edge_agent.agent.sample_and_aggregate import pinning
 from edge_agent.gate import routes
 from edge_agent.gate.privacy import budget_file
 from edge_agent.policy import decision, private_data
@@ -50,7 +50,7 @@ class Admission:
         if not isinstance(decided, decision.Allowed):
             return decided
         title = f"data set {request.dataset} of {request.cluster}"
-        name = workloads.name_of(assignment.uid, assignment.name)
+        name = client_workloads.name_of(assignment.uid, assignment.name)
         pin = pinning.read(routes.locate_state(self._state_directory, name))
         if protection is not None and decided.trusts_trainer:
             protection = protection.model_copy(update={"trainer_persons": request.declared_examples or 1})

@@ -10,7 +10,7 @@ import threading
 
 import pytest
 
-from federation.system import lifeline
+from federation.system import parent_death
 
 ROOT = pathlib.Path(__file__).parents[4]
 
@@ -19,27 +19,27 @@ def test_the_process_ends_when_the_pipe_closes() -> None:
     """Without a callback the end is at once, with the exit code that tells it."""
     ended: list[int] = []
     read_end, write_end = os.pipe()
-    watcher = lifeline.hold(descriptor=read_end, end_process=ended.append)
+    watcher = parent_death.hold(descriptor=read_end, end_process=ended.append)
     assert watcher is not None
     assert ended == []
     os.close(write_end)
     watcher.join()
     os.close(read_end)
-    assert ended == [lifeline.EXIT_CODE]
+    assert ended == [parent_death.EXIT_CODE]
 
 
 def test_the_callback_comes_first() -> None:
     """A program may end cleanly; it is ended by force only after the bound."""
     order: list[object] = []
     read_end, write_end = os.pipe()
-    watcher = lifeline.hold(
+    watcher = parent_death.hold(
         lambda: order.append("callback"), clean_end_seconds=0, descriptor=read_end, end_process=order.append
     )
     assert watcher is not None
     os.close(write_end)
     watcher.join()
     os.close(read_end)
-    assert order == ["callback", lifeline.EXIT_CODE]
+    assert order == ["callback", parent_death.EXIT_CODE]
 
 
 @pytest.mark.filterwarnings(
@@ -53,7 +53,7 @@ def test_a_callback_that_raises_does_not_keep_the_process() -> None:
     def fails() -> None:
         raise RuntimeError("broken callback")
 
-    watcher = lifeline.hold(fails, descriptor=read_end, end_process=lambda _: ended.set())
+    watcher = parent_death.hold(fails, descriptor=read_end, end_process=lambda _: ended.set())
     assert watcher is not None
     os.close(write_end)
     watcher.join()
@@ -64,14 +64,14 @@ def test_a_callback_that_raises_does_not_keep_the_process() -> None:
 def test_no_lifeline_without_a_pipe() -> None:
     """In a pod stdin is /dev/null, whose end of file means nothing."""
     null = os.open(os.devnull, os.O_RDONLY)
-    assert lifeline.hold(descriptor=null) is None
+    assert parent_death.hold(descriptor=null) is None
     os.close(null)
 
 
 def test_a_real_process_ends_with_its_parent() -> None:
     """A process deep in its work ends when the other end of its stdin is closed."""
     program = (
-        "from federation.system import lifeline; import time; "
+        "from federation.system import parent_death as lifeline; import time; "
         "lifeline.hold(); print('up', flush=True); time.sleep(600)"
     )
     with subprocess.Popen(
@@ -81,13 +81,13 @@ def test_a_real_process_ends_with_its_parent() -> None:
         assert process.stdin is not None
         assert process.stdout.readline() == b"up\n"
         process.stdin.close()
-        assert process.wait() == lifeline.EXIT_CODE
+        assert process.wait() == parent_death.EXIT_CODE
 
 
 def test_a_program_that_reads_its_input_comes_to_an_end() -> None:
     """It has its parent's stdin, which never gets any data."""
     program = (
-        "from federation.system import lifeline; import subprocess; "
+        "from federation.system import parent_death as lifeline; import subprocess; "
         "lifeline.hold(); subprocess.run(['cat'], check=True); print('read', flush=True)"
     )
     with subprocess.Popen(
@@ -101,7 +101,7 @@ def test_a_program_that_reads_its_input_comes_to_an_end() -> None:
 def test_a_process_leaves_in_order(handler: str, seconds: float) -> None:
     """What an app registered runs, and neither it nor a thread of the app's keeps the process for ever."""
     program = (
-        "from federation.system import lifeline; import atexit, threading; "
+        "from federation.system import parent_death as lifeline; import atexit, threading; "
         f"atexit.register({handler}); atexit.register(print, 'sent'); "
         "threading.Thread(target=threading.Event().wait).start(); "
         f"lifeline.leave(7, seconds={seconds})"
@@ -113,7 +113,7 @@ def test_a_process_leaves_in_order(handler: str, seconds: float) -> None:
 def test_a_pool_that_an_app_left_open_keeps_nobody() -> None:
     """The pool's workers are terminated, as Python does at exit, before the process waits for them."""
     program = (
-        "from federation.system import lifeline; from concurrent import futures; "
+        "from federation.system import parent_death as lifeline; from concurrent import futures; "
         "pool = futures.ProcessPoolExecutor(1); pool.submit(print, 'worked').result(); "
         "lifeline.leave(7, seconds=600)"
     )
@@ -123,7 +123,7 @@ def test_a_pool_that_an_app_left_open_keeps_nobody() -> None:
 
 FIRST = (
     "import sys, threading\n"
-    "from federation.system import lifeline\n"
+    "from federation.system import parent_death as lifeline\n"
     "lifeline.exit_on_sigterm()\n"
     "print('up', flush=True)\n"
     "threading.Event().wait()\n"

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hanse.session.errors import Refused
-from hanse.simulation import grid
+from hanse.simulation import sweep_settings
 
 
 @given(
@@ -15,10 +15,10 @@ from hanse.simulation import grid
     st.sampled_from([",", ", "]),
 )
 def test_the_values_of_a_sweep_keep_their_text(values: list[str], separator: str) -> None:
-    assert grid.parse([f"rate={separator.join(values)}"]) == {"rate": values}
+    assert sweep_settings.parse([f"rate={separator.join(values)}"]) == {"rate": values}
 
 
 @given(st.text("[]{},:#&*!'\"\\ \nU1a="))
 def test_any_sweep_is_read_or_refused(text: str) -> None:
     with contextlib.suppress(Refused):
-        assert grid.parse([f"rate={text}"])["rate"]
+        assert sweep_settings.parse([f"rate={text}"])["rate"]

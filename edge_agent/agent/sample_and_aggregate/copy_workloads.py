@@ -14,10 +14,10 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.client import config
-from edge_agent.parts import division
+from edge_agent.parts import partitioning
 from federation.runtime import interface, pods
 
 SUMMARY_NAME = "summary.json"
@@ -41,7 +41,7 @@ def client_of(name: str) -> str:
     return match[1] if (match := _NAME.fullmatch(name)) else name
 
 
-def division_process(client: interface.Workload, order: division.PartitionRequest) -> interface.Workload:
+def division_process(client: interface.Workload, order: partitioning.PartitionRequest) -> interface.Workload:
     return interface.Workload(
         name=name_of(client.name, None),
         argv=(client.argv[0], *_PROGRAM, _ORDER_NAME, "--summary", SUMMARY_NAME),
@@ -49,21 +49,21 @@ def division_process(client: interface.Workload, order: division.PartitionReques
         files={
             _ORDER_NAME: order.model_dump_json().encode(),
             SUMMARY_NAME: b"",
-            workloads.STATE_KEY_NAME: client.files[workloads.STATE_KEY_NAME],
+            client_workloads.STATE_KEY_NAME: client.files[client_workloads.STATE_KEY_NAME],
         },
     )
 
 
 def copy_process(
     client: interface.Workload,
-    order: division.PartitionRequest,
+    order: partitioning.PartitionRequest,
     copy: int,
     *,
     node_config: Mapping[str, config.Scalar],
     pass_files: Mapping[str, bytes],
 ) -> interface.Workload:
     directory = pathlib.Path(client.directory, f"copy-{copy}")
-    settings = config.ClientConfig.read(client.files[workloads.CONFIG_NAME]).model_copy(
+    settings = config.ClientConfig.read(client.files[client_workloads.CONFIG_NAME]).model_copy(
         update={
             "credential_directory": directory,
             "state_directory": directory.with_name("state") / generation(order) / str(copy),
@@ -73,9 +73,9 @@ def copy_process(
     return dataclasses.replace(
         client,
         name=name_of(client.name, copy),
-        argv=(*client.argv[:-1], str(directory / workloads.CONFIG_NAME)),
+        argv=(*client.argv[:-1], str(directory / client_workloads.CONFIG_NAME)),
         directory=directory,
-        files={workloads.CONFIG_NAME: settings.model_dump_json().encode(), **pass_files},
+        files={client_workloads.CONFIG_NAME: settings.model_dump_json().encode(), **pass_files},
     )
 
 
@@ -88,7 +88,7 @@ def reservation(client: interface.Workload, copies: int) -> interface.Workload:
     return interface.Workload(
         name=reservation_name(client.name),
         argv=("python3", "-c", ""),
-        directory=workloads.CONFIG_DIRECTORY,
+        directory=client_workloads.CONFIG_DIRECTORY,
         resources=client.resources,
         image=client.image,
         pod=interface.Pod(
@@ -104,7 +104,7 @@ def reservation(client: interface.Workload, copies: int) -> interface.Workload:
 
 
 def division_pod(
-    client: interface.Workload, offer: offers.Offer, order: division.PartitionRequest, agent_image: str
+    client: interface.Workload, offer: offers.Offer, order: partitioning.PartitionRequest, agent_image: str
 ) -> interface.Workload:
     """Return the pod that checks the data.
 
@@ -114,7 +114,7 @@ def division_pod(
     return interface.Workload(
         name=name_of(client.name, None),
         argv=("python3", *_PROGRAM, _ORDER_NAME),
-        directory=workloads.CONFIG_DIRECTORY,
+        directory=client_workloads.CONFIG_DIRECTORY,
         files={_ORDER_NAME: order.model_dump_json().encode()},
         image=agent_image,
         pod=interface.Pod(
@@ -134,7 +134,7 @@ def division_pod(
 def copy_pod(
     client: interface.Workload,
     offer: offers.Offer,
-    order: division.PartitionRequest,
+    order: partitioning.PartitionRequest,
     copy: int,
     *,
     agent_image: str,
@@ -147,10 +147,10 @@ def copy_pod(
     state: a claim of this copy alone; None for a volume of its pod.
     """
     assert offer.mount is not None
-    scratch = next(mount for mount in client.pod.mounts if mount.path == workloads.SCRATCH)
+    scratch = next(mount for mount in client.pod.mounts if mount.path == client_workloads.SCRATCH)
     part = interface.Mount(offer.mount.path, scratch.source)
     own_order = order.model_copy(update={"targets": {copy: pathlib.Path(part.path)}})
-    saved = interface.Mount(workloads.STATE, scratch.source, read_only=False)
+    saved = interface.Mount(client_workloads.STATE, scratch.source, read_only=False)
     if state is not None:
         saved = dataclasses.replace(saved, source=state, sub_path=generation(order))
     # The hub's limits do not apply to the division: it reads all persons, and must not fail for one of them.
@@ -164,12 +164,17 @@ def copy_pod(
     return dataclasses.replace(
         client,
         name=name_of(client.name, copy),
-        files={**client.files, workloads.STATE_KEY_NAME: state_key},
+        files={**client.files, client_workloads.STATE_KEY_NAME: state_key},
         pod=dataclasses.replace(
             client.pod,
             annotations=pods.KEEP_LOG if copy == 0 else {},
-            mounts=(part, saved, scratch, *(m for m in client.pod.mounts if m.path == workloads.ENVIRONMENT)),
-            secret_directories={workloads.CREDENTIALS: dict(pass_files)},
+            mounts=(
+                part,
+                saved,
+                scratch,
+                *(m for m in client.pod.mounts if m.path == client_workloads.ENVIRONMENT),
+            ),
+            secret_directories={client_workloads.CREDENTIALS: dict(pass_files)},
             preparation=preparation,
             queue_labels={},
         ),
@@ -181,6 +186,6 @@ def _whole_data(offer: offers.Offer) -> interface.Mount:
     return dataclasses.replace(offer.mount, path=SOURCE)
 
 
-def generation(order: division.PartitionRequest) -> str:
+def generation(order: partitioning.PartitionRequest) -> str:
     """Return the directory for saved state. A copy must not find what it saved under another division."""
     return f"division-{hashlib.sha256(order.secret.encode()).hexdigest()[:12]}"

@@ -12,7 +12,7 @@ import pytest
 
 from edge_agent.client import rounding
 from federation.flower import messages
-from federation.wire import codec, differences, encoders, frames, outbox, transfers
+from federation.wire import codec, delta_encoding, encoders, frames, outbox, transfers
 from federation.wire import hanse_pb2 as pb
 from tests.fakes import fine_tuning
 
@@ -28,7 +28,7 @@ def message(values, name="m", request=None):
 def part_sent(reply, rng=None):
     """Transfer a reply, which verifies its digests. With `rng`, each chunk has a new sender."""
     incoming = transfers.Incoming(
-        decode=functools.partial(differences.decode, base_of=reply.request.arrays.get)
+        decode=functools.partial(delta_encoding.decode, base_of=reply.request.arrays.get)
     )
     sent_bytes = 0
     while True:
@@ -76,7 +76,7 @@ def test_damaged_differences_are_refused_in_bounded_memory(values):
     request, rng = message(values), random.Random(7)
     (encode,) = encoders.for_reply(message(values, request=request)).values()
     block = encode(0, 65_536)
-    bomb = block[:45] + differences.zstd.compress(bytes(64 * 2**20), 1)
+    bomb = block[:45] + delta_encoding.zstd.compress(bytes(64 * 2**20), 1)
     tracemalloc.start()
     try:
         for data, length in (
@@ -86,12 +86,12 @@ def test_damaged_differences_are_refused_in_bounded_memory(values):
             (block[:-1], 65_536),
         ):
             with pytest.raises(codec.WireError):
-                differences.decode(data, length, request.arrays.get)
+                delta_encoding.decode(data, length, request.arrays.get)
         for _ in range(500):
             damaged = bytearray(block)
             damaged[rng.randrange(len(block))] = rng.choice((0, 1, 8, rng.randrange(256)))
             with contextlib.suppress(codec.WireError):
-                assert len(differences.decode(damaged, 65_536, request.arrays.get)) == 65_536
+                assert len(delta_encoding.decode(damaged, 65_536, request.arrays.get)) == 65_536
         assert tracemalloc.get_traced_memory()[1] < 4 * 2**20
     finally:
         tracemalloc.stop()

@@ -7,7 +7,7 @@ import pathlib
 
 import pytest
 
-from edge_agent.agent.clients import app_bundles
+from edge_agent.agent.clients import app_downloads
 from federation.apps import bundle
 
 
@@ -20,8 +20,8 @@ def packed(directory: pathlib.Path, number: int) -> bundle.Bundle:
 
 def test_archives_that_were_used_last_stay(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The agent's volume is small. What is gone is said to be, and is not there empty."""
-    monkeypatch.setattr(app_bundles, "MAXIMUM_ARCHIVES", 2)
-    bundle_store = app_bundles.Archives(tmp_path / "bundle_store")
+    monkeypatch.setattr(app_downloads, "MAXIMUM_ARCHIVES", 2)
+    bundle_store = app_downloads.Archives(tmp_path / "bundle_store")
     first, second, third = (packed(tmp_path, number) for number in range(3))
     for age, app in ((20, first), (10, second)):
         bundle_store.put(app.digest, app.data)

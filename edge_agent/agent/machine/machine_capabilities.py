@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pydantic
 
-from edge_agent.agent.clients import workloads
+from edge_agent.agent.clients import client_workloads
 from edge_agent.policy import decision, rules
 from federation.api import meta, reasons, sentences
 from federation.wire import assignments
@@ -33,7 +33,7 @@ class Abilities(pydantic.BaseModel, frozen=True):
     def _refusal(
         self, assignment: assignments.Assignment, allowed: decision.Allowed
     ) -> tuple[_Reason, str] | None:
-        limits = workloads.resources(assignment, allowed).limits
+        limits = client_workloads.resources(assignment, allowed).limits
         gpus = meta.quantity(limits.get(rules.GPU_RESOURCE, "0"))
         if assignment.image or not assignment.from_bundle:
             return _Reason.IMAGE_NOT_ALLOWED, (

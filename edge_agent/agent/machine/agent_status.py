@@ -9,8 +9,8 @@ from collections.abc import Iterator
 
 import pydantic
 
-from edge_agent.agent.machine import abilities as machine_abilities
-from edge_agent.agent.machine import places
+from edge_agent.agent.machine import machine_capabilities as machine_abilities
+from edge_agent.agent.machine import machine_paths
 from federation.audit import files as audit_files
 from federation.runtime import interface
 
@@ -42,14 +42,14 @@ class Situation(pydantic.BaseModel):
     audit_head: audit_files.Head | None = None
 
 
-def read(at: places.Places) -> Situation:
+def read(at: machine_paths.Places) -> Situation:
     """Return the last one that was written; an empty one if there is none."""
     with contextlib.suppress(FileNotFoundError, ValueError):
         return Situation.model_validate_json(at.situation.read_bytes())
     return Situation()
 
 
-def is_running(at: places.Places) -> bool:
+def is_running(at: machine_paths.Places) -> bool:
     try:
         with at.lock.open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -61,7 +61,7 @@ def is_running(at: places.Places) -> bool:
 
 
 @contextlib.contextmanager
-def as_only_agent(at: places.Places) -> Iterator[None]:
+def as_only_agent(at: machine_paths.Places) -> Iterator[None]:
     """Keep a second agent from using the same state during the block. Raises: interface.RuntimeFailure."""
     with at.lock.open("ab") as file:
         for _ in range(_LOCK_TRIES):  # `is_running` holds the lock for a moment

@@ -21,11 +21,11 @@ import pydantic
 
 from edge_agent.agent import credentials, facts, lifecycle
 from edge_agent.agent import hub_link as links
-from edge_agent.agent.clients import app_bundles, workloads
-from edge_agent.agent.copies import admission, supervisor
+from edge_agent.agent.clients import app_downloads, client_workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.owner import decision_log, owner_files
 from edge_agent.agent.platforms import backends
+from edge_agent.agent.sample_and_aggregate import admission, supervisor
 from edge_agent.client import config as client_config
 from edge_agent.gate import routes
 from edge_agent.policy import decision, reviews, rules
@@ -146,7 +146,7 @@ class Agent:
         for existing in await self._backend.existing_clients():
             self._take_over(existing)
         servers, reviewed_apps = self._backend.servers, self._backend.reviewed_apps
-        download = functools.partial(app_bundles.verified_download, self._settings.channel)
+        download = functools.partial(app_downloads.verified_download, self._settings.channel)
         try:
             # A failed task would leave its assignment without an outcome, so the agent ends with its error.
             async with self._tasks:
@@ -425,8 +425,8 @@ class Agent:
 
     async def _fetch(self, order: facts.FetchBundle) -> None:
         try:
-            await app_bundles.fetch(self._settings.channel, order.digest, self._backend.bundle_store)
-        except app_bundles.BundleNotFetched as error:
+            await app_downloads.fetch(self._settings.channel, order.digest, self._backend.bundle_store)
+        except app_downloads.BundleNotFetched as error:
             self._enqueue(
                 facts.BundleNotFetched(order.uid, order.digest, error.reason, error.message, error.may_retry)
             )
@@ -451,7 +451,7 @@ class Agent:
         for tries in itertools.count(1):
             try:
                 return await self._start_now(order)
-            except (*_TEMPORARY_ERRORS, app_bundles.BundleNotFetched) as error:
+            except (*_TEMPORARY_ERRORS, app_downloads.BundleNotFetched) as error:
                 # This is not the client's fault, so it does not count as a restart.
                 _log.warning("client waits to be started", uid=order.uid, error=str(error))
                 reason, service = _unavailable_service(error)
@@ -468,7 +468,7 @@ class Agent:
                     return
 
     async def _start_now(self, order: facts.StartClient) -> None:
-        name = workloads.name_of(order.uid, order.assignment.name)
+        name = client_workloads.name_of(order.uid, order.assignment.name)
         try:
             offer = self._offer(order.assignment.dataset)
             if offer is None or (offer.protection is None) != (order.decision.privacy is None):
@@ -492,7 +492,7 @@ class Agent:
             self._cannot_start(order, error)
         except _TEMPORARY_ERRORS:
             raise
-        except app_bundles.BundleNotFetched as error:
+        except app_downloads.BundleNotFetched as error:
             if error.may_retry:
                 raise
             self._not_started(order.uid, error.reason, error.message)
@@ -516,7 +516,7 @@ class Agent:
         if assignment.from_bundle:
             digest = assignment.app_digest
             await self._serialised(
-                digest, app_bundles.fetch, self._settings.channel, digest, self._backend.bundle_store
+                digest, app_downloads.fetch, self._settings.channel, digest, self._backend.bundle_store
             )
 
     async def _ensure_environment(self, assignment: assignments.Assignment) -> None:
@@ -550,7 +550,7 @@ class Agent:
     async def _discard(self, order: facts.Discard) -> None:
         self._credentials.end(order.uid)
         self._evaluations.pop(order.uid, None)
-        name = workloads.name_of(order.uid, order.assignment.name)
+        name = client_workloads.name_of(order.uid, order.assignment.name)
         self._uid_of.pop(name, None)
         await asyncio.to_thread(self._backend.gate.discard, name)
         await self._backend.discard(order.assignment)
@@ -618,7 +618,7 @@ def _as_given(offer: offers.Offer, allowed: decision.Allowed) -> offers.Offer:
 
 
 def _unavailable_service(error: Exception) -> tuple[reasons.ClusterReason, str]:
-    if isinstance(error, app_bundles.BundleNotFetched):
+    if isinstance(error, app_downloads.BundleNotFetched):
         return error.reason, "The missing app"
     if isinstance(error, interface.NameNotResolved):
         return reasons.ClusterReason.NETWORK_NOT_READY, "The edge's network"

@@ -11,7 +11,7 @@ import pytest
 from coordinator.aggregator import final_report
 from coordinator.operator.planning import desired, snapshot
 from coordinator.operator.sessions import links
-from coordinator.operator.trainings import workloads
+from coordinator.operator.trainings import aggregator_workloads
 from federation.api.training import read_status
 from federation.runtime import interface as runtimes
 from federation.wire import denials
@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.asyncio, pytest.mark.looptime]
 TRAINING = snapshot.Training(
     "cardiology", "hospitals", "u1", 1, specs.spec(), read_status({}), snapshot.App("sha256:1"), 1000.0
 )
-NAME = workloads.workload_name("u1")
+NAME = aggregator_workloads.workload_name("u1")
 
 
 class Durable(FakeRuntime):
@@ -57,7 +57,7 @@ class Scene:
     def __init__(self, sessions: Sessions | None = None) -> None:
         self.runtime, self.sessions, self.launched = Durable(), sessions or Sessions(), 0
         self.renewed: list[str] = []
-        self.workloads = workloads.Workloads(
+        self.workloads = aggregator_workloads.Workloads(
             runtime=self.runtime,
             sessions=self.sessions,
             launch=self.launch,
@@ -210,13 +210,16 @@ async def test_one_that_could_not_begin_says_what_was_the_matter() -> None:
     ended = runtimes.Exited(
         NAME, final_report.UNREADABLE, None, (), final_report.NOT_NOW, "Stale file handle"
     )
-    obstacle = workloads.exit_of(ended).not_now
+    obstacle = aggregator_workloads.exit_of(ended).not_now
     assert obstacle is not None
     assert obstacle.message.endswith("every 20 seconds. It said: Stale file handle.")
     words = dataclasses.replace(ended, termination_message=final_report.write(WORDS))
-    assert (workloads.exit_of(words).not_now, workloads.exit_of(words).finished) == (None, WORDS)
+    assert (aggregator_workloads.exit_of(words).not_now, aggregator_workloads.exit_of(words).finished) == (
+        None,
+        WORDS,
+    )
     own = dataclasses.replace(ended, exit_code=1)
-    assert workloads.exit_of(own).not_now is None
+    assert aggregator_workloads.exit_of(own).not_now is None
 
 
 async def test_one_that_ended_for_a_pause_is_started_again(scene: Scene) -> None:
