@@ -13,8 +13,8 @@ through these packages in order:
    aggregator.
 7. `gate`: the process through which these messages pass. It enforces what may leave.
 
-For a private data set, `parts` divides the data and `agent/copies` runs a client beside each part.
-`packages` is a separate program that fetches and unpacks the packages and files that an app brings.
+For a private data set, `parts` divides the data and `agent/sample_and_aggregate` runs a client beside each
+part. `packages` is a separate program that fetches and unpacks the packages and files that an app brings.
 `agent/serving` runs the model servers of this edge.
 
 Start reading in `agent/lifecycle` for the agent and in `client/app` for the client.

@@ -63,7 +63,7 @@ class _SessionClosed(Exception):
         super().__init__("the hub closed the session")
 
 
-class HubLink:
+class CoordinatorLink:
     """Keeps one Progress.Session open until the training has ended."""
 
     def __init__(

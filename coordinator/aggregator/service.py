@@ -162,7 +162,7 @@ class Service:
         # A separate generator, because the renewal of certificates must not affect an app's random numbers.
         self._rng = random.Random()  # noqa: S311  (spreads retries, not used for security)
         self._ready: concurrent.futures.Future[None] = concurrent.futures.Future()
-        self._hub: coordinator_link.HubLink | None = None
+        self._hub: coordinator_link.CoordinatorLink | None = None
         self._shutting_down = False
         self.models_in_use: frozenset[str] | None = None
         """The versions that keepRounds must not delete; None if it must delete none."""
@@ -245,7 +245,7 @@ class Service:
         address = coordinator_link.advertised_address(config, port)
         identity = identities.AggregatorIdentity(config.trust_domain, config.namespace, config.name)
         self._follower.hold(_CREDENTIAL, self._credentials.bundle_sha256())
-        self._hub = coordinator_link.HubLink(
+        self._hub = coordinator_link.CoordinatorLink(
             config.hub_address,
             config.hub_server_name,
             self._credentials,

@@ -3,10 +3,10 @@
 An assignment passes through these modules in order:
 
 1. `hub_link` receives assignments from the hub, and sends reports back.
-2. `executor` runs the event loop. It asks `edge_agent.policy` for a decision on each assignment.
-3. `lifecycle` (pure) is the state machine of an assignment. It returns instructions, such as "start the
-   client".
-4. `executor` carries out the instructions through a backend in `platforms`: `process_backend` starts local
+2. `agent` runs the event loop. It asks `edge_agent.policy` for a decision on each assignment.
+3. `lifecycle` (pure) is the state machine of an assignment. It takes `events`, and returns `instructions`
+   such as "start the client".
+4. `agent` carries out the instructions through a backend in `platforms`: `process_backend` starts local
    processes, `machine` starts them in sandboxes, and `kubernetes_backend` starts Jobs in one namespace.
 
 `membership` joins the federation and renews certificates. `owner` reads the owner's data sets and

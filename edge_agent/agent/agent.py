@@ -19,7 +19,7 @@ from typing import TypeVarTuple
 
 import pydantic
 
-from edge_agent.agent import credentials, facts, lifecycle
+from edge_agent.agent import credentials, events, instructions, lifecycle
 from edge_agent.agent import hub_link as links
 from edge_agent.agent.clients import app_downloads, client_workloads
 from edge_agent.agent.datasets import offers
@@ -85,11 +85,11 @@ class Agent:
         """Connect the lifecycle to the hub link, without starting anything."""
         self._settings = settings
         self._backend = settings.backend
-        self._table = lifecycle.AssignmentStateMachine()
+        self._lifecycle = lifecycle.AssignmentStateMachine()
         self._decision_log = decision_log.DecisionLog(
             writer.AuditLog(self._backend.gate.state_directory, settings.cluster)
         )
-        self._facts: collections.deque[facts.Fact] = collections.deque()
+        self._facts: collections.deque[events.Event] = collections.deque()
         self._wake = asyncio.Event()
         self._hub = ""
         self._declared = owner_files.Resources()
@@ -123,7 +123,7 @@ class Agent:
             processor=settings.backend.processor,
             rng=settings.rng,
             on_assignments=self._assigned,
-            reports=self._table.reports,
+            reports=self._lifecycle.reports,
             hub_address=settings.hub_address,
             on_connection=self._connected,
             explain=settings.explain,
@@ -175,13 +175,13 @@ class Agent:
         self._credentials.take_over(existing.assignment)
         decided = self._decided(existing.assignment)
         is_filtered = not isinstance(decided, decision.Allowed) or decided.release is not None
-        self._enqueue(facts.ClientFound(existing.assignment, is_filtered, existing.setup))
+        self._enqueue(events.ClientFound(existing.assignment, is_filtered, existing.setup))
 
     async def _work(self) -> None:
         loop = asyncio.get_running_loop()
         poll_at = loop.time()
         while True:
-            due = self._table.due_at()
+            due = self._lifecycle.due_at()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout_at(poll_at if due is None else min(poll_at, due)):
                     await self._wake.wait()
@@ -199,14 +199,14 @@ class Agent:
             self.link.offer(declared.offers, declared.policies)
 
     async def _send_log(self, uid: str, name: str) -> None:
-        if (lines := await self._backend.new_lines(name)) and not self._table.is_filtered(uid):
+        if (lines := await self._backend.new_lines(name)) and not self._lifecycle.is_filtered(uid):
             self.link.log_lines(uid, lines)
 
     async def _poll(self) -> None:
         for name, uid in tuple(self._uid_of.items()):
             await self._send_log(uid, name)
         in_use: dict[str, list[str]] = {}
-        for assignment in self._table.using_data():
+        for assignment in self._lifecycle.using_data():
             in_use.setdefault(assignment.dataset, []).append(assignment.training)
         waiting = self._approval_requests()
         if (reviewed_apps := self._backend.reviewed_apps) is not None:
@@ -224,7 +224,7 @@ class Agent:
     def _approval_requests(self) -> dict[str, list[approvals.ApprovalRequest]]:
         """Return what waits for the owner, by the name of the policy that asks."""
         waiting: dict[str, list[approvals.ApprovalRequest]] = {}
-        for assignment in self._table.assignments():
+        for assignment in self._lifecycle.assignments():
             decided, offer = self._decided(assignment), self._offer(assignment.dataset)
             if not isinstance(decided, decision.Waiting) or decided.terms is None or offer is None:
                 continue
@@ -263,50 +263,52 @@ class Agent:
     def _advance(self, now: float) -> None:
         happened = tuple(self._facts)
         self._facts.clear()
-        instructions = self._table.handle(now, *happened)
-        decisions = {assignment.uid: self._decided(assignment) for assignment in self._table.assignments()}
+        to_do = self._lifecycle.handle(now, *happened)
+        decisions = {
+            assignment.uid: self._decided(assignment) for assignment in self._lifecycle.assignments()
+        }
         if self._backend.has_audit_log:
             self._decision_log.record(
-                [(assignment, decisions[assignment.uid]) for assignment in self._table.assignments()],
+                [(assignment, decisions[assignment.uid]) for assignment in self._lifecycle.assignments()],
                 self._backend.servers.decisions() if self._backend.servers else (),
             )
         allowed_routes = {
             assignment.uid: self._backend.gate.route_of(self._hub, assignment, allowed, offer)
-            for assignment in self._table.assignments()
+            for assignment in self._lifecycle.assignments()
             if isinstance(allowed := decisions[assignment.uid], decision.Allowed)
             and (offer := self._offer(assignment.dataset)) is not None
         }
-        instructions += self._table.handle(
+        to_do += self._lifecycle.handle(
             now,
-            *(facts.Decided(uid, decided) for uid, decided in decisions.items()),
+            *(events.Decided(uid, decided) for uid, decided in decisions.items()),
             *map(self._hold_of, allowed_routes.values()),
         )
         self._publish(allowed_routes)
-        for instruction in instructions:
+        for instruction in to_do:
             self._execute(instruction)
-        if any(isinstance(fact, facts.AssignmentsReceived) for fact in happened):
-            self._tasks.create_task(self._backend.prune(self._table.has_client))
+        if any(isinstance(event, events.AssignmentsReceived) for event in happened):
+            self._tasks.create_task(self._backend.prune(self._lifecycle.has_client))
 
-    def _hold_of(self, route: routes.Route) -> facts.Decided | facts.GateHolds:
+    def _hold_of(self, route: routes.Route) -> events.Decided | events.GateHolds:
         """Return what the gate says about an allowed training. It may replace the policy's decision."""
         hold = self._backend.gate.hold_of(route)
         if hold is None or (hold.until is not None and self._settings.now() >= hold.until):
-            return facts.GateHolds(route.uid)
+            return events.GateHolds(route.uid)
         if hold.stops_client:
-            return facts.Decided(
+            return events.Decided(
                 route.uid, decision.Waiting(hold.reason, route.rule, hold.until, hold.message)
             )
-        return facts.GateHolds(route.uid, hold.reason, hold.message)
+        return events.GateHolds(route.uid, hold.reason, hold.message)
 
     def _publish(self, allowed_routes: dict[str, routes.Route]) -> None:
         """Open the gate for the running clients, and close it for all others."""
-        states = self._table.states()
+        states = self._lifecycle.states()
         try:
             self._backend.gate.publish(
                 [
                     route
                     for uid, route in allowed_routes.items()
-                    if self._table.appears_running(uid)
+                    if self._lifecycle.appears_running(uid)
                     and (route.privacy is None or self._supervisor.follow(route))
                 ]
             )
@@ -342,14 +344,17 @@ class Agent:
             return decision.Refused(reasons.ClusterReason.DATASET_UNAVAILABLE, "", message)
         request = self._request(assignment, offer)
         is_private = offer.protection is not None
-        if is_private != self._table.runs_copies(assignment.uid) and assignment in self._table.using_data():
+        if (
+            is_private != self._lifecycle.runs_copies(assignment.uid)
+            and assignment in self._lifecycle.using_data()
+        ):
             message = f"the privacy of data set {offer.name} has changed; its client is stopped first"
             return decision.Waiting(reasons.ClusterReason.DATASET_UNAVAILABLE, "", None, message)
         now = self._settings.now()
         eventual = functools.partial(decision.decide_after_waiting, request, self._declared.policies, now)
         decided = self._backend.restrict(assignment, self._declared.decide(request, now), eventual)
         decided = self._admission.restrict(
-            assignment, request, decided, offer.protection, self._table.assignments()
+            assignment, request, decided, offer.protection, self._lifecycle.assignments()
         )
         if not isinstance(decided, decision.Allowed):
             return decided
@@ -371,24 +376,24 @@ class Agent:
     def _assigned(self, hub: str, assigned: tuple[assignments.Assignment, ...]) -> None:
         failpoints.reach("agent.assigned")
         self._hub = hub
-        self._enqueue(facts.AssignmentsReceived(assigned))
+        self._enqueue(events.AssignmentsReceived(assigned))
 
     def _connected(self, connected: bool) -> None:
         if connected:
-            self._enqueue(facts.SessionOpened())
+            self._enqueue(events.SessionOpened())
         self._settings.on_connection(connected)
 
     def _found_duplicate(self, sentence: str) -> None:
-        self._enqueue(facts.FoundDuplicate())
+        self._enqueue(events.FoundDuplicate())
         self._settings.on_duplicate(sentence)
 
-    def _enqueue(self, fact: facts.Fact) -> None:
-        self._facts.append(fact)
+    def _enqueue(self, event: events.Event) -> None:
+        self._facts.append(event)
         self._wake.set()
 
-    def _execute(self, instruction: facts.Instruction) -> None:
+    def _execute(self, instruction: instructions.Instruction) -> None:
         match instruction:
-            case facts.Report():
+            case instructions.Report():
                 _log.info(
                     "assignment reported",
                     uid=instruction.uid,
@@ -397,18 +402,18 @@ class Agent:
                     message=instruction.message,
                 )
                 self.link.report(instruction)
-            case facts.FetchBundle():
+            case instructions.FetchBundle():
                 self._tasks.create_task(self._serialised(instruction.digest, self._fetch, instruction))
-            case facts.RequestCertificate():
+            case instructions.RequestCertificate():
                 self._tasks.create_task(
                     self._serialised(instruction.uid, self._certify, instruction.assignment)
                 )
-            case facts.StartClient():
+            case instructions.StartClient():
                 self._tasks.create_task(self._serialised(instruction.uid, self._start, instruction))
-            case facts.StopClient():
+            case instructions.StopClient():
                 self._unwanted.add(instruction.uid)
                 self._tasks.create_task(self._serialised(instruction.uid, self._stop, instruction))
-            case facts.Discard():
+            case instructions.Discard():
                 self._tasks.create_task(self._serialised(instruction.uid, self._discard, instruction))
 
     async def _serialised(
@@ -423,29 +428,29 @@ class Agent:
         async with self._locks.setdefault(of, asyncio.Lock()):
             await work(*arguments)
 
-    async def _fetch(self, order: facts.FetchBundle) -> None:
+    async def _fetch(self, order: instructions.FetchBundle) -> None:
         try:
             await app_downloads.fetch(self._settings.channel, order.digest, self._backend.bundle_store)
         except app_downloads.BundleNotFetched as error:
             self._enqueue(
-                facts.BundleNotFetched(order.uid, order.digest, error.reason, error.message, error.may_retry)
+                events.BundleNotFetched(order.uid, order.digest, error.reason, error.message, error.may_retry)
             )
         else:
-            self._enqueue(facts.BundleFetched(order.uid, order.digest))
+            self._enqueue(events.BundleFetched(order.uid, order.digest))
 
     async def _certify(self, assignment: assignments.Assignment) -> None:
         outcome = await self._credentials.request(assignment)
         failpoints.reach("agent.client-certified")
         self._enqueue(outcome)
 
-    async def _start(self, order: facts.StartClient) -> None:
+    async def _start(self, order: instructions.StartClient) -> None:
         self._starting.add(order.uid)
         try:
             await self._start_with_retries(order)
         finally:
             self._starting.discard(order.uid)
 
-    async def _start_with_retries(self, order: facts.StartClient) -> None:
+    async def _start_with_retries(self, order: instructions.StartClient) -> None:
         """Retry the start while the edge refuses or does not answer, until the assignment is withdrawn."""
         begun, reported_reason = asyncio.get_running_loop().time(), ""
         for tries in itertools.count(1):
@@ -461,13 +466,13 @@ class Agent:
                 ):
                     reported_reason = reason
                     why = f"{service} does not let the client start, which is tried again: {error}"
-                    self._enqueue(facts.ClientWaiting(order.uid, reason, why))
+                    self._enqueue(events.ClientWaiting(order.uid, reason, why))
                 await asyncio.sleep(min(RETRY_SECONDS * tries, LONGEST_DELAY_SECONDS))
                 if order.uid in self._unwanted:  # no client was started, so there is none to stop
                     self._cannot_start(order, error)
                     return
 
-    async def _start_now(self, order: facts.StartClient) -> None:
+    async def _start_now(self, order: instructions.StartClient) -> None:
         name = client_workloads.name_of(order.uid, order.assignment.name)
         try:
             offer = self._offer(order.assignment.dataset)
@@ -503,13 +508,13 @@ class Agent:
         except (interface.RuntimeFailure, pydantic.ValidationError, OSError) as error:
             self._cannot_start(order, error)
 
-    def _cannot_start(self, order: facts.StartClient, error: Exception) -> None:
+    def _cannot_start(self, order: instructions.StartClient, error: Exception) -> None:
         detail = f"the client could not be started: {error}"
         self._not_started(order.uid, reasons.ClusterReason.CLIENT_START_FAILED, detail)
 
     def _not_started(self, uid: str, reason: reasons.ClusterReason, detail: str) -> None:
         _log.warning("client not started", uid=uid, detail=detail)
-        self._enqueue(facts.ClientExited(uid, None, detail, reason=reason, has_run=False))
+        self._enqueue(events.ClientExited(uid, None, detail, reason=reason, has_run=False))
 
     async def _ensure_app(self, assignment: assignments.Assignment) -> None:
         """Fetch the app again if it was evicted while the client waited or ran."""
@@ -524,7 +529,7 @@ class Agent:
         uid = assignment.uid
 
         def report(reason: reasons.ClusterReason, message: str) -> None:
-            self._enqueue(facts.ClientPreparing(uid, reason, message))
+            self._enqueue(events.ClientPreparing(uid, reason, message))
 
         async def until_unwanted() -> None:
             while uid not in self._unwanted:  # noqa: ASYNC110
@@ -540,14 +545,14 @@ class Agent:
             await providing
         else:
             await tasks.together(providing, until_unwanted())
-            self._enqueue(facts.PackagesReady(uid))
+            self._enqueue(events.PackagesReady(uid))
 
-    async def _stop(self, order: facts.StopClient) -> None:
+    async def _stop(self, order: instructions.StopClient) -> None:
         self._unwanted.discard(order.uid)
         for name in [name for name, uid in self._uid_of.items() if uid == order.uid]:
             await self._supervisor.stop(name, self._settings.stop_grace_seconds)
 
-    async def _discard(self, order: facts.Discard) -> None:
+    async def _discard(self, order: instructions.Discard) -> None:
         self._credentials.end(order.uid)
         self._evaluations.pop(order.uid, None)
         name = client_workloads.name_of(order.uid, order.assignment.name)
@@ -563,14 +568,14 @@ class Agent:
                 continue
             if isinstance(event, interface.Started):
                 _log.info("client started", uid=uid, name=event.name, pid=event.handle)
-                self._enqueue(facts.ClientStarted(uid))
+                self._enqueue(events.ClientStarted(uid))
             elif isinstance(event, interface.Waiting):
                 _log.info("client waits", uid=uid, name=event.name, reason=event.reason)
-                self._enqueue(facts.ClientWaiting(uid, _reason(event.reason), event.message))
+                self._enqueue(events.ClientWaiting(uid, _reason(event.reason), event.message))
             elif uid in self._starting:
                 # The event belongs to the previous client, which was stopped for the new one.
                 _log.info("client before this one is gone", uid=uid, name=event.name)
-            elif self._table.runs_copies(uid) and event.message:  # the data could not be divided
+            elif self._lifecycle.runs_copies(uid) and event.message:  # the data could not be divided
                 self._not_started(uid, _reason(event.reason), event.message)
             elif event.failed_check and event.reason == reasons.ClusterReason.GPU_NOT_USABLE:
                 # The app had no part in these words, so a release need not conceal them.
@@ -596,12 +601,14 @@ class Agent:
         failpoints.reach("agent.client-ended")
         if (servers := self._backend.servers) is not None and uid in self._evaluations:
             await servers.evaluated(
-                self._evaluations[uid], event.termination_message, is_filtered=self._table.is_filtered(uid)
+                self._evaluations[uid],
+                event.termination_message,
+                is_filtered=self._lifecycle.is_filtered(uid),
             )
         await self._send_log(uid, event.name)
         detail = f"the client {how}" + (f": {event.message}" if event.message else "")
         self._enqueue(
-            facts.ClientExited(
+            events.ClientExited(
                 uid,
                 event.exit_code,
                 detail,

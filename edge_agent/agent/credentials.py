@@ -19,7 +19,7 @@ import grpc.aio
 import pydantic
 
 from edge_agent.agent import config as configs
-from edge_agent.agent import facts
+from edge_agent.agent import events
 from edge_agent.agent.platforms import backends
 from federation.api import reasons
 from federation.api.text import typing_slips
@@ -446,7 +446,7 @@ class ClientCredentials:
 
     async def request(
         self, assignment: assignments.Assignment
-    ) -> facts.CertificateIssued | facts.CertificateNotIssued:
+    ) -> events.CertificateIssued | events.CertificateNotIssued:
         """Request a certificate for the assignment's client. On success, renew it from then on."""
         uid, refused = assignment.uid, reasons.ClusterReason.CREDENTIALS_REFUSED
         path = self._backend.paths.client_credentials(assignment)
@@ -456,15 +456,15 @@ class ClientCredentials:
             denial = denials.from_rpc_error(error)
             reason = refused if denial else reasons.ClusterReason.LINK_LOST
             message = denial.message if denial else f"the hub is unreachable: {describe(error)}"
-            return facts.CertificateNotIssued(uid, reason, message, denial is None or denial.may_retry)
+            return events.CertificateNotIssued(uid, reason, message, denial is None or denial.may_retry)
         except (identities.InvalidIdentity, NotEnrolled) as error:
-            return facts.CertificateNotIssued(uid, refused, str(error), may_retry=False)
+            return events.CertificateNotIssued(uid, refused, str(error), may_retry=False)
         except OSError as error:
             message = f"the client's certificate cannot be stored: {error}; make room at {path}"
             full = reasons.ClusterReason.STORAGE_FULL
-            return facts.CertificateNotIssued(uid, full, message, may_retry=True)
+            return events.CertificateNotIssued(uid, full, message, may_retry=True)
         self._begin(assignment, is_due=False)
-        return facts.CertificateIssued(uid)
+        return events.CertificateIssued(uid)
 
     def take_over(self, assignment: assignments.Assignment) -> None:
         """Renew the certificate of a client that an earlier agent started, now and with a new key."""

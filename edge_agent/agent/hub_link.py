@@ -20,7 +20,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mappin
 import grpc
 import grpc.aio
 
-from edge_agent.agent import credentials, facts
+from edge_agent.agent import credentials, instructions
 from edge_agent.agent.datasets import offers
 from edge_agent.policy import summaries
 from federation.api import policy, reasons
@@ -141,7 +141,7 @@ class Link:
         agent_version: str,
         rng: random.Random,
         on_assignments: OnAssignments,
-        reports: Callable[[], Iterable[facts.Report]],
+        reports: Callable[[], Iterable[instructions.Report]],
         hub_address: str = "",
         on_connection: Callable[[bool], None] = lambda _: None,
         explain: Callable[[], Awaitable[str]] = not_explained,
@@ -182,7 +182,7 @@ class Link:
         self._leaving = asyncio.Event() if leaving is None else leaving
         self._offers: list[hanse_pb2.OfferedDataset] = []
         self._offers_changed = False
-        self._reports: dict[str, facts.Report] = {}
+        self._reports: dict[str, instructions.Report] = {}
         self._on_served, self._current_servings = on_served, servings
         self._servings: dict[tuple[str, str], served_models.Status] = {}
         self._is_asked_to_serve = False
@@ -212,7 +212,7 @@ class Link:
             self._offers, self._offers_changed = fitting, True
             self._has_pending.set()
 
-    def report(self, report: facts.Report) -> None:
+    def report(self, report: instructions.Report) -> None:
         """Report an assignment's state to the hub. Of several queued reports, only the last is sent."""
         self._reports.pop(report.uid, None)
         self._reports[report.uid] = report
@@ -472,7 +472,7 @@ def _offered(offer: offers.Offer, policies: Sequence[policy.EdgePolicy]) -> hans
     )
 
 
-def _status(report: facts.Report) -> hanse_pb2.AssignmentStatus:
+def _status(report: instructions.Report) -> hanse_pb2.AssignmentStatus:
     return hanse_pb2.AssignmentStatus(
         uid=report.uid,
         state=f"ASSIGNMENT_STATE_{report.state.value}",

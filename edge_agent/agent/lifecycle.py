@@ -1,8 +1,8 @@
 """The state machine of an assignment at the agent. Pure.
 
-`handle(now, *facts)` takes what has happened and returns instructions. The caller carries them out and passes
-each outcome back as a fact. The hub sends its complete list of assignments at each change, so a lost message
-has no effect. `now` is in seconds of a monotonic clock.
+`handle(now, *events)` takes what has happened and returns instructions. The caller carries them out and
+passes each outcome back as an event. The hub sends its complete list of assignments at each change, so a lost
+message has no effect. `now` is in seconds of a monotonic clock.
 
 A training from start to end:
     Assigned -> Deciding -> (FetchBundle, RequestCertificate) Preparing -> Ready -> (StartClient) Running
@@ -31,7 +31,7 @@ import enum
 from collections.abc import Mapping
 from typing import ClassVar, Literal
 
-from edge_agent.agent import facts
+from edge_agent.agent import events, instructions
 from edge_agent.agent.clients import client_workloads, setups
 from edge_agent.policy import decision as policy
 from federation.api import reasons
@@ -193,7 +193,7 @@ class _Running:
     started_under: policy.Allowed | None
     started_at: float
     phase: _Phase
-    reported_hold: facts.Report | None = None
+    reported_hold: instructions.Report | None = None
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -247,8 +247,8 @@ class _Entry:
     is_assigned: bool = True
     decision: policy.Decision | None = None
     is_filtered: bool = False
-    hold: facts.GateHolds | None = None
-    reported: facts.Report | None = None
+    hold: events.GateHolds | None = None
+    reported: instructions.Report | None = None
     supplies: _Supplies = dataclasses.field(default_factory=_Supplies)
     history: _History = dataclasses.field(default_factory=_History)
 
@@ -302,13 +302,13 @@ class AssignmentStateMachine:
 
     def __init__(self) -> None:
         self._entries: dict[str, _Entry] = {}
-        self._instructions: list[facts.Instruction] = []
+        self._instructions: list[instructions.Instruction] = []
 
-    def handle(self, now: float, *happened: facts.Fact) -> list[facts.Instruction]:
-        """Process facts in order, and return the instructions in order."""
+    def handle(self, now: float, *happened: events.Event) -> list[instructions.Instruction]:
+        """Process events in order, and return the instructions in order."""
         self._instructions = []
-        for fact in happened:
-            self._take(now, fact)
+        for event in happened:
+            self._take(now, event)
         for uid in sorted(self._entries):
             self._settle(now, entry := self._entries[uid])
             if entry.is_concealed and (report := _concealing_report(entry)) is not None:
@@ -357,7 +357,7 @@ class AssignmentStateMachine:
             if entry.state in (State.RUNNING, State.STOPPING)
         )
 
-    def reports(self) -> tuple[facts.Report, ...]:
+    def reports(self) -> tuple[instructions.Report, ...]:
         """Return the last report of each assignment, for a new session with the hub."""
         return tuple(
             entry.reported for _, entry in sorted(self._entries.items()) if entry.reported is not None
@@ -369,44 +369,44 @@ class AssignmentStateMachine:
         due = [s.due_at for s in stages if isinstance(s, _Preparing | _Restarting) and s.due_at is not None]
         return min(due, default=None)
 
-    def _take(self, now: float, fact: facts.Fact) -> None:
-        if isinstance(fact, facts.SessionOpened):
+    def _take(self, now: float, event: events.Event) -> None:
+        if isinstance(event, events.SessionOpened):
             self._forget_addresses()
             return
-        if isinstance(fact, facts.FoundDuplicate):
+        if isinstance(event, events.FoundDuplicate):
             # The clients would displace the other agent's. Their state stays: this may be the original.
             for held in self._entries.values():
                 held.assignment = dataclasses.replace(held.assignment, on_hold=True, aggregator_address="")
             return
-        if isinstance(fact, facts.AssignmentsReceived):
-            self._take_assignments(fact)
+        if isinstance(event, events.AssignmentsReceived):
+            self._take_assignments(event)
             return
-        if isinstance(fact, facts.ClientFound):
-            self._take_over(now, fact)
+        if isinstance(event, events.ClientFound):
+            self._take_over(now, event)
             return
-        entry = self._entries.get(fact.uid)
+        entry = self._entries.get(event.uid)
         if entry is None:
             return  # the assignment ended before this outcome arrived
         supplies = entry.supplies
-        if isinstance(fact, facts.Decided):
-            entry.decision = fact.decision
-        elif isinstance(fact, facts.BundleFetched):
-            supplies.fetched_digest, supplies.fetching_digest = fact.digest, None
-        elif isinstance(fact, facts.CertificateIssued):
+        if isinstance(event, events.Decided):
+            entry.decision = event.decision
+        elif isinstance(event, events.BundleFetched):
+            supplies.fetched_digest, supplies.fetching_digest = event.digest, None
+        elif isinstance(event, events.CertificateIssued):
             supplies.has_certificate, supplies.is_requesting = True, False
-        elif isinstance(fact, facts.BundleNotFetched):
+        elif isinstance(event, events.BundleNotFetched):
             supplies.fetching_digest = None
-            if fact.digest == entry.assignment.app_digest:
-                self._not_prepared(now, entry, fact)
-        elif isinstance(fact, facts.CertificateNotIssued):
+            if event.digest == entry.assignment.app_digest:
+                self._not_prepared(now, entry, event)
+        elif isinstance(event, events.CertificateNotIssued):
             supplies.is_requesting = False
-            self._not_prepared(now, entry, fact)
-        elif isinstance(fact, facts.ClientExited):
-            self._client_exited(now, entry, fact)
-        elif isinstance(fact, facts.GateHolds):
-            self._gate_holds(entry, fact)
+            self._not_prepared(now, entry, event)
+        elif isinstance(event, events.ClientExited):
+            self._client_exited(now, entry, event)
+        elif isinstance(event, events.GateHolds):
+            self._gate_holds(entry, event)
         elif isinstance(entry.stage, _Running):
-            self._client_begins(now, entry, entry.stage, fact)
+            self._client_begins(now, entry, entry.stage, event)
 
     def _forget_addresses(self) -> None:
         """Forget the aggregator addresses of ended clients, so that they start again if the hub still sends
@@ -418,16 +418,16 @@ class AssignmentStateMachine:
                 entry.stage.address = ""
                 entry.assignment = dataclasses.replace(entry.assignment, aggregator_address="")
 
-    def _take_over(self, now: float, fact: facts.ClientFound) -> None:
+    def _take_over(self, now: float, event: events.ClientFound) -> None:
         # The assignment counts as wanted until the hub's list arrives, because clients keep running while the
         # hub is unreachable.
-        client = _Running(fact.assignment, None, now, _Phase.STARTED)
-        history = _History(has_run=True, setup=fact.setup)
-        adopted = _Entry(fact.assignment, client, is_filtered=fact.is_filtered, history=history)
-        self._entries.setdefault(fact.assignment.uid, adopted)
+        client = _Running(event.assignment, None, now, _Phase.STARTED)
+        history = _History(has_run=True, setup=event.setup)
+        adopted = _Entry(event.assignment, client, is_filtered=event.is_filtered, history=history)
+        self._entries.setdefault(event.assignment.uid, adopted)
 
-    def _take_assignments(self, fact: facts.AssignmentsReceived) -> None:
-        assigned = {assignment.uid: assignment for assignment in fact.assignments}
+    def _take_assignments(self, event: events.AssignmentsReceived) -> None:
+        assigned = {assignment.uid: assignment for assignment in event.assignments}
         for uid, entry in self._entries.items():
             entry.is_assigned = uid in assigned
         for uid, assignment in assigned.items():
@@ -510,16 +510,18 @@ class AssignmentStateMachine:
             entry.decision = None  # it has allowed the earlier resources
         uid, entry.stage = entry.assignment.uid, stage
         if target is State.STOPPING:
-            self._instructions.append(facts.StopClient(uid))
+            self._instructions.append(instructions.StopClient(uid))
             self._report_decision(entry)
         elif target is State.READY and not entry.assignment.aggregator_address:
             waits = "until the training resumes" if entry.assignment.on_hold else "for the aggregator"
-            self._report(entry, facts.Reported.PREPARING, "", f"prepared; waits {waits}")
+            self._report(entry, instructions.Reported.PREPARING, "", f"prepared; waits {waits}")
         elif target is State.PREPARING and not entry.prepared:
-            self._report(entry, facts.Reported.PREPARING, "", "fetching the app and the client's certificate")
+            self._report(
+                entry, instructions.Reported.PREPARING, "", "fetching the app and the client's certificate"
+            )
         elif target is State.GONE:
             self._send(entry, _withdrawn_report(uid))
-            self._instructions.append(facts.Discard(uid, entry.assignment))
+            self._instructions.append(instructions.Discard(uid, entry.assignment))
 
     def _report_decision(self, entry: _Entry) -> None:
         if (report := _decision_report(entry)) is not None:
@@ -536,86 +538,89 @@ class AssignmentStateMachine:
         is_asked_for = assignment.app_digest in (supplies.fetched_digest, supplies.fetching_digest)
         if assignment.from_bundle and not is_asked_for:
             supplies.fetching_digest = assignment.app_digest
-            self._instructions.append(facts.FetchBundle(assignment.uid, assignment.app_digest))
+            self._instructions.append(instructions.FetchBundle(assignment.uid, assignment.app_digest))
         if not supplies.has_certificate and not supplies.is_requesting:
             supplies.is_requesting = True
-            self._instructions.append(facts.RequestCertificate(assignment.uid, assignment))
+            self._instructions.append(instructions.RequestCertificate(assignment.uid, assignment))
 
     def _not_prepared(
-        self, now: float, entry: _Entry, fact: facts.BundleNotFetched | facts.CertificateNotIssued
+        self, now: float, entry: _Entry, event: events.BundleNotFetched | events.CertificateNotIssued
     ) -> None:
         if not isinstance(entry.stage, _Preparing):
             return
-        if fact.may_retry:
+        if event.may_retry:
             delay = _backoff(entry.stage.retries)
             entry.stage = _Preparing(entry.stage.retries + 1, now + delay)
             self._report(
-                entry, facts.Reported.PREPARING, fact.reason, f"{fact.message}; trying again in {delay:g} s"
+                entry,
+                instructions.Reported.PREPARING,
+                event.reason,
+                f"{event.message}; trying again in {delay:g} s",
             )
             return
         self._move(entry, Trigger.NOT_PREPARED)
-        self._report(entry, facts.Reported.FAILED, fact.reason, fact.message)
+        self._report(entry, instructions.Reported.FAILED, event.reason, event.message)
 
     def _start(self, now: float, entry: _Entry, allowed: policy.Allowed) -> None:
         phase = _Phase.STARTING if entry.assignment.packages is None else _Phase.FETCHING_PACKAGES
         self._move(entry, Trigger.ADDRESSED, _Running(entry.assignment, allowed, now, phase))
         entry.history.runs_copies = allowed.privacy is not None
         entry.history.setup = setups.describe_client(entry.assignment, allowed)
-        self._instructions.append(facts.StartClient(entry.assignment.uid, entry.assignment, allowed))
-        self._report(entry, facts.Reported.PREPARING, "", "the client is being started")
+        self._instructions.append(instructions.StartClient(entry.assignment.uid, entry.assignment, allowed))
+        self._report(entry, instructions.Reported.PREPARING, "", "the client is being started")
 
     def _client_begins(
         self,
         now: float,
         entry: _Entry,
         client: _Running,
-        fact: facts.ClientStarted | facts.ClientWaiting | facts.ClientPreparing | facts.PackagesReady,
+        event: events.ClientStarted | events.ClientWaiting | events.ClientPreparing | events.PackagesReady,
     ) -> None:
-        if isinstance(fact, facts.ClientPreparing):
-            self._report(entry, facts.Reported.PREPARING, fact.reason, fact.message)
+        if isinstance(event, events.ClientPreparing):
+            self._report(entry, instructions.Reported.PREPARING, event.reason, event.message)
             return
-        if isinstance(fact, facts.PackagesReady):
+        if isinstance(event, events.PackagesReady):
             client.phase = _Phase.STARTING
-            self._report(entry, facts.Reported.PREPARING, "", "the client is being started")
+            self._report(entry, instructions.Reported.PREPARING, "", "the client is being started")
             return
-        if isinstance(fact, facts.ClientWaiting):
-            if fact.reason == reasons.ClusterReason.WAITING_FOR_QUOTA:
+        if isinstance(event, events.ClientWaiting):
+            if event.reason == reasons.ClusterReason.WAITING_FOR_QUOTA:
                 client.phase = _Phase.WAITING_FOR_QUOTA
             elif client.phase is not _Phase.FETCHING_PACKAGES:
                 client.phase = _Phase.STARTING
-            self._report(entry, facts.Reported.WAITING, fact.reason, fact.message)
+            self._report(entry, instructions.Reported.WAITING, event.reason, event.message)
             return
         client.started_at, client.phase = now, _Phase.STARTED
         entry.history.has_run, entry.history.ended_by_itself = True, False
-        self._report(entry, facts.Reported.RUNNING, "", "the client is running")
+        self._report(entry, instructions.Reported.RUNNING, "", "the client is running")
 
-    def _gate_holds(self, entry: _Entry, fact: facts.GateHolds) -> None:
+    def _gate_holds(self, entry: _Entry, event: events.GateHolds) -> None:
         """Report the gate's hold in place of "running". Any other report says more, and stays."""
-        entry.hold = fact
+        entry.hold = event
         if not isinstance(entry.stage, _Running) or entry.reported is None:
             return
         shows_hold = entry.reported is entry.stage.reported_hold
-        if fact.reason and (shows_hold or entry.reported.state is facts.Reported.RUNNING):
-            self._report(entry, facts.Reported.WAITING, fact.reason, fact.message)
+        if event.reason and (shows_hold or entry.reported.state is instructions.Reported.RUNNING):
+            self._report(entry, instructions.Reported.WAITING, event.reason, event.message)
             entry.stage.reported_hold = entry.reported
         elif shows_hold:
-            self._report(entry, facts.Reported.RUNNING, "", "the client is running")
+            self._report(entry, instructions.Reported.RUNNING, "", "the client is running")
 
-    def _client_exited(self, now: float, entry: _Entry, fact: facts.ClientExited) -> None:
+    def _client_exited(self, now: float, entry: _Entry, event: events.ClientExited) -> None:
         client, history = entry.stage, entry.history
-        history.has_run = history.has_run or fact.has_run
+        history.has_run = history.has_run or event.has_run
         if entry.state is State.STOPPING:
             self._move(entry, Trigger.CLIENT_GONE)
             return
         if not isinstance(client, _Running):
             return
         history.ended_by_itself = True
-        if fact.exit_code == 0:
+        if event.exit_code == 0:
             ended = _Ended(client.started_with.aggregator_address, entry.assignment.generation)
             self._move(entry, Trigger.CLIENT_ENDED, ended)
             self._report(
                 entry,
-                facts.Reported.STOPPED,
+                instructions.Reported.STOPPED,
                 reasons.ClusterReason.TRAINING_ENDED,
                 "the client ended as its aggregator asked",
             )
@@ -623,11 +628,15 @@ class AssignmentStateMachine:
         if now - client.started_at >= STABLE_SECONDS or entry.in_force != entry.assignment:
             history.restarts = history.disruptions = 0
         most = entry.assignment.maximum_restarts
-        forgiven = fact.disrupted and history.disruptions < FORGIVEN_DISRUPTIONS
+        forgiven = event.disrupted and history.disruptions < FORGIVEN_DISRUPTIONS
         if history.restarts >= most and not forgiven:
             self._move(entry, Trigger.RESTARTS_EXCEEDED)
             self._report(
-                entry, facts.Reported.FAILED, fact.reason, _failure_message(fact.detail, most), fact.log_tail
+                entry,
+                instructions.Reported.FAILED,
+                event.reason,
+                _failure_message(event.detail, most),
+                event.log_tail,
             )
             return
         delay = _backoff(history.disruptions if forgiven else history.restarts)
@@ -638,22 +647,29 @@ class AssignmentStateMachine:
             history.restarts += 1
             restart_note = f"restart {history.restarts} of {most}"
         self._move(entry, Trigger.CLIENT_FAILED, _Restarting(now + delay))
-        message = _followed_by(fact.detail, f"{restart_note} in {delay:g} s")
-        self._report(entry, facts.Reported.PREPARING, fact.reason, message, fact.log_tail)
+        message = _followed_by(event.detail, f"{restart_note} in {delay:g} s")
+        self._report(entry, instructions.Reported.PREPARING, event.reason, message, event.log_tail)
 
     def _report(
-        self, entry: _Entry, state: facts.Reported, reason: str, message: str, log_tail: tuple[str, ...] = ()
+        self,
+        entry: _Entry,
+        state: instructions.Reported,
+        reason: str,
+        message: str,
+        log_tail: tuple[str, ...] = (),
     ) -> None:
         if not entry.is_concealed:
-            self._send(entry, facts.Report(entry.assignment.uid, state, str(reason), message, log_tail))
+            self._send(
+                entry, instructions.Report(entry.assignment.uid, state, str(reason), message, log_tail)
+            )
 
-    def _send(self, entry: _Entry, report: facts.Report) -> None:
+    def _send(self, entry: _Entry, report: instructions.Report) -> None:
         if report != entry.reported:
             entry.reported = report
             self._instructions.append(report)
 
 
-def _concealing_report(entry: _Entry) -> facts.Report | None:
+def _concealing_report(entry: _Entry) -> instructions.Report | None:
     """Return the report about a concealed client, whatever its state; None until the policy has decided."""
     uid = entry.assignment.uid
     if not entry.is_assigned:
@@ -661,28 +677,38 @@ def _concealing_report(entry: _Entry) -> facts.Report | None:
     if not isinstance(entry.decision, policy.Allowed):
         return _decision_report(entry)
     if entry.assignment.on_hold:
-        return facts.Report(uid, facts.Reported.PREPARING, "", "prepared; waits until the training resumes")
+        return instructions.Report(
+            uid, instructions.Reported.PREPARING, "", "prepared; waits until the training resumes"
+        )
     if entry.shows_quota_wait:
         message = "it waits for quota, and starts again when the edge's Kueue admits it"
-        return facts.Report(
-            uid, facts.Reported.WAITING, str(reasons.ClusterReason.WAITING_FOR_QUOTA), message
+        return instructions.Report(
+            uid, instructions.Reported.WAITING, str(reasons.ClusterReason.WAITING_FOR_QUOTA), message
         )
     if entry.hold is not None and entry.hold.reason:
-        return facts.Report(uid, facts.Reported.WAITING, str(entry.hold.reason), entry.hold.message)
-    return facts.Report(uid, facts.Reported.RUNNING, "", "the gate answers for the client")
+        return instructions.Report(
+            uid, instructions.Reported.WAITING, str(entry.hold.reason), entry.hold.message
+        )
+    return instructions.Report(uid, instructions.Reported.RUNNING, "", "the gate answers for the client")
 
 
-def _decision_report(entry: _Entry) -> facts.Report | None:
+def _decision_report(entry: _Entry) -> instructions.Report | None:
     decision = entry.decision
     if decision is None or isinstance(decision, policy.Allowed):
         return None
-    state = facts.Reported.REFUSED if isinstance(decision, policy.Refused) else facts.Reported.WAITING
-    return facts.Report(entry.assignment.uid, state, str(decision.reason), decision.message)
+    state = (
+        instructions.Reported.REFUSED
+        if isinstance(decision, policy.Refused)
+        else instructions.Reported.WAITING
+    )
+    return instructions.Report(entry.assignment.uid, state, str(decision.reason), decision.message)
 
 
-def _withdrawn_report(uid: str) -> facts.Report:
+def _withdrawn_report(uid: str) -> instructions.Report:
     reason = str(reasons.ClusterReason.TRAINING_ENDED)
-    return facts.Report(uid, facts.Reported.STOPPED, reason, "the hub no longer requests this training")
+    return instructions.Report(
+        uid, instructions.Reported.STOPPED, reason, "the hub no longer requests this training"
+    )
 
 
 def _trigger_of(decision: policy.Decision | None) -> Trigger | None:

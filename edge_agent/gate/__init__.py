@@ -1,7 +1,8 @@
 """The gate: the only way from an edge's clients to their aggregators. `python -m edge_agent.gate` starts it.
 
-The gate holds the certificates that the hub accepts. A client has only a pass (`passes`), which names its
-route. The agent writes one route for each running client (`routes`). A session passes through these modules:
+The gate holds the certificates that the hub accepts. A client has only a pass (`local_certificates`), which
+names its route. The agent writes one route for each running client (`routes`). A session passes through these
+modules:
 
 1. `server` accepts the client's call and reads its pass.
 2. `app` gives the call to the handler of its route (`sessions`).

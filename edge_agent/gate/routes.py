@@ -1,6 +1,6 @@
 """What the agent tells the gate about each running client, through a directory that both see.
 
-DIR/server/             the gate's certificate for its clients (`passes`)
+DIR/server/             the gate's certificate for its clients (`local_certificates`)
 DIR/NAME/route.json     exists while the client NAME may reach its aggregator
 DIR/NAME/credentials/   the certificate that the aggregator accepts
 DIR/NAME/hold.json      written by the gate (`holds`)

@@ -4,7 +4,7 @@ Law: of two data sets that differ in one person and can both be divided, all par
 goes to all parts is read from a table's header alone, and where a row goes from that row alone. Looking at
 other rows may lead to a refusal, and never to another result.
 
-- `division`: divides a directory. Start reading here.
+- `partitioning`: divides a directory. Start reading here.
 - `persons`: to which part a person belongs.
 - `person_lines`: what a reviewed trainer gets in place of parts of tables.
 - `table_parts`: what both kinds of tables have in common.

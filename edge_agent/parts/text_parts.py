@@ -117,7 +117,7 @@ def _write(
         outputs = {part: files.enter_context(file.writer(target)) for part, target in targets.items()}
         for output in outputs.values():
             output.write(header.text)
-        # `division` refuses a file that has changed meanwhile.
+        # `partitioning` refuses a file that has changed meanwhile.
         for (record, _), part in zip(header.rows(file) if outputs else (), row_parts, strict=False):
             if part is None or part not in outputs:
                 continue

@@ -27,7 +27,7 @@ RETRY_SECONDS = 5.0
 """How long to wait, plus a random part, after a list request has failed in spite of the client's retries."""
 
 
-class Mirror:
+class InformerCache:
     """The Jobs and pods of one owner, by workload name."""
 
     def __init__(

@@ -91,7 +91,7 @@ class Jobs:
         self._api = api
         self._namespaces = namespaces
         self._owner = owner
-        self._mirror = informer_cache.Mirror(api, namespaces, owner, self._on_change)
+        self._cache = informer_cache.InformerCache(api, namespaces, owner, self._on_change)
         self._entries: dict[str, _Entry] = {}
         self._creating: set[str] = set()
         self._removing: dict[str, asyncio.Task[None]] = {}
@@ -187,7 +187,7 @@ class Jobs:
 
     def _start_watch(self) -> None:
         if self._watching is None and not self._closed:
-            self._watching = asyncio.create_task(self._mirror.run())
+            self._watching = asyncio.create_task(self._cache.run())
             self._watching.add_done_callback(self._on_watch_ended)
 
     def _on_watch_ended(self, watching: asyncio.Task[None]) -> None:
@@ -199,7 +199,7 @@ class Jobs:
     async def _synced(self) -> None:
         self._start_watch()
         if not self._closed:
-            await self._mirror.synced.wait()
+            await self._cache.synced.wait()
 
     async def _await_predecessor(self, name: str) -> None:
         """Wait until the previous workload of this name is deleted.
@@ -314,7 +314,7 @@ class Jobs:
                 )
             )
             # The wait is limited, because the watch may have missed the deletion.
-            await self._until(lambda: metadata["uid"] in self._mirror.removed, CLEAN_UP_SECONDS)
+            await self._until(lambda: metadata["uid"] in self._cache.removed, CLEAN_UP_SECONDS)
 
         if name not in self._removing and not self._closed:
             task = self._removing[name] = asyncio.create_task(work())
@@ -336,7 +336,7 @@ class Jobs:
         self._cache_changed.set()
         if name in self._creating or self._closed:
             return
-        job = self._mirror.jobs.get(name)
+        job = self._cache.jobs.get(name)
         entry = self._entries.get(name)
         if entry is None:
             if job is None or name in self._removing:
@@ -354,8 +354,8 @@ class Jobs:
             self._finishing_task(entry, 0)
 
     def _report_state(self, entry: _Entry, job: client.Object) -> None:
-        pod = queued_jobs.own_pod(job, self._mirror.pod_of(job))
-        warnings = self._mirror.warnings(job, pod)
+        pod = queued_jobs.own_pod(job, self._cache.pod_of(job))
+        warnings = self._cache.warnings(job, pod)
         state = queued_jobs.state_of(job, pod_states.read(job, pod, warnings), entry.cause_of_wait)
         if queued_jobs.is_waiting(job) and isinstance(state, pod_states.Waiting) and entry.finishing is None:
             if entry.started:  # it was preempted
@@ -386,7 +386,7 @@ class Jobs:
             self._finishing_task(entry, 0)
 
     def _mark_placeholders(self, entry: _Entry, job: client.Object) -> None:
-        unmarked = queued_jobs.placeholders_to_mark(job, self._mirror.pods_owned_by(job))
+        unmarked = queued_jobs.placeholders_to_mark(job, self._cache.pods_owned_by(job))
         for name in entry.marking.keys() - set(unmarked):
             entry.marking.pop(name).cancel()
         for name in set(unmarked) - entry.marking.keys():
@@ -459,13 +459,13 @@ class Jobs:
             entry,
         )
         patience = 0.0 if ended is not None and ended.unreachable else CLEAN_UP_SECONDS
-        if await self._until(lambda: entry.name not in self._mirror.jobs, patience):
+        if await self._until(lambda: entry.name not in self._cache.jobs, patience):
             await self._retry(lambda: self._remove_stray_pods(entry))
         else:
             patience = 0.0  # the Job has already waited for its pods
         while not await self._until(lambda: self._is_deleted(entry), patience):
             patience = CLEAN_UP_SECONDS
-            for pod in self._mirror.pods_of(entry.name, entry.namespace):
+            for pod in self._cache.pods_of(entry.name, entry.namespace):
                 _log.warning("pod removed by force", workload=entry.name, pod=pod["metadata"]["name"])
                 await self._delete_pod(pod, 0)
         ended = entry.ended or pod_states.Ended(None, None)
@@ -492,7 +492,7 @@ class Jobs:
         grace = max(0, round(grace_seconds))
         # A pod without a node has no process to stop, and is deleted with its Job.
         scheduled_pods = [
-            pod for pod in self._mirror.pods_of(entry.name, entry.namespace) if pod["spec"].get("nodeName")
+            pod for pod in self._cache.pods_of(entry.name, entry.namespace) if pod["spec"].get("nodeName")
         ]
         for pod in scheduled_pods:
             # With a grace period of zero the API server does not wait for the node, so the minimum is one
@@ -500,7 +500,7 @@ class Jobs:
             await self._delete_pod(pod, max(1, grace))
         if scheduled_pods:
             await self._until(
-                lambda: entry.ended is not None or not self._mirror.pods_of(entry.name, entry.namespace),
+                lambda: entry.ended is not None or not self._cache.pods_of(entry.name, entry.namespace),
                 grace + 5.0,
             )
 
@@ -527,7 +527,7 @@ class Jobs:
                 await self._delete_pod(pod, 0)
 
     def _is_deleted(self, entry: _Entry) -> bool:
-        return entry.name not in self._mirror.jobs and not self._mirror.pods_of(entry.name, entry.namespace)
+        return entry.name not in self._cache.jobs and not self._cache.pods_of(entry.name, entry.namespace)
 
     async def _until(self, condition: Callable[[], bool], seconds: float) -> bool:
         """Wait until a condition of the watched objects is true. Return whether it is."""
@@ -540,7 +540,7 @@ class Jobs:
 
     async def _keep_log(self, entry: _Entry, lines: Sequence[str]) -> None:
         """Store the last lines where they outlive the Job, in place of those of the one before it."""
-        job = self._mirror.jobs.get(entry.name)
+        job = self._cache.jobs.get(entry.name)
         config_map = None if job is None else pods.kept_log(job, lines)
         if config_map is None:
             return

@@ -5,7 +5,7 @@ denials.
 - `codec`: one message as a byte stream, and back.
 - `transfers`, `outbox`: resume messages after a lost connection, and combine small ones.
 - `pacing`, `acknowledgements`: keep the aggregator's memory and work small when it has many clients.
-- `differences`, `encoders`: send only what has changed in an array.
+- `delta_encoding`, `encoders`: send only what has changed in an array.
 - `frames`: avoids copies of large messages.
 - `limits`, `denials`: what a peer may send, and how requests are refused.
 

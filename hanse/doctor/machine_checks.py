@@ -37,7 +37,7 @@ def _agent(edge: _Edge) -> Iterator[Finding]:
         yield warning("it does not start with this machine", f"run `sudo systemctl enable {machines.UNIT}`")
 
 
-def _running(edge: _Edge) -> agent_status.Situation:
+def _running(edge: _Edge) -> agent_status.AgentStatus:
     if not agent_status.is_running(edge.machine.at):
         raise findings.NotChecked("the agent does not run")
     return edge.machine.situation()

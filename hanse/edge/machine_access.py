@@ -73,7 +73,7 @@ class OnMachine:
         ]
 
     def _dataset(
-        self, item: dataset.EdgeDataset, current: agent_status.Situation, is_running: bool
+        self, item: dataset.EdgeDataset, current: agent_status.AgentStatus, is_running: bool
     ) -> client.Object:
         reason = reasons.EdgeDatasetReason
         if not is_running:
@@ -185,7 +185,7 @@ def _statuses(reported: Sequence[client.Object]) -> dict[str, client.Object]:
 
 
 def _policy(
-    item: policy.EdgePolicy, reported: client.Object, current: agent_status.Situation
+    item: policy.EdgePolicy, reported: client.Object, current: agent_status.AgentStatus
 ) -> client.Object:
     status = owner_objects.policy_status(item, dt.datetime.now(dt.UTC)).manifest() | reported
     if head := current.audit_head:

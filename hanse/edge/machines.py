@@ -11,8 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from edge_agent.agent import config as configs
-from edge_agent.agent.machine import agent_status as situation
-from edge_agent.agent.machine import machine_paths
+from edge_agent.agent.machine import agent_status, machine_paths
 from federation.api.text import settings_files
 from federation.trust import credentials
 from hanse.session.errors import Refused
@@ -34,8 +33,8 @@ class Machine:
     config: configs.AgentConfig
 
     @property
-    def at(self) -> machine_paths.Places:
-        return machine_paths.Places.of(self.config)
+    def at(self) -> machine_paths.MachinePaths:
+        return machine_paths.MachinePaths.of(self.config)
 
     @property
     def is_service(self) -> bool:
@@ -53,8 +52,8 @@ class Machine:
             return f"see `sudo journalctl -u {UNIT}`, and start it with `sudo systemctl restart {UNIT}`"
         return "start it with `hanse join --machine --foreground`"
 
-    def situation(self) -> situation.Situation:
-        return situation.read(self.at)
+    def situation(self) -> agent_status.AgentStatus:
+        return agent_status.read(self.at)
 
     def as_agent(self) -> dict[str, Any]:
         """Return the options of `subprocess` for the agent's user. Root creates nothing among its files."""

@@ -103,10 +103,9 @@ async def _of_clients(api: client.Client, training: str, edge_namespace: str) ->
 
 
 async def _of_aggregator(session: Session, training: str) -> _Sources:
+    # These imports take a quarter of a second, which the logs of a simulation do not need.
     from coordinator.operator.planning import runs
-    from coordinator.operator.trainings import (
-        aggregator_workloads,  # the import takes a quarter of a second, which the logs of a simulation do not need
-    )
+    from coordinator.operator.trainings import aggregator_workloads
 
     current = await trainings.get(session, training)
     namespace = current.namespace

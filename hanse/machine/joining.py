@@ -192,13 +192,13 @@ def _write_settings(planned: MachineJoinPlan, group: int) -> None:
 
 def _until_connected(
     session: Session, machine: machines.Machine, began_at: float, timeout: float
-) -> agent_status.Situation:
+) -> agent_status.AgentStatus:
     deadline, shown = time.monotonic() + timeout, ""
     while time.monotonic() < deadline:
         has_failed = machines.systemctl("is-failed", "--quiet", machines.UNIT).returncode == 0
         current = machine.situation()
         if current.started_at < began_at:  # of the agent before
-            current = agent_status.Situation()
+            current = agent_status.AgentStatus()
         if current.is_connected:
             return current
         if current.end or has_failed:

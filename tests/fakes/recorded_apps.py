@@ -74,7 +74,8 @@ def _run(app: Path, training: dict) -> dict:
     try:
         from hanse.simulation.dry_run import edges, in_process_grid
     except ModuleNotFoundError:  # up to release 0.5.0
-        from hanse.simulation.rehearsal import edges, grid
+        from hanse.simulation.rehearsal import edges
+        from hanse.simulation.rehearsal import grid as in_process_grid
 
     project = config.load(app)
     package = config.client_app(project).partition(".")[0]

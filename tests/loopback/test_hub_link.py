@@ -41,11 +41,11 @@ class Scene:
         self.proxy = await proxies.Proxy(host, int(port)).start()
         return self
 
-    def link(self, caller: identities.Identity = AGGREGATOR) -> coordinator_link.HubLink:
+    def link(self, caller: identities.Identity = AGGREGATOR) -> coordinator_link.CoordinatorLink:
         own: credentials.CredentialDirectory = hub.credentials_of(
             self.authority, caller, self.directory / "own"
         )
-        return coordinator_link.HubLink(
+        return coordinator_link.CoordinatorLink(
             self.proxy.address,
             HUB.server_name,
             own,

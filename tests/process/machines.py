@@ -180,10 +180,10 @@ class Site:
         self.agent: subprocess.Popen[bytes] | None = None
 
     @property
-    def at(self) -> machine_paths.Places:
+    def at(self) -> machine_paths.MachinePaths:
         machine = machines.in_directory(self.directory)
         assert machine is not None
-        return machine_paths.Places.of(machine.config)
+        return machine_paths.MachinePaths.of(machine.config)
 
     def join(self, *words: str, variables: Mapping[str, str] | None = None) -> None:
         """Start the agent, and wait until it is connected. Without words, it joins as it did before."""
@@ -204,7 +204,7 @@ class Site:
             current = (
                 agent_status.read(self.at)
                 if (self.directory / "state").exists()
-                else agent_status.Situation()
+                else agent_status.AgentStatus()
             )
             return current.is_connected and current.started_at > before
 

@@ -4,7 +4,8 @@ import dataclasses
 
 from coordinator.aggregator.rounds import events
 from coordinator.operator.planning import snapshot
-from edge_agent.agent import facts, lifecycle
+from edge_agent.agent import events as agent_events
+from edge_agent.agent import instructions, lifecycle
 from edge_agent.agent.owner import owner_files
 from edge_agent.policy import decision
 from federation.api import meta, policy, reasons
@@ -66,7 +67,7 @@ class Edge:
 
     def install(self) -> None:
         self._table = lifecycle.AssignmentStateMachine()
-        self._facts: list[facts.Fact] = []
+        self._facts: list[agent_events.Event] = []
         self._certified_at: dict[str, float] = {}
         self._coordinator = self._link = self._assigned = None
         self.has_agent = True
@@ -99,12 +100,12 @@ class Edge:
         for uid, client in list(self.clients.items()):
             self._run(uid, client)
         now, happened, self._facts = self.world.loop.time(), self._facts, []
-        instructions = self._table.handle(now, *happened)
+        to_do = self._table.handle(now, *happened)
         decided = [
-            facts.Decided(assignment.uid, self._decide(assignment))
+            agent_events.Decided(assignment.uid, self._decide(assignment))
             for assignment in self._table.assignments()
         ]
-        for instruction in (*instructions, *self._table.handle(now, *decided)):
+        for instruction in (*to_do, *self._table.handle(now, *decided)):
             self._execute(instruction)
 
     def _decide(self, assignment: assignments.Assignment) -> decision.Decision:
@@ -141,33 +142,33 @@ class Edge:
             self._link = coordinator.agents.open(self.name, frozenset(Ability))
             await self.world.hub.record_offer(self.name, DATASET)
             coordinator.agents.offered(self.name)
-            self._facts.append(facts.SessionOpened())
+            self._facts.append(agent_events.SessionOpened())
         if coordinator.agents.is_released and coordinator.agents.assigned(self.name) != self._assigned:
             is_first, self._assigned = self._assigned is None, coordinator.agents.assigned(self.name)
-            self._facts.append(facts.AssignmentsReceived(self._assigned))
+            self._facts.append(agent_events.AssignmentsReceived(self._assigned))
             for report in self._table.reports() if is_first else ():
                 self._execute(report)
 
-    def _execute(self, instruction: facts.Instruction) -> None:
+    def _execute(self, instruction: instructions.Instruction) -> None:
         uid = instruction.uid
         match instruction:
-            case facts.Report(_, state, reason, message, log_tail) if self._link is not None:
+            case instructions.Report(_, state, reason, message, log_tail) if self._link is not None:
                 report = snapshot.Report(state.value, reason, message, log_tail)
                 self._coordinator.agents.report(self.name, uid, report)
-            case facts.RequestCertificate():
+            case instructions.RequestCertificate():
                 self._certified_at[uid] = self.world.now()
-                self._facts.append(facts.CertificateIssued(uid))
-            case facts.StartClient(_, assignment, _):
+                self._facts.append(agent_events.CertificateIssued(uid))
+            case instructions.StartClient(_, assignment, _):
                 self.clients[uid] = Client(self, assignment)
-            case facts.StopClient() if uid in self.clients:
-                self._end(uid, facts.ClientExited(uid, None, "the client was ended by SIGTERM"))
-            case facts.Discard() if uid in self.saved_states:
+            case instructions.StopClient() if uid in self.clients:
+                self._end(uid, agent_events.ClientExited(uid, None, "the client was ended by SIGTERM"))
+            case instructions.Discard() if uid in self.saved_states:
                 self.saved_states.discard(uid)
                 self.world.on_state_deleted(self, uid)
 
     # -- clients
 
-    def _end(self, uid: str, exited: facts.ClientExited) -> None:
+    def _end(self, uid: str, exited: agent_events.ClientExited) -> None:
         self.clients.pop(uid).disconnect()
         self._facts.append(exited)
 
@@ -175,12 +176,14 @@ class Edge:
         now = self.world.loop.time()
         if client.runs_at is None and self.refuses_pods:
             held = pods.not_admitted()
-            self._facts.append(facts.ClientWaiting(uid, reasons.ClusterReason(held.reason), held.message))
+            self._facts.append(
+                agent_events.ClientWaiting(uid, reasons.ClusterReason(held.reason), held.message)
+            )
         elif client.runs_at is None:
             client.runs_at = now + START_SECONDS
-            self._facts.append(facts.ClientStarted(uid))
+            self._facts.append(agent_events.ClientStarted(uid))
         elif client.is_dismissed:
-            self._end(uid, facts.ClientExited(uid, 0, "the client ended with exit code 0"))
+            self._end(uid, agent_events.ClientExited(uid, 0, "the client ended with exit code 0"))
         elif now >= client.runs_at and self._connect(uid, client):
             for message_id in [message_id for message_id, due_at in client.due_at.items() if due_at <= now]:
                 self._work(uid, client, message_id)
@@ -192,7 +195,7 @@ class Edge:
         if self.is_cut_off or aggregator is None or client.aggregator is not None:
             return client.aggregator is not None
         if self._certified_at[uid] < aggregator.settings.certified_since:
-            self._end(uid, facts.ClientExited(uid, 1, "the client ended: its certificate is revoked"))
+            self._end(uid, agent_events.ClientExited(uid, 1, "the client ended: its certificate is revoked"))
         elif self.name in aggregator.expected and aggregator.driver.over is None:
             client.aggregator = aggregator
             aggregator.driver.connected(aggregator.node(self.name), client)
@@ -208,7 +211,9 @@ class Edge:
         if self.lacks_memory(client.assignment.limits):
             self.last_kill_at, ended = self.world.loop.time(), pods.out_of_memory(client.assignment.limits)
             detail = f"the client was ended by SIGKILL: {ended.message}"
-            self._end(uid, facts.ClientExited(uid, None, detail, reason=reasons.ClusterReason(ended.reason)))
+            self._end(
+                uid, agent_events.ClientExited(uid, None, detail, reason=reasons.ClusterReason(ended.reason))
+            )
             return
         self.saved_states.add(uid)
         verdict = events.Errored(2, "KeyError") if self.fault == "fails" else events.Accepted(10)

@@ -8,7 +8,7 @@ import pytest
 
 from coordinator.aggregator.rounds import round_rules
 from coordinator.operator.planning import desired, snapshot
-from edge_agent.agent import facts, lifecycle
+from edge_agent.agent import events, lifecycle
 from edge_agent.agent.clients import client_workloads
 from edge_agent.policy import decision
 from federation.api import meta, training
@@ -84,15 +84,15 @@ def test_a_field_for_the_next_start_leaves_a_running_client_alone(name: str) -> 
     table = lifecycle.AssignmentStateMachine()
     table.handle(
         0,
-        facts.AssignmentsReceived((before,)),
-        facts.Decided(before.uid, decision.Allowed("rule")),
-        facts.BundleFetched(before.uid, before.app_digest),
-        facts.CertificateIssued(before.uid),
+        events.AssignmentsReceived((before,)),
+        events.Decided(before.uid, decision.Allowed("rule")),
+        events.BundleFetched(before.uid, before.app_digest),
+        events.CertificateIssued(before.uid),
     )
-    table.handle(1, facts.ClientStarted(before.uid))
+    table.handle(1, events.ClientStarted(before.uid))
     assert table.states() == {before.uid: lifecycle.State.RUNNING}
 
-    assert table.handle(2, facts.AssignmentsReceived((after,))) == [], "reset it in _work of lifecycle.py"
+    assert table.handle(2, events.AssignmentsReceived((after,))) == [], "reset it in _work of lifecycle.py"
 
 
 def another(name: str, value: Any) -> Any:

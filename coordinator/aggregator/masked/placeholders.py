@@ -86,7 +86,7 @@ def spread_of(average: ring.Values) -> ring.Values:
     return np.asarray(factor * np.maximum(np.abs(average), least))
 
 
-class StandIn(flower_arrays.ReceivedArray):
+class Placeholder(flower_arrays.ReceivedArray):
     """An array of one reply. It computes its values when they are read, and reports that.
 
     Setting `data` turns it into an ordinary array.
@@ -115,11 +115,11 @@ class StandIn(flower_arrays.ReceivedArray):
             del self.__dict__[name]
         self.data = value
 
-    def __copy__(self) -> StandIn:
-        return StandIn(self.joint, self.position, self._on_read)
+    def __copy__(self) -> Placeholder:
+        return Placeholder(self.joint, self.position, self._on_read)
 
-    def __deepcopy__(self, memo: dict[int, Any]) -> StandIn:
+    def __deepcopy__(self, memo: dict[int, Any]) -> Placeholder:
         return self.__copy__()
 
 
-StandIn.__qualname__ = Array.__qualname__  # as for the other classes of received arrays
+Placeholder.__qualname__ = Array.__qualname__  # as for the other classes of received arrays

@@ -97,7 +97,7 @@ class Supervisor:
         ]
         return [
             updates.with_arrays(
-                reply, {joint.slot: placeholders.StandIn(joint, position, self._read) for joint in joints}
+                reply, {joint.slot: placeholders.Placeholder(joint, position, self._read) for joint in joints}
             )
             for position, reply in enumerate(replies)
         ]
@@ -133,7 +133,7 @@ class Supervisor:
                 real[record] = real_arrays = ArrayRecord()
                 for name, array in arrays.items():
                     real_arrays[name] = array
-                    if not isinstance(array, placeholders.StandIn):
+                    if not isinstance(array, placeholders.Placeholder):
                         has_own_arrays = True  # such as clipped updates
                         continue
                     weights[array.joint][array.position] += weight
@@ -254,7 +254,7 @@ def _arrays_of(records: Mapping[str, object]) -> dict[tuple[str, str], Array]:
         for name, array in record.items()
     }
     for array in arrays.values():
-        if isinstance(array, placeholders.StandIn):
+        if isinstance(array, placeholders.Placeholder):
             array.report_read()
     return arrays
 

@@ -82,7 +82,7 @@ async def _serving(config: aggregator_config.AggregatorConfig, blobs: sending.Bl
     async def announce() -> None:
         identity = identities.AggregatorIdentity(config.trust_domain, config.namespace, config.name)
         try:
-            await coordinator_link.HubLink(
+            await coordinator_link.CoordinatorLink(
                 config.hub_address,
                 config.hub_server_name,
                 credential_directory,

@@ -18,7 +18,7 @@ MAXIMUM_KNOWN = 32
 class Inputs:
     """What decides an environment's key, and where it is. image: empty for the edge's default.
 
-    is_complete, hub_wheels, has_gpu: see `packages.order.Order`.
+    is_complete, hub_wheels, has_gpu: see `packages.build_request.BuildRequest`.
     """
 
     claim_uid: str

@@ -80,7 +80,7 @@ def of_job(job: Mapping[str, Any], client_config: bytes) -> Setup:
     offer = offers.Offer(
         "",
         node_config=json.loads(client_config)["node_config"],
-        mount=mounts.get("mount-0"),  # `workloads.pod` lists the data first
+        mount=mounts.get("mount-0"),  # `client_workloads.pod` lists the data first
         results_mount=None if results is None else dataclasses.replace(results, sub_path=""),
     )
     has_check = any(entry["name"] == pod_states.CHECK for entry in spec.get("initContainers", ()))

@@ -17,7 +17,7 @@ from federation.runtime import interface
 _LOCK_TRIES, _LOCK_SECONDS = 20, 0.05
 
 
-class Situation(pydantic.BaseModel):
+class AgentStatus(pydantic.BaseModel):
     """Describes a running agent for its owner's commands.
 
     python: the agent's interpreter. started_at: Unix seconds.
@@ -42,14 +42,14 @@ class Situation(pydantic.BaseModel):
     audit_head: audit_files.Head | None = None
 
 
-def read(at: machine_paths.Places) -> Situation:
+def read(at: machine_paths.MachinePaths) -> AgentStatus:
     """Return the last one that was written; an empty one if there is none."""
     with contextlib.suppress(FileNotFoundError, ValueError):
-        return Situation.model_validate_json(at.situation.read_bytes())
-    return Situation()
+        return AgentStatus.model_validate_json(at.situation.read_bytes())
+    return AgentStatus()
 
 
-def is_running(at: machine_paths.Places) -> bool:
+def is_running(at: machine_paths.MachinePaths) -> bool:
     try:
         with at.lock.open("rb") as file:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -61,7 +61,7 @@ def is_running(at: machine_paths.Places) -> bool:
 
 
 @contextlib.contextmanager
-def as_only_agent(at: machine_paths.Places) -> Iterator[None]:
+def as_only_agent(at: machine_paths.MachinePaths) -> Iterator[None]:
     """Keep a second agent from using the same state during the block. Raises: interface.RuntimeFailure."""
     with at.lock.open("ab") as file:
         for _ in range(_LOCK_TRIES):  # `is_running` holds the lock for a moment

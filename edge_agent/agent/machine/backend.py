@@ -48,7 +48,7 @@ class MachineBackend(process_backend.ProcessBackend):
     bundle_store: app_downloads.Archives
 
     def __init__(self, config: configs.AgentConfig, settings: sandboxes.SandboxSettings) -> None:
-        self._at = at = machine_paths.Places.of(config)
+        self._at = at = machine_paths.MachinePaths.of(config)
         runtime = sandboxes.Sandboxes(at.agent.logs, settings)
         self.rules = owner_rules.Rules(at)
         report = owner_report.Report(

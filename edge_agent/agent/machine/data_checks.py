@@ -18,7 +18,7 @@ from federation.system import strict_paths
 _OF_THE_SYSTEM = ("/proc", "/sys", "/dev/pts", "/etc/passwd", "/run/systemd", "/run/user")
 
 
-def of_offer(offer: offers.Offer, at: machine_paths.Places) -> str:
+def of_offer(offer: offers.Offer, at: machine_paths.MachinePaths) -> str:
     """Return the first fault that shows without a look at each file; empty if there is none."""
     if offer.directory is None and offer.files is None:
         return offer.unavailable or ""
@@ -72,7 +72,7 @@ def for_the_hub(offer: offers.Offer) -> str:
     return f"data set {offer.name} cannot be given to a client; its owner finds the cause with `hanse doctor`"
 
 
-def of_place(directory: pathlib.Path, at: machine_paths.Places) -> str:
+def of_place(directory: pathlib.Path, at: machine_paths.MachinePaths) -> str:
     try:
         if not strict_paths.is_dir(directory):
             return f"{directory} is no directory; correct its hostPath"

@@ -13,7 +13,7 @@ LEAST_FREE_BYTES = 2**20
 _LEAST_FREE_FILES = 64
 
 
-def problem(at: machine_paths.Places) -> str:
+def problem(at: machine_paths.MachinePaths) -> str:
     """Return a sentence for the machine's owner; empty if there is room."""
     try:
         status = os.statvfs(at.state)

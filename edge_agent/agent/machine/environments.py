@@ -34,7 +34,7 @@ class Environments:
     def __init__(self, config: configs.AgentConfig, settings: sandboxes.SandboxSettings) -> None:
         assert config.machine is not None
         self._machine, self._hub_address, self._settings = config.machine, config.enrollment_address, settings
-        self._at = machine_paths.Places.of(config)
+        self._at = machine_paths.MachinePaths.of(config)
         self._store, self._directory = self._at.packages, self._at.building
         self._turns = environment_turns.Turns()
         self._keys: dict[str, str] = {}

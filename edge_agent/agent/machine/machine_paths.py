@@ -13,14 +13,14 @@ CONFIG_NAME = "config.json"
 
 
 @dataclasses.dataclass(frozen=True)
-class Places:
+class MachinePaths:
     owner: pathlib.Path
     resources: pathlib.Path
     state: pathlib.Path
     sockets: pathlib.Path
 
     @classmethod
-    def of(cls, config: configs.AgentConfig) -> Places:
+    def of(cls, config: configs.AgentConfig) -> MachinePaths:
         assert config.machine is not None
         assert config.resource_directory is not None
         owner, sockets = config.machine.owner_directory, config.machine.socket_directory

@@ -42,7 +42,7 @@ class Unusable(Exception):
     """The text names the file and its fault."""
 
 
-def decisions(at: machine_paths.Places) -> Decisions:
+def decisions(at: machine_paths.MachinePaths) -> Decisions:
     """Read the owner's decisions; none if the file is missing. Raises: Unusable."""
     try:
         return Decisions.model_validate_json(at.decisions.read_bytes())
@@ -56,7 +56,7 @@ def decisions(at: machine_paths.Places) -> Decisions:
         ) from error
 
 
-def load(at: machine_paths.Places) -> list[Resource]:
+def load(at: machine_paths.MachinePaths) -> list[Resource]:
     """Return what is in force. Raises: Unusable."""
     decided = decisions(at)
     try:
@@ -106,7 +106,7 @@ def _annotated(resource: Resource, decided: Decisions) -> Resource:
 class Rules(owner_files.Directory):
     """What the agent decides by. While a file is unusable, no client runs, and `problem` says why."""
 
-    def __init__(self, at: machine_paths.Places) -> None:
+    def __init__(self, at: machine_paths.MachinePaths) -> None:
         super().__init__(at.resources)
         self.problem = ""
         self._at = at

@@ -101,7 +101,7 @@ class Backend(abc.ABC):
 
     @functools.cached_property
     def witnessed_budgets(self) -> dict[str, float]:
-        """The second record of `copies.admission`. A cluster keeps it over restarts."""
+        """The second record of `sample_and_aggregate.admission`. A cluster keeps it over restarts."""
         return {}
 
     @functools.cached_property

@@ -45,7 +45,7 @@ _COSTS = pydantic.TypeAdapter(dict[str, budget.Cost])
 
 async def run(config: configs.AgentConfig, stop: asyncio.Event) -> None:
     """Run until `stop`, or until the owner leaves. Raises: as `on_kubernetes.run`."""
-    at = machine_paths.Places.of(config)
+    at = machine_paths.MachinePaths.of(config)
     try:
         for directory in (at.state, at.sockets):
             processes.make_private_directory(directory)
@@ -56,7 +56,7 @@ async def run(config: configs.AgentConfig, stop: asyncio.Event) -> None:
 
 
 class _Machine:
-    def __init__(self, config: configs.AgentConfig, at: machine_paths.Places) -> None:
+    def __init__(self, config: configs.AgentConfig, at: machine_paths.MachinePaths) -> None:
         assert config.machine is not None
         self._config, self._at = config, at
         cgroup: pathlib.Path | None = None
@@ -68,7 +68,7 @@ class _Machine:
         scratch_bytes = int(meta.quantity(config.machine.scratch_size))
         self._settings = sandboxes.SandboxSettings(scratch_bytes, config.machine.most_processes, cgroup)
         self._backend = machine_backend.MachineBackend(config, self._settings)
-        self._situation = agent_status.Situation(
+        self._situation = agent_status.AgentStatus(
             version=version.VERSION, python=sys.executable, started_at=time.time()
         )
         self._leaving = asyncio.Event()

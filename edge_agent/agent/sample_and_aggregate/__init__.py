@@ -4,5 +4,5 @@
 - `supervisor`: runs the copies, and makes them look like one client that never fails.
 - `copy_workloads`: builds the processes and pods.
 - `pinning`: keeps each person in one part for a whole training.
-- `budget_witness`: a second record of what was spent, in a ConfigMap.
+- `budget_backup`: a second record of what was spent, in a ConfigMap.
 """

@@ -2,5 +2,5 @@
 
 - `accountant`: converts between noise, cost and epsilon.
 - `budget`: what trainings have spent and may spend.
-- `grid`: clips changes to integers, and draws integer noise from a seed.
+- `integer_grid`: clips changes to integers, and draws integer noise from a seed.
 """

@@ -6,8 +6,8 @@ import hypothesis
 import pytest
 from hypothesis import strategies as st
 
-from edge_agent.agent import facts, lifecycle
-from edge_agent.agent.facts import Reported
+from edge_agent.agent import events, instructions, lifecycle
+from edge_agent.agent.instructions import Reported
 from edge_agent.agent.lifecycle import State, Trigger
 from edge_agent.policy import decision as policy
 from federation.api import reasons
@@ -24,20 +24,20 @@ NO = policy.Refused(reasons.ClusterReason.IMAGE_NOT_ALLOWED, "rule", "policy rul
 LATER = policy.Waiting(reasons.ClusterReason.OUTSIDE_SCHEDULE, "rule", None, "policy rule waits")
 
 
-def wanted(*which: assignments.Assignment) -> facts.AssignmentsReceived:
-    return facts.AssignmentsReceived(which)
+def wanted(*which: assignments.Assignment) -> events.AssignmentsReceived:
+    return events.AssignmentsReceived(which)
 
 
-def decided(decision: policy.Decision) -> facts.Decided:
-    return facts.Decided(UID, decision)
+def decided(decision: policy.Decision) -> events.Decided:
+    return events.Decided(UID, decision)
 
 
-def died(code: int | None = 1) -> facts.ClientExited:
-    return facts.ClientExited(UID, code, f"the client exited with {code}", ("Traceback", "boom"))
+def died(code: int | None = 1) -> events.ClientExited:
+    return events.ClientExited(UID, code, f"the client exited with {code}", ("Traceback", "boom"))
 
 
-FETCHED = facts.BundleFetched(UID, DIGEST)
-ISSUED = facts.CertificateIssued(UID)
+FETCHED = events.BundleFetched(UID, DIGEST)
+ISSUED = events.CertificateIssued(UID)
 
 
 def running() -> lifecycle.AssignmentStateMachine:
@@ -47,12 +47,12 @@ def running() -> lifecycle.AssignmentStateMachine:
     return table
 
 
-def kinds(instructions: list[facts.Instruction]) -> list[str]:
+def kinds(to_do: list[instructions.Instruction]) -> list[str]:
     return [
         f"{instruction.state.value} {instruction.reason}".strip()
-        if isinstance(instruction, facts.Report)
+        if isinstance(instruction, instructions.Report)
         else type(instruction).__name__
-        for instruction in instructions
+        for instruction in to_do
     ]
 
 
@@ -118,10 +118,12 @@ def test_a_client_that_was_sent_home_while_the_hub_was_away_is_started_if_it_is_
     table = running()
     assert kinds(table.handle(1, died(0))) == ["STOPPED TrainingEnded"]
     if not together:
-        assert kinds(table.handle(2, facts.SessionOpened())) == [], "the hub has not sent its assignments yet"
-    happened = [facts.SessionOpened()] * together + [wanted(ADDRESSED)]
+        assert kinds(table.handle(2, events.SessionOpened())) == [], (
+            "the hub has not sent its assignments yet"
+        )
+    happened = [events.SessionOpened()] * together + [wanted(ADDRESSED)]
     assert kinds(table.handle(3, *happened)) == ["StartClient", "PREPARING"]
-    assert kinds(table.handle(4, facts.SessionOpened(), wanted(ADDRESSED))) == [], "it runs"
+    assert kinds(table.handle(4, events.SessionOpened(), wanted(ADDRESSED))) == [], "it runs"
 
 
 def test_an_aggregator_without_an_address_ends_no_client() -> None:
@@ -193,7 +195,7 @@ def test_a_dying_client_is_restarted_with_backoff_and_then_failed() -> None:
     table = running()
     first = table.handle(10, died())
     assert kinds(first) == ["PREPARING ClientExited"]
-    assert first[0] == facts.Report(
+    assert first[0] == instructions.Report(
         UID,
         Reported.PREPARING,
         "ClientExited",
@@ -208,7 +210,7 @@ def test_a_dying_client_is_restarted_with_backoff_and_then_failed() -> None:
     assert kinds(table.handle(14)) == ["StartClient", "PREPARING"]
     last = table.handle(15, died())
     assert last == [
-        facts.Report(
+        instructions.Report(
             UID,
             Reported.FAILED,
             "ClientExited",
@@ -228,7 +230,7 @@ def test_an_end_that_explains_itself_stays_whole_sentences() -> None:
     for now in (10, 20, 30):
         table.handle(now - 1)
         output += table.handle(now, dataclasses.replace(died(), detail=put_out))
-    assert [report.message for report in output if isinstance(report, facts.Report)] == [
+    assert [report.message for report in output if isinstance(report, instructions.Report)] == [
         f"{put_out} Restart 1 of 2 in 1 s",
         f"{put_out} Restart 2 of 2 in 2 s",
         f"{put_out} It failed after 2 restarts.",
@@ -248,7 +250,7 @@ def test_a_refused_bundle_fails_and_a_changed_assignment_heals() -> None:
     """A wrong digest cannot get better by trying; another app can."""
     table = lifecycle.AssignmentStateMachine()
     table.handle(0, wanted(ADDRESSED), decided(YES), ISSUED)
-    broken = facts.BundleNotFetched(
+    broken = events.BundleNotFetched(
         UID, DIGEST, reasons.ClusterReason.DIGEST_MISMATCH, "it is another app", may_retry=False
     )
     assert kinds(table.handle(1, broken)) == ["FAILED DigestMismatch"]
@@ -262,7 +264,7 @@ def test_preparing_tries_again_while_the_link_is_away() -> None:
     """Only what failed is asked again, after the backoff."""
     table = lifecycle.AssignmentStateMachine()
     table.handle(0, wanted(ADDRESSED), decided(YES), ISSUED)
-    away = facts.BundleNotFetched(
+    away = events.BundleNotFetched(
         UID, DIGEST, reasons.ClusterReason.LINK_LOST, "the hub is unreachable", may_retry=True
     )
     assert kinds(table.handle(1, away)) == ["PREPARING LinkLost"]
@@ -278,7 +280,7 @@ def test_a_changed_assignment_restarts_the_client() -> None:
     table.handle(2, died(0))
     assert table.states() == {UID: State.DECIDING}
     (start,) = table.handle(3, decided(YES))
-    assert isinstance(start, facts.StartClient)
+    assert isinstance(start, instructions.StartClient)
     assert start.assignment == changed
 
 
@@ -302,30 +304,30 @@ LARGER = dataclasses.replace(ADDRESSED, limits={"memory": "8Gi"}, maximum_restar
 @pytest.mark.promise("A change of spec.client applies from a client's next start")
 def test_a_running_client_keeps_its_resources_and_the_next_gets_the_new_ones() -> None:
     table = running()
-    table.handle(1, facts.ClientStarted(UID))
+    table.handle(1, events.ClientStarted(UID))
     assert table.handle(2, wanted(LARGER), decided(YES)) == []
     assert [assignment.limits for assignment in table.assignments()] == [{}], "the owner judges what runs"
     (report,) = table.handle(3, died())
     assert "restart 1 of 9" in report.message
     assert table.assignments() == (LARGER,)
     assert "StartClient" not in kinds(table.handle(60)), "the policy has not seen the new resources"
-    assert table.handle(61, decided(YES))[0] == facts.StartClient(UID, LARGER, YES)
+    assert table.handle(61, decided(YES))[0] == instructions.StartClient(UID, LARGER, YES)
 
 
 def test_under_a_release_other_resources_apply_at_once_and_not_when_the_app_chooses() -> None:
     table = lifecycle.AssignmentStateMachine()
     filtered = decided(dataclasses.replace(YES, release=Release()))
     table.handle(0, wanted(ADDRESSED), filtered, FETCHED, ISSUED)
-    table.handle(1, facts.ClientStarted(UID))
+    table.handle(1, events.ClientStarted(UID))
     assert kinds(table.handle(2, wanted(LARGER))) == ["StopClient"]
     assert table.assignments() == (LARGER,)
 
 
 def test_other_resources_replace_a_client_that_finds_no_node() -> None:
     table = running()
-    table.handle(1, facts.ClientWaiting(UID, reasons.ClusterReason.UNSCHEDULABLE, "no node has room"))
+    table.handle(1, events.ClientWaiting(UID, reasons.ClusterReason.UNSCHEDULABLE, "no node has room"))
     assert kinds(table.handle(2, wanted(LARGER))) == ["StopClient"]
-    assert facts.StartClient(UID, LARGER, YES) in table.handle(3, died(None), decided(YES))
+    assert instructions.StartClient(UID, LARGER, YES) in table.handle(3, died(None), decided(YES))
 
 
 def test_more_rounds_are_decided_before_a_client_starts() -> None:
@@ -350,17 +352,17 @@ def test_a_moved_aggregator_restarts_the_client() -> None:
 
 def test_a_hold_of_the_gate_is_reported_while_it_lasts() -> None:
     table = running()
-    table.handle(1, facts.ClientStarted(UID))
-    hold = facts.GateHolds(UID, reasons.ClusterReason.NETWORK_NOT_READY, "no name server")
+    table.handle(1, events.ClientStarted(UID))
+    hold = events.GateHolds(UID, reasons.ClusterReason.NETWORK_NOT_READY, "no name server")
     assert kinds(table.handle(2, hold, hold)) == ["WAITING NetworkNotReady"]
-    assert kinds(table.handle(3, facts.GateHolds(UID), facts.GateHolds(UID))) == ["RUNNING"]
+    assert kinds(table.handle(3, events.GateHolds(UID), events.GateHolds(UID))) == ["RUNNING"]
 
 
 def test_a_client_that_waits_for_a_node_is_not_reported_as_running_by_its_gate() -> None:
     table = running()
-    table.handle(1, facts.ClientWaiting(UID, reasons.ClusterReason.UNSCHEDULABLE, "no node"))
-    hold = facts.GateHolds(UID, reasons.ClusterReason.NETWORK_NOT_READY, "no name server")
-    assert table.handle(2, hold, facts.GateHolds(UID)) == []
+    table.handle(1, events.ClientWaiting(UID, reasons.ClusterReason.UNSCHEDULABLE, "no node"))
+    hold = events.GateHolds(UID, reasons.ClusterReason.NETWORK_NOT_READY, "no name server")
+    assert table.handle(2, hold, events.GateHolds(UID)) == []
 
 
 def test_an_aggregator_that_is_away_leaves_the_client_running() -> None:
@@ -388,34 +390,34 @@ FACTS = st.sampled_from(
         decided(LATER),
         FETCHED,
         ISSUED,
-        facts.BundleNotFetched(UID, DIGEST, reasons.ClusterReason.LINK_LOST, "away", may_retry=True),
-        facts.CertificateNotIssued(UID, reasons.ClusterReason.CREDENTIALS_REFUSED, "no", may_retry=False),
-        facts.GateHolds(UID),
-        facts.GateHolds(UID, reasons.ClusterReason.NETWORK_NOT_READY, "no name server"),
-        facts.SessionOpened(),
+        events.BundleNotFetched(UID, DIGEST, reasons.ClusterReason.LINK_LOST, "away", may_retry=True),
+        events.CertificateNotIssued(UID, reasons.ClusterReason.CREDENTIALS_REFUSED, "no", may_retry=False),
+        events.GateHolds(UID),
+        events.GateHolds(UID, reasons.ClusterReason.NETWORK_NOT_READY, "no name server"),
+        events.SessionOpened(),
     ]
 )
 
 
 @hypothesis.given(st.lists(FACTS | st.sampled_from([died(0), died(1), died(None)]), max_size=40))
-def test_law_one_client_at_most_and_only_when_allowed(happened: list[facts.Fact]) -> None:
+def test_law_one_client_at_most_and_only_when_allowed(happened: list[events.Event]) -> None:
     """Over any history: no start while one runs, none unless policy's last word was yes."""
     table = lifecycle.AssignmentStateMachine()
     alive, last = False, None
     for now, fact in enumerate(happened):
-        if isinstance(fact, facts.ClientExited) and not alive:
+        if isinstance(fact, events.ClientExited) and not alive:
             continue  # what does not run does not exit
         before = table.states().get(UID)
-        if isinstance(fact, facts.ClientExited):
+        if isinstance(fact, events.ClientExited):
             alive = False
-        if isinstance(fact, facts.Decided):
+        if isinstance(fact, events.Decided):
             last = fact.decision
         for instruction in table.handle(float(now * 100), fact):
-            if isinstance(instruction, facts.StartClient):
+            if isinstance(instruction, instructions.StartClient):
                 assert not alive
                 assert isinstance(last, policy.Allowed)
                 alive = True
-            if isinstance(instruction, facts.Discard):
+            if isinstance(instruction, instructions.Discard):
                 assert not alive
         after = table.states().get(UID)
         assert after is not State.RUNNING or alive
@@ -425,12 +427,12 @@ def test_law_one_client_at_most_and_only_when_allowed(happened: list[facts.Fact]
 
 
 @hypothesis.given(st.lists(FACTS, max_size=20), FACTS)
-def test_law_a_level_said_twice_says_nothing_new(happened: list[facts.Fact], fact: facts.Fact) -> None:
+def test_law_a_level_said_twice_says_nothing_new(happened: list[events.Event], fact: events.Event) -> None:
     """Wanted lists and decisions are levels: repeated, they move nothing."""
     table = lifecycle.AssignmentStateMachine()
     for earlier in happened:
         table.handle(0, earlier)
-    if isinstance(fact, facts.AssignmentsReceived | facts.Decided):
+    if isinstance(fact, events.AssignmentsReceived | events.Decided):
         table.handle(0, fact)
         states = table.states()
         assert table.handle(0, fact) == []
@@ -459,12 +461,12 @@ def test_the_hub_hears_what_the_client_waits_for() -> None:
     """No node has room: said with the runtime's sentence, and taken back once it runs."""
     table = running()
     unschedulable = reasons.ClusterReason.UNSCHEDULABLE
-    waiting = facts.ClientWaiting(UID, unschedulable, "no node has 64 cores; ask for less")
+    waiting = events.ClientWaiting(UID, unschedulable, "no node has 64 cores; ask for less")
     assert table.handle(1, waiting) == [
-        facts.Report(UID, Reported.WAITING, "Unschedulable", "no node has 64 cores; ask for less")
+        instructions.Report(UID, Reported.WAITING, "Unschedulable", "no node has 64 cores; ask for less")
     ]
     assert table.handle(2, waiting) == []
-    assert kinds(table.handle(3, facts.ClientStarted(UID))) == ["RUNNING"]
+    assert kinds(table.handle(3, events.ClientStarted(UID))) == ["RUNNING"]
     assert table.states() == {UID: State.RUNNING}
 
 
@@ -472,14 +474,14 @@ def test_a_client_that_is_being_stopped_waits_for_nothing() -> None:
     """The reason why its pod waits is not reported, because the client is no longer needed."""
     table = running()
     table.handle(1, decided(NO))
-    waiting = facts.ClientWaiting(UID, reasons.ClusterReason.UNSCHEDULABLE, "no room")
-    assert table.handle(2, waiting, facts.ClientStarted(UID)) == []
+    waiting = events.ClientWaiting(UID, reasons.ClusterReason.UNSCHEDULABLE, "no room")
+    assert table.handle(2, waiting, events.ClientStarted(UID)) == []
 
 
 def found() -> lifecycle.AssignmentStateMachine:
     table = lifecycle.AssignmentStateMachine()
-    assert kinds(table.handle(0, facts.ClientFound(ADDRESSED))) == []
-    assert kinds(table.handle(1, decided(YES), facts.ClientStarted(UID))) == ["RUNNING"]
+    assert kinds(table.handle(0, events.ClientFound(ADDRESSED))) == []
+    assert kinds(table.handle(1, decided(YES), events.ClientStarted(UID))) == ["RUNNING"]
     return table
 
 
@@ -542,10 +544,10 @@ def test_what_the_cluster_does_to_a_client_is_no_failure_of_its_own() -> None:
 FILTERED = policy.Allowed("rule", release=Release())
 _OF_THE_APP = st.lists(
     st.builds(
-        facts.ClientExited, st.just(UID), st.sampled_from([0, 1, None]), st.text(), st.tuples(st.text())
+        events.ClientExited, st.just(UID), st.sampled_from([0, 1, None]), st.text(), st.tuples(st.text())
     )
-    | st.just(facts.ClientStarted(UID))
-    | st.builds(facts.ClientWaiting, st.just(UID), st.sampled_from(reasons.ClusterReason), st.text()),
+    | st.just(events.ClientStarted(UID))
+    | st.builds(events.ClientWaiting, st.just(UID), st.sampled_from(reasons.ClusterReason), st.text()),
     max_size=3,
 )
 _OF_OTHERS = st.tuples(
@@ -560,10 +562,10 @@ def test_under_a_release_no_report_and_no_route_depends_on_the_app(steps: list) 
     def visible(app_acts: bool) -> list[object]:
         table, history = lifecycle.AssignmentStateMachine(), list[object]()
         table.handle(0, wanted(ADDRESSED), decided(FILTERED), FETCHED, ISSUED)
-        table.handle(0, facts.ClientStarted(UID))
+        table.handle(0, events.ClientStarted(UID))
         for minute, (of_others, of_the_app) in enumerate(steps):
-            instructions = table.handle(60 * minute, *(of_the_app if app_acts else ()), *of_others)
-            history += [report for report in instructions if isinstance(report, facts.Report)]
+            to_do = table.handle(60 * minute, *(of_the_app if app_acts else ()), *of_others)
+            history += [report for report in to_do if isinstance(report, instructions.Report)]
             history.append(table.appears_running(UID))
         return [*history, table.reports()]
 
@@ -572,7 +574,7 @@ def test_under_a_release_no_report_and_no_route_depends_on_the_app(steps: list) 
 
 def test_a_laxer_rule_for_the_next_app_reveals_nothing_of_the_filtered_one() -> None:
     table = lifecycle.AssignmentStateMachine()
-    table.handle(0, facts.ClientFound(ADDRESSED, is_filtered=True))
+    table.handle(0, events.ClientFound(ADDRESSED, is_filtered=True))
     table.handle(1, wanted(dataclasses.replace(ADDRESSED, image="reviewed")), decided(YES))
     assert table.is_filtered(UID)
     assert not table.appears_running(UID)

@@ -4,7 +4,7 @@ import dataclasses
 
 import pytest
 
-from edge_agent.agent import facts
+from edge_agent.agent import events, instructions
 from federation.api import queues, reasons
 from federation.api.release import Release
 from tests.unit.edge_agent.agent.test_lifecycle import (
@@ -19,8 +19,8 @@ from tests.unit.edge_agent.agent.test_lifecycle import (
 )
 from tests.unit.edge_agent.policy.test_decision import decide
 
-QUEUED = facts.ClientWaiting(UID, reasons.ClusterReason.WAITING_FOR_QUOTA, "It waits.")
-STARTED = facts.ClientStarted(UID)
+QUEUED = events.ClientWaiting(UID, reasons.ClusterReason.WAITING_FOR_QUOTA, "It waits.")
+STARTED = events.ClientStarted(UID)
 FILTERED = dataclasses.replace(YES, release=Release())
 
 
@@ -59,5 +59,5 @@ def test_a_client_moves_to_another_queue_only_when_it_waits() -> None:
     table, moved = running(), dataclasses.replace(YES, queue=queues.Queue(name="night"))
     assert kinds(table.handle(1, STARTED, decided(moved))) == ["RUNNING"]
     assert "StopClient" in kinds(table.handle(2, QUEUED))
-    assert facts.StartClient(UID, ADDRESSED, moved) in table.handle(3, died(None))
+    assert instructions.StartClient(UID, ADDRESSED, moved) in table.handle(3, died(None))
     assert "StopClient" not in kinds(table.handle(4, QUEUED))

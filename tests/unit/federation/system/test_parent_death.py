@@ -1,4 +1,4 @@
-"""Tests for the child's end of the lifeline."""
+"""Tests for the child's end of the parent_death."""
 
 import os
 import pathlib
@@ -71,8 +71,8 @@ def test_no_lifeline_without_a_pipe() -> None:
 def test_a_real_process_ends_with_its_parent() -> None:
     """A process deep in its work ends when the other end of its stdin is closed."""
     program = (
-        "from federation.system import parent_death as lifeline; import time; "
-        "lifeline.hold(); print('up', flush=True); time.sleep(600)"
+        "from federation.system import parent_death; import time; "
+        "parent_death.hold(); print('up', flush=True); time.sleep(600)"
     )
     with subprocess.Popen(
         [sys.executable, "-c", program], stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=ROOT
@@ -87,8 +87,8 @@ def test_a_real_process_ends_with_its_parent() -> None:
 def test_a_program_that_reads_its_input_comes_to_an_end() -> None:
     """It has its parent's stdin, which never gets any data."""
     program = (
-        "from federation.system import parent_death as lifeline; import subprocess; "
-        "lifeline.hold(); subprocess.run(['cat'], check=True); print('read', flush=True)"
+        "from federation.system import parent_death; import subprocess; "
+        "parent_death.hold(); subprocess.run(['cat'], check=True); print('read', flush=True)"
     )
     with subprocess.Popen(
         [sys.executable, "-c", program], stdin=subprocess.PIPE, stdout=subprocess.PIPE, cwd=ROOT
@@ -101,10 +101,10 @@ def test_a_program_that_reads_its_input_comes_to_an_end() -> None:
 def test_a_process_leaves_in_order(handler: str, seconds: float) -> None:
     """What an app registered runs, and neither it nor a thread of the app's keeps the process for ever."""
     program = (
-        "from federation.system import parent_death as lifeline; import atexit, threading; "
+        "from federation.system import parent_death; import atexit, threading; "
         f"atexit.register({handler}); atexit.register(print, 'sent'); "
         "threading.Thread(target=threading.Event().wait).start(); "
-        f"lifeline.leave(7, seconds={seconds})"
+        f"parent_death.leave(7, seconds={seconds})"
     )
     done = subprocess.run([sys.executable, "-u", "-c", program], capture_output=True, cwd=ROOT, check=False)
     assert (done.returncode, done.stdout.split()) == (7, [b"sent"])
@@ -113,9 +113,9 @@ def test_a_process_leaves_in_order(handler: str, seconds: float) -> None:
 def test_a_pool_that_an_app_left_open_keeps_nobody() -> None:
     """The pool's workers are terminated, as Python does at exit, before the process waits for them."""
     program = (
-        "from federation.system import parent_death as lifeline; from concurrent import futures; "
+        "from federation.system import parent_death; from concurrent import futures; "
         "pool = futures.ProcessPoolExecutor(1); pool.submit(print, 'worked').result(); "
-        "lifeline.leave(7, seconds=600)"
+        "parent_death.leave(7, seconds=600)"
     )
     done = subprocess.run([sys.executable, "-u", "-c", program], cwd=ROOT, check=False)
     assert done.returncode == 7
@@ -123,8 +123,8 @@ def test_a_pool_that_an_app_left_open_keeps_nobody() -> None:
 
 FIRST = (
     "import sys, threading\n"
-    "from federation.system import parent_death as lifeline\n"
-    "lifeline.exit_on_sigterm()\n"
+    "from federation.system import parent_death\n"
+    "parent_death.exit_on_sigterm()\n"
     "print('up', flush=True)\n"
     "threading.Event().wait()\n"
 )

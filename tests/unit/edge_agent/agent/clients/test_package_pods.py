@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from edge_agent.agent import facts, lifecycle
+from edge_agent.agent import events, instructions, lifecycle
 from edge_agent.agent.clients import client_workloads, environment_mounts, package_pods
 from edge_agent.agent.platforms import backends, kubernetes_backend
 from edge_agent.policy import decision
@@ -69,12 +69,14 @@ def test_a_client_mounts_one_environment_read_only() -> None:
 
 def test_the_gate_does_not_answer_for_a_client_whose_packages_are_on_their_way() -> None:
     table, uid = lifecycle.AssignmentStateMachine(), ASSIGNMENT.uid
-    table.handle(0, facts.AssignmentsReceived((ASSIGNMENT,)), facts.Decided(uid, decision.Allowed("rule")))
-    table.handle(1, facts.BundleFetched(uid, ASSIGNMENT.app_digest), facts.CertificateIssued(uid))
-    (report,) = table.handle(2, facts.ClientPreparing(uid, reasons.ClusterReason.FETCHING_PACKAGES, "1 of 2"))
-    assert (report.state, report.message) == (facts.Reported.PREPARING, "1 of 2")
+    table.handle(0, events.AssignmentsReceived((ASSIGNMENT,)), events.Decided(uid, decision.Allowed("rule")))
+    table.handle(1, events.BundleFetched(uid, ASSIGNMENT.app_digest), events.CertificateIssued(uid))
+    (report,) = table.handle(
+        2, events.ClientPreparing(uid, reasons.ClusterReason.FETCHING_PACKAGES, "1 of 2")
+    )
+    assert (report.state, report.message) == (instructions.Reported.PREPARING, "1 of 2")
     assert not table.appears_running(uid)
-    table.handle(3, facts.PackagesReady(uid))
+    table.handle(3, events.PackagesReady(uid))
     assert table.appears_running(uid)
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from edge_agent.agent import facts, lifecycle
+from edge_agent.agent import events, instructions, lifecycle
 from edge_agent.agent.clients import client_workloads, setups
 from edge_agent.agent.datasets import offers, volumes
 from edge_agent.agent.platforms import kubernetes_backend
@@ -66,35 +66,37 @@ def start() -> lifecycle.AssignmentStateMachine:
     table = lifecycle.AssignmentStateMachine()
     table.handle(
         0,
-        facts.AssignmentsReceived((dataclasses.replace(ASSIGNMENT, maximum_restarts=0),)),
-        facts.Decided(UID, OWNER.decide()),
-        facts.BundleFetched(UID, ASSIGNMENT.app_digest),
-        facts.CertificateIssued(UID),
+        events.AssignmentsReceived((dataclasses.replace(ASSIGNMENT, maximum_restarts=0),)),
+        events.Decided(UID, OWNER.decide()),
+        events.BundleFetched(UID, ASSIGNMENT.app_digest),
+        events.CertificateIssued(UID),
     )
-    table.handle(0, facts.ClientStarted(UID))
+    table.handle(0, events.ClientStarted(UID))
     return table
 
 
 @pytest.mark.promise("A client is replaced when its owner changes its data set or its limits")
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_change_replaces_the_client_once(change: str) -> None:
-    table, decided = start(), facts.Decided(UID, CHANGES[change].decide())
+    table, decided = start(), events.Decided(UID, CHANGES[change].decide())
     assert "StopClient" in kinds(table.handle(1, decided))
-    orders = table.handle(2, facts.ClientExited(UID, None, "was ended by SIGTERM"), decided)
-    assert [order.decision for order in orders if isinstance(order, facts.StartClient)] == [decided.decision]
-    assert "StopClient" not in kinds(table.handle(3, facts.ClientStarted(UID), decided))
+    orders = table.handle(2, events.ClientExited(UID, None, "was ended by SIGTERM"), decided)
+    assert [order.decision for order in orders if isinstance(order, instructions.StartClient)] == [
+        decided.decision
+    ]
+    assert "StopClient" not in kinds(table.handle(3, events.ClientStarted(UID), decided))
 
 
 @pytest.mark.parametrize("change", HARMLESS)
 def test_what_does_not_reach_the_client_leaves_it_running(change: str) -> None:
-    assert start().handle(1, facts.Decided(UID, HARMLESS[change].decide())) == []
+    assert start().handle(1, events.Decided(UID, HARMLESS[change].decide())) == []
 
 
 def test_a_failed_client_gets_one_new_try_after_a_change() -> None:
-    table, crash = start(), facts.ClientExited(UID, 1, "no such file")
-    table.handle(1, crash, facts.Decided(UID, OWNER.decide()))
+    table, crash = start(), events.ClientExited(UID, 1, "no such file")
+    table.handle(1, crash, events.Decided(UID, OWNER.decide()))
     assert table.states() == {UID: lifecycle.State.FAILED}
-    corrected = facts.Decided(UID, CHANGES["volume"].decide())
+    corrected = events.Decided(UID, CHANGES["volume"].decide())
     assert "StartClient" in kinds(table.handle(2, corrected))
     table.handle(3, crash, corrected)
     assert table.states() == {UID: lifecycle.State.FAILED}
@@ -141,8 +143,8 @@ async def test_a_restarted_agent_replaces_only_outdated_pods(
 
     def is_replaced(*edits: Owner) -> bool:
         table = lifecycle.AssignmentStateMachine()
-        table.handle(0, facts.ClientFound(existing.assignment, setup=existing.setup))
-        orders = [order for owner in edits for order in table.handle(1, facts.Decided(UID, owner.decide()))]
+        table.handle(0, events.ClientFound(existing.assignment, setup=existing.setup))
+        orders = [order for owner in edits for order in table.handle(1, events.Decided(UID, owner.decide()))]
         return "StopClient" in kinds(orders)
 
     assert [name for name, owner in HARMLESS.items() if is_replaced(owner)] == []

@@ -48,8 +48,8 @@ def test_a_refusal_comes_before_the_approval(has: dict, asked: dict, allowed: di
 
 
 @pytest.fixture
-def at(tmp_path: Path) -> machine_paths.Places:
-    made = machine_paths.Places(
+def at(tmp_path: Path) -> machine_paths.MachinePaths:
+    made = machine_paths.MachinePaths(
         *(tmp_path / "edge" / name for name in ("etc", "etc/resources", "state", "run"))
     )
     for directory in (made.resources, made.state / "identity", tmp_path / "data" / "below"):
@@ -58,7 +58,7 @@ def at(tmp_path: Path) -> machine_paths.Places:
 
 
 def test_a_directory_that_would_show_keys_or_that_all_clients_see(
-    at: machine_paths.Places, tmp_path: Path
+    at: machine_paths.MachinePaths, tmp_path: Path
 ) -> None:
     (tmp_path / "link").symlink_to(at.state / "identity")
     assert data_checks.of_place(tmp_path / "data", at) == ""
@@ -71,7 +71,7 @@ def test_a_directory_that_would_show_keys_or_that_all_clients_see(
 
 
 @pytest.mark.linux
-def test_a_pipe_among_the_files(at: machine_paths.Places, tmp_path: Path) -> None:
+def test_a_pipe_among_the_files(at: machine_paths.MachinePaths, tmp_path: Path) -> None:
     (tmp_path / "data" / "dangling").symlink_to("absent")
     (tmp_path / "link").symlink_to("data")
     assert data_checks.of_files(tmp_path / "link") == ""
@@ -92,7 +92,7 @@ def test_a_pipe_among_the_files(at: machine_paths.Places, tmp_path: Path) -> Non
     ],
 )
 def test_an_unusable_file_leaves_no_offer_usable(
-    at: machine_paths.Places, name: str, text: str | None, words: str
+    at: machine_paths.MachinePaths, name: str, text: str | None, words: str
 ) -> None:
     dataset = federations.dataset(at.state, {})
     federations.write_yaml(at.resources / "data.yaml", dataset)
@@ -122,7 +122,12 @@ def test_an_unusable_file_leaves_no_offer_usable(
     ],
 )
 def test_a_data_set_that_would_show_private_data_or_results_is_unavailable(
-    at: machine_paths.Places, tmp_path: Path, place: str, results: str, is_private: bool, refused: list[str]
+    at: machine_paths.MachinePaths,
+    tmp_path: Path,
+    place: str,
+    results: str,
+    is_private: bool,
+    refused: list[str],
 ) -> None:
     (tmp_path / "link").symlink_to("data/below")
     other = federations.dataset(tmp_path / place, {"table": "$(MOUNT_PATH)/table.csv"})
@@ -137,7 +142,7 @@ def test_a_data_set_that_would_show_private_data_or_results_is_unavailable(
     assert ("data set secret" in data_checks.of_neighbours(declared[0], declared)) == bool(refused)
 
 
-def test_a_manifest_that_cannot_be_examined_does_not_count_as_absent(at: machine_paths.Places) -> None:
+def test_a_manifest_that_cannot_be_examined_does_not_count_as_absent(at: machine_paths.MachinePaths) -> None:
     (at.resources / "deny.yaml").symlink_to("x" * 300)  # unlike a missing permission, this also stops root
     with pytest.raises(owner_rules.Unusable, match="cannot be read"):
         owner_rules.load(at)

@@ -1,9 +1,8 @@
-"""The inputs and outputs of the lifecycle: facts are what has happened, instructions are what to do."""
+"""The inputs of `lifecycle`: what has happened to an assignment."""
 
 from __future__ import annotations
 
 import dataclasses
-import enum
 from collections.abc import Mapping
 
 from edge_agent.policy import decision as policy
@@ -140,7 +139,7 @@ class GateHolds:
     message: str = ""
 
 
-Fact = (
+Event = (
     SessionOpened
     | FoundDuplicate
     | AssignmentsReceived
@@ -157,70 +156,3 @@ Fact = (
     | ClientExited
     | GateHolds
 )
-
-
-class Reported(enum.Enum):
-    """The state that is reported to the hub. The values are those of the protobuf enum AssignmentState,
-    without the prefix.
-    """
-
-    PREPARING = "PREPARING"
-    RUNNING = "RUNNING"
-    REFUSED = "REFUSED"
-    FAILED = "FAILED"
-    STOPPED = "STOPPED"
-    WAITING = "WAITING"
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class FetchBundle:
-    """Fetch and unpack the app. The answer is BundleFetched or BundleNotFetched."""
-
-    uid: str
-    digest: str
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class RequestCertificate:
-    """Generate a key and request a certificate. The answer is CertificateIssued or CertificateNotIssued."""
-
-    uid: str
-    assignment: assignments.Assignment
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class StartClient:
-    """Start the client. The answer is ClientStarted or ClientWaiting, then ClientExited when it ends or
-    cannot be started.
-    """
-
-    uid: str
-    assignment: assignments.Assignment
-    decision: policy.Allowed
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class StopClient:
-    """Stop the client. ClientExited follows."""
-
-    uid: str
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class Discard:
-    """Remove the assignment's files, keys and state."""
-
-    uid: str
-    assignment: assignments.Assignment
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class Report:
-    uid: str
-    state: Reported
-    reason: str
-    message: str
-    log_tail: tuple[str, ...] = ()
-
-
-Instruction = FetchBundle | RequestCertificate | StartClient | StopClient | Discard | Report

@@ -1,0 +1,76 @@
+"""The outputs of `lifecycle`: what the agent is to do. Their answers are in `events`."""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+
+from edge_agent.policy import decision as policy
+from federation.wire import assignments
+
+
+class Reported(enum.Enum):
+    """The state that is reported to the hub. The values are those of the protobuf enum AssignmentState,
+    without the prefix.
+    """
+
+    PREPARING = "PREPARING"
+    RUNNING = "RUNNING"
+    REFUSED = "REFUSED"
+    FAILED = "FAILED"
+    STOPPED = "STOPPED"
+    WAITING = "WAITING"
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class FetchBundle:
+    """Fetch and unpack the app. The answer is BundleFetched or BundleNotFetched."""
+
+    uid: str
+    digest: str
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class RequestCertificate:
+    """Generate a key and request a certificate. The answer is CertificateIssued or CertificateNotIssued."""
+
+    uid: str
+    assignment: assignments.Assignment
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class StartClient:
+    """Start the client. The answer is ClientStarted or ClientWaiting, then ClientExited when it ends or
+    cannot be started.
+    """
+
+    uid: str
+    assignment: assignments.Assignment
+    decision: policy.Allowed
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class StopClient:
+    """Stop the client. ClientExited follows."""
+
+    uid: str
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Discard:
+    """Remove the assignment's files, keys and state."""
+
+    uid: str
+    assignment: assignments.Assignment
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Report:
+    uid: str
+    state: Reported
+    reason: str
+    message: str
+    log_tail: tuple[str, ...] = ()
+
+
+Instruction = FetchBundle | RequestCertificate | StartClient | StopClient | Discard | Report
