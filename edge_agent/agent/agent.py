@@ -89,7 +89,7 @@ class Agent:
         self._decision_log = decision_log.DecisionLog(
             writer.AuditLog(self._backend.gate.state_directory, settings.cluster)
         )
-        self._facts: collections.deque[events.Event] = collections.deque()
+        self._events: collections.deque[events.Event] = collections.deque()
         self._wake = asyncio.Event()
         self._hub = ""
         self._declared = owner_files.Resources()
@@ -261,8 +261,8 @@ class Agent:
         return waiting
 
     def _advance(self, now: float) -> None:
-        happened = tuple(self._facts)
-        self._facts.clear()
+        happened = tuple(self._events)
+        self._events.clear()
         to_do = self._lifecycle.handle(now, *happened)
         decisions = {
             assignment.uid: self._decided(assignment) for assignment in self._lifecycle.assignments()
@@ -388,7 +388,7 @@ class Agent:
         self._settings.on_duplicate(sentence)
 
     def _enqueue(self, event: events.Event) -> None:
-        self._facts.append(event)
+        self._events.append(event)
         self._wake.set()
 
     def _execute(self, instruction: instructions.Instruction) -> None:

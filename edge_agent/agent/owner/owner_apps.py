@@ -55,7 +55,7 @@ class ReviewedApps:
             self._changed.set()
 
     async def run(self, download: Download) -> None:
-        """Run until cancelled. download: raises app_bundles.BundleNotFetched."""
+        """Run until cancelled. download: raises app_downloads.BundleNotFetched."""
         while await self._changed.wait():
             self._changed.clear()
             try:
