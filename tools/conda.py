@@ -7,7 +7,7 @@ import os
 import shutil
 import subprocess
 
-from hanse.lab import cache
+from hanse.distribution import cache
 
 
 def program(name: str, package: str = "") -> str | None:

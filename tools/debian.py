@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 import time
 
-from hanse.lab import cache
+from hanse.distribution import cache
 
 TRIES = 120
 

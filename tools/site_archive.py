@@ -18,7 +18,7 @@ from typing import Any
 
 from federation.apps import contents, environment
 from federation.system.version import VERSION
-from hanse.lab.images import source, wheels
+from hanse.distribution import source, wheels
 from hanse.machine import service
 from hanse.session import bundled
 

@@ -8,7 +8,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from hanse.lab import base, cache, images, interface
+from hanse.distribution import cache, images
+from hanse.lab import base, interface
 
 
 @dataclass(frozen=True)

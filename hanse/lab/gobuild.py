@@ -16,7 +16,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from federation.system import interpreter
-from hanse.lab import cache, releases
+from hanse.distribution import cache
+from hanse.lab import releases
 from hanse.lab.releases import Program
 
 PROGRESS_SECONDS = 10.0

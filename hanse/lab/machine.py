@@ -15,7 +15,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from federation.system import operating_system
-from hanse.lab import cache, choose, interface, programs, state
+from hanse.distribution import cache
+from hanse.lab import choose, interface, programs, state
 from hanse.lab.bare import provider, system
 
 PROCESSES, CLUSTERS = "hanse simulate", "hanse lab, and simulate --on"

@@ -12,7 +12,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from hanse.lab import conda, debian
+from hanse.distribution import debian
+from hanse.lab import conda
 from hanse.lab.releases import Packages
 
 _PLACES = ("usr/bin", "usr/lib/cni", "bin", "lib/cni")

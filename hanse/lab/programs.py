@@ -14,7 +14,6 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
-import platform
 import shutil
 import subprocess
 import tempfile
@@ -22,11 +21,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from hanse.lab import cache, conda, debian, download, gobuild, hosttools, packaged, releases
+from hanse.distribution import cache, debian, processors
+from hanse.lab import conda, download, gobuild, hosttools, packaged, releases
 from hanse.lab.releases import Program
 
 LOCK = "programs"
-_ARCHITECTURES = {"x86_64": "amd64", "amd64": "amd64", "aarch64": "arm64", "arm64": "arm64"}
 _STAMP = "made-from"
 PACKAGED = "packaged"
 """The directory, in a group's, with the programs from packages. They are not of the pinned version."""
@@ -65,13 +64,10 @@ def architecture() -> str:
 
     Raises: ProgramsMissing.
     """
-    arch = _ARCHITECTURES.get(platform.machine())
-    if arch is None or platform.system() != "Linux":
-        raise ProgramsMissing(
-            f"The lab's programs run on Linux on x86-64 or arm64, and this is {platform.system()} on "
-            f"{platform.machine()}."
-        )
-    return arch
+    try:
+        return processors.architecture()
+    except processors.Unsupported as error:
+        raise ProgramsMissing(str(error)) from error
 
 
 def ensure(minor: str, on_progress: cache.Progress, *, variables: Mapping[str, str] = os.environ) -> Programs:

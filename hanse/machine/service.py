@@ -17,8 +17,8 @@ from pathlib import Path
 from federation.apps import contents
 from federation.apps import environment as app_environment
 from federation.system import durable, version
+from hanse.distribution import source, wheels
 from hanse.edge import machines
-from hanse.lab.images import source, wheels
 from hanse.machine import apparmor
 from hanse.session import bundled
 from hanse.session.errors import Failed, Refused

@@ -7,7 +7,7 @@
 # makes every stage, PyTorch's too, and does not read Dockerfile.dockerignore.
 #
 # The same images without Docker: hanse lab images build. What both agree on is in
-# hanse/lab/images/targets.py, and a test compares.
+# hanse/distribution/images/targets.py, and a test compares.
 #
 # A release names its base by digest, so that the same source gives the same image:
 #   docker buildx imagetools inspect python:3.11-slim-bookworm --format '{{.Manifest.Digest}}'
@@ -67,7 +67,7 @@ RUN python image_locks.py requirements envoy > envoy.txt && \
 FROM packages AS source
 ARG PYTHON
 COPY . /source
-RUN PYTHONPATH=/source:/packages-edge:/packages python -B -m hanse.lab.images.source /hanse /out/hanse /hanse-edge && \
+RUN PYTHONPATH=/source:/packages-edge:/packages python -B -m hanse.distribution.source /hanse /out/hanse /hanse-edge && \
     for part in /hanse /hanse-edge; do \
         python -m compileall -q -j 0 --invalidation-mode unchecked-hash -x _bundled \
             -s $part -p /usr/local/lib/python${PYTHON}/site-packages $part || exit 1; \

@@ -12,7 +12,8 @@ import time
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from hanse.lab import cluster_images, images, programs, releases
+from hanse.distribution import images
+from hanse.lab import cluster_images, programs, releases
 from tests.bench import parts
 from tests.bench.figures import MB
 from tests.cluster import engine, manual
@@ -26,15 +27,17 @@ OLD, NEW, FLOOR = "0.4.0", "this version", "floor"
 
 _SIZES = """
 import json, pathlib, sys
-from hanse.lab import images
-from hanse.lab.images import archive
+try:
+    from hanse.distribution import images
+except ModuleNotFoundError:  # up to release 0.5.0
+    from hanse.lab import images
 
 built = {image.target: image for image in images.build(sys.argv[1:], print)}
 images.together([built[target] for target in images.DEFAULT])
 sizes = {f"the image `{target}`": image.size_bytes for target, image in built.items()}
 agent, client = (set(built[target].image.layers) for target in ("edge-agent", "client"))
 for purpose, layers in (("to join", agent), ("for its first training", client - agent)):
-    fetched = sum(archive.compressed(layer, pathlib.Path()).size for layer in layers)
+    fetched = sum(images.archive.compressed(layer, pathlib.Path()).size for layer in layers)
     sizes[f"an edge fetches {purpose}"] = fetched
 print(json.dumps(sizes))
 """

@@ -8,8 +8,9 @@ from typing import Any
 
 import yaml
 
-from hanse.lab import cache, gobuild, programs
-from hanse.lab.images import archive
+from hanse.distribution import cache
+from hanse.distribution.images import archive
+from hanse.lab import gobuild, programs
 from tests.cluster.federation.trainings import HUB, Clusters, Manifest, eventually
 from tests.fakes import fast_yaml
 from tests.programs import KUEUE

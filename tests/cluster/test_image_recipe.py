@@ -14,9 +14,10 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import cache, choose, hosttools, images, interface, programs, releases
-from hanse.lab.images import archive
-from hanse.lab.images.targets import ENVIRONMENT
+from hanse.distribution import cache, images
+from hanse.distribution.images import archive
+from hanse.distribution.images.targets import ENVIRONMENT
+from hanse.lab import choose, hosttools, interface, programs, releases
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]
 

@@ -15,8 +15,9 @@ from pathlib import Path
 import pytest
 
 from hanse.apps import image_locks
-from hanse.lab import choose, images, interface, programs
-from hanse.lab.images.targets import DEFAULT, PROGRAMS, TARGETS, site_packages
+from hanse.distribution import images
+from hanse.distribution.images.targets import DEFAULT, PROGRAMS, TARGETS, site_packages
+from hanse.lab import choose, interface, programs
 
 pytestmark = pytest.mark.full
 

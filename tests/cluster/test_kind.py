@@ -12,7 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import images, kind
+from hanse.distribution import images
+from hanse.lab import kind
 from hanse.simulation.clusters import engine as simulation
 from tests.cluster import engine
 from tests.cluster.conftest import CHECKOUT, print_step

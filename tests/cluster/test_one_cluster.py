@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import choose, images, interface
+from hanse.distribution import images
+from hanse.lab import choose, interface
 from hanse.simulation.clusters import engine, federation
 from tests.cluster.conftest import CHECKOUT, MINOR, print_step
 from tests.cluster.federation.trainings import HUB, Clusters, condition, hanse

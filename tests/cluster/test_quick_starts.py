@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from hanse.lab import images
+from hanse.distribution import images
 from hanse.simulation.clusters import engine as simulation
 from tests.cluster import engine, labs, manual
 from tests.cluster.manual import ROOT, Shell, blocks

@@ -15,7 +15,7 @@ from federation.api.training import read_status
 from federation.attestation import snp
 from federation.kube import memory
 from federation.runtime import pods
-from hanse.lab.images import targets
+from hanse.distribution.images import targets
 from tests.fakes import certificates, pretended_chip, specs
 
 IMAGE, OTHER_IMAGE = "sha256:" + "1c" * 32, "sha256:" + "2d" * 32

@@ -18,8 +18,9 @@ import pytest
 
 from federation.apps import contents
 from federation.system.version import VERSION
-from hanse.lab import images, programs
-from hanse.lab.images import archive
+from hanse.distribution import images
+from hanse.distribution.images import archive
+from hanse.lab import programs
 from tests.cluster import labs
 from tests.fakes import controlplane, fast_yaml, helm
 from tools import conda, releasing

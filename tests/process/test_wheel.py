@@ -11,7 +11,7 @@ import pytest
 
 from federation.system import forkserver
 from hanse.apps import image_locks
-from hanse.lab.images import source
+from hanse.distribution import source
 from hanse.session import bundled
 from tests.process import wheels
 
@@ -69,7 +69,8 @@ def test_an_installation_has_the_sources_and_locks_of_the_images(
     environment: Path, variables: dict[str, str], tmp_path: Path
 ) -> None:
     script = (
-        "import pathlib; from hanse.lab.images import with_docker; with_docker.write_context(pathlib.Path())"
+        "import pathlib; from hanse.distribution.images import with_docker; "
+        "with_docker.write_context(pathlib.Path())"
     )
     subprocess.run([environment / "bin" / "python", "-c", script], cwd=tmp_path, env=variables, check=True)
     for path, original in source.files().items():

@@ -244,7 +244,7 @@ def load(
     Examples: `hanse lab load`, `hanse lab load images.tar --cluster edge-1`
     """
     with _refusing():
-        from hanse.lab import images
+        from hanse.distribution import images
 
         lab = _existing_lab(name)
         lab_status = lab.status()

@@ -36,7 +36,8 @@ def build(
 
     Example: `hanse lab images build coordinator client`
     """
-    from hanse.lab import images, interface
+    from hanse.distribution import images
+    from hanse.lab import interface
 
     began, is_quiet = time.monotonic(), output.is_set(output.QUIET)
 

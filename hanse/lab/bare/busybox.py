@@ -7,8 +7,9 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from hanse.lab import cache, debian, interface
-from hanse.lab.images import archive
+from hanse.distribution import cache, debian
+from hanse.distribution.images import archive
+from hanse.lab import interface
 
 TEST_IMAGE = "hanse.dev/lab/busybox:1"
 _TOOLS = ("cat", "date", "echo", "env", "grep", "httpd", "id", "ip", "ls", "mkdir", "nc", "nslookup", "rm",

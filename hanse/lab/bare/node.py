@@ -18,9 +18,9 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from hanse.distribution.images import archive
 from hanse.lab import interface
 from hanse.lab.bare import api, components, files, layout, network, objects, pki, system
-from hanse.lab.images import archive
 from hanse.lab.together import is_interrupted
 
 _POLL_SECONDS = 0.25

@@ -25,8 +25,9 @@ from federation.kube import round_history as stored_rounds
 from federation.models import round_history, training_status
 from federation.models.training_view import Training
 from hanse.display import view
+from hanse.distribution import images
 from hanse.hub import package_uploads
-from hanse.lab import base, choose, cluster_images, images, programs, state
+from hanse.lab import base, choose, cluster_images, programs, state
 from hanse.lab import interface as labs
 from hanse.results import live_status, outcomes
 from hanse.session.errors import SimulationError, SimulationFailed

@@ -17,7 +17,7 @@ from federation.apps import bundle, config
 from federation.apps import lock as locks
 from federation.apps.errors import AppError
 from hanse.apps import on_clusters, packing, server_data, signature_files
-from hanse.lab.images import targets
+from hanse.distribution.images import targets
 from hanse.session.errors import SimulationError
 from hanse.simulation.local.scenario import Edge, Scenario
 

@@ -18,7 +18,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from hanse.lab import cache, hosttools, kind, programs, releases
+from hanse.distribution import cache
+from hanse.lab import hosttools, kind, programs, releases
 from hanse.lab.bare import system
 from tests.cluster.engine import node
 from tests.programs import KIND

@@ -12,8 +12,9 @@ import subprocess
 import time
 from pathlib import Path
 
-from hanse.lab import cache, debian, programs, releases
-from hanse.lab.images import archive as images
+from hanse.distribution import cache, debian
+from hanse.distribution.images import archive as images
+from hanse.lab import programs, releases
 
 RECIPE = 2
 """Raised when the image is made in another way, so that a cached one is made again."""

@@ -17,7 +17,8 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import choose, images, interface
+from hanse.distribution import images
+from hanse.lab import choose, interface
 from hanse.lab.bare import provider
 from hanse.simulation.clusters import engine, federation
 from tests.cluster import conftest as cluster

@@ -11,7 +11,8 @@ import shutil
 import signal
 from pathlib import Path
 
-from hanse.lab import images, state
+from hanse.distribution import images
+from hanse.lab import state
 from hanse.lab.bare import files, provider
 from hanse.simulation.clusters import engine
 from tests.cluster import conftest as cluster

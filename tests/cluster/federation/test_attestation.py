@@ -13,9 +13,10 @@ from pathlib import Path
 import pytest
 
 from federation.attestation import guest_policy
-from hanse.lab import choose, images
+from hanse.distribution import images
+from hanse.distribution.images import archive
+from hanse.lab import choose
 from hanse.lab.bare import layout, network, provider
-from hanse.lab.images import archive
 from hanse.simulation.clusters import federation
 from tests.cluster import conftest as cluster
 from tests.cluster.federation import conftest, trainings

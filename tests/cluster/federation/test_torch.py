@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from hanse.lab import images
+from hanse.distribution import images
 from tests.cluster import conftest as cluster
 from tests.cluster.federation import trainings
 from tests.cluster.federation.trainings import Clusters, condition, eventually

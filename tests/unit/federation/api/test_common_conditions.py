@@ -11,7 +11,8 @@ from typing import Any
 
 import pytest
 
-from hanse.lab import cache, gobuild
+from hanse.distribution import cache
+from hanse.lab import gobuild
 from tests.fakes import resource_states
 
 SOURCES = pathlib.Path(__file__).parents[4] / "tools" / "kstatus"

@@ -20,7 +20,8 @@ from typer.testing import CliRunner
 from hanse.cli import root
 from hanse.cli.common import output
 from hanse.cli.simulation import lab as command
-from hanse.lab import images, interface, machine, releases
+from hanse.distribution import images
+from hanse.lab import interface, machine, releases
 from hanse.lab.kind import Kind, commands, missing
 from tests.fakes import waiting
 

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import conda, debian, gobuild, hosttools, programs, releases
+from hanse.distribution import debian
+from hanse.lab import conda, gobuild, hosttools, programs, releases
 
 RELEASE = releases.KUBERNETES["1.36"]
 

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from federation.system import interpreter
 from hanse.apps import indexes
-from hanse.lab import cache
+from hanse.distribution import cache
 
 _PLATFORMS = {"x86_64": "x86_64-manylinux_2_31", "aarch64": "aarch64-manylinux_2_31"}
 

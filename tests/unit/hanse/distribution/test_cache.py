@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import cache
+from hanse.distribution import cache
 
 
 def test_the_cache_is_where_xdg_says() -> None:

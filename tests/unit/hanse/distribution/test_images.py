@@ -18,9 +18,17 @@ import pytest
 from packaging.utils import canonicalize_name
 
 from hanse.apps import image_locks
-from hanse.lab import images
-from hanse.lab.images import archive, layers, sbom, source, with_docker
-from hanse.lab.images.targets import ENVIRONMENT, PROGRAMS, TARGETS, USER, Layer, reference, site_packages
+from hanse.distribution import images, source
+from hanse.distribution.images import archive, layers, sbom, with_docker
+from hanse.distribution.images.targets import (
+    ENVIRONMENT,
+    PROGRAMS,
+    TARGETS,
+    USER,
+    Layer,
+    reference,
+    site_packages,
+)
 
 ROOT = Path(__file__).resolve().parents[4]
 DOCKERFILE = (ROOT / "manifests" / "images" / "Dockerfile").read_text().replace("${PYTHON}", "3.11")

@@ -22,11 +22,11 @@ from pathlib import Path
 from typing import Any
 
 from federation.system.version import VERSION
-from hanse.lab import cache, programs
-from hanse.lab.images import archive, layers, sbom, with_docker
-from hanse.lab.images.archive import Image
-from hanse.lab.images.layers import ImagesMissing
-from hanse.lab.images.targets import (
+from hanse.distribution import cache, processors
+from hanse.distribution.images import archive, layers, sbom, with_docker
+from hanse.distribution.images.archive import Image
+from hanse.distribution.images.layers import ImagesMissing
+from hanse.distribution.images.targets import (
     DEFAULT,
     ENVIRONMENT,
     TARGETS,
@@ -170,7 +170,7 @@ def _build(target: Target, maker: layers.Builder, root: Path) -> Built:
     image = Image(
         reference=reference(target, VERSION),
         layers=tuple(layer.file for layer in built_layers),
-        architecture=programs.architecture(),
+        architecture=processors.architecture(),
         entrypoint=target.entrypoint,
         environment={**ENVIRONMENT, **target.environment},
         user=f"{USER}:{USER}",

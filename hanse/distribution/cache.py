@@ -1,4 +1,4 @@
-"""The lab's cache directory, which several processes can use at the same time.
+"""The cache directory of labs and images, which several processes can use at the same time.
 
 A process that creates something holds the lock, writes to a temporary name and renames it. So no process sees
 an incomplete file, and an interrupted run leaves only temporary files, which the next run deletes.

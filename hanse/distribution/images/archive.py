@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from hanse.lab import programs
+from hanse.distribution import processors
 
 EPOCH = "1970-01-01T00:00:00Z"
 _OCI = "application/vnd.oci.image"
@@ -165,7 +165,7 @@ def of_program(reference: str, program: bytes, entrypoint: Sequence[str], links:
                 tar.addfile(link)
         layers = (LayerFile(layer, file_digest(layer), layer.stat().st_size, path.name),)
         image = Image(
-            reference, layers, programs.architecture(), entrypoint, {"PATH": "/bin"}, user="", labels={}
+            reference, layers, processors.architecture(), entrypoint, {"PATH": "/bin"}, user="", labels={}
         )
         write([image], archive)
         return archive.read_bytes()

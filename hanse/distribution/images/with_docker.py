@@ -9,9 +9,9 @@ import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from hanse.lab import cache
-from hanse.lab.images import layers, source
-from hanse.lab.images.targets import MODELS, TARGETS, Layer
+from hanse.distribution import cache, source
+from hanse.distribution.images import layers
+from hanse.distribution.images.targets import MODELS, TARGETS, Layer
 from hanse.session import bundled
 
 ENVIRONMENT = {

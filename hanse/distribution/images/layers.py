@@ -20,10 +20,10 @@ from federation.api.user_errors import Failed
 from federation.apps import contents
 from federation.system.version import VERSION
 from hanse.apps import image_locks
-from hanse.lab import cache, debian, programs
-from hanse.lab.images import archive, source, wheels
-from hanse.lab.images.sbom import Component, distributions
-from hanse.lab.images.targets import ENVIRONMENT, MODELS, PROGRAMS, USER, Layer, site_packages
+from hanse.distribution import cache, debian, processors, source, wheels
+from hanse.distribution.images import archive
+from hanse.distribution.images.sbom import Component, distributions
+from hanse.distribution.images.targets import ENVIRONMENT, MODELS, PROGRAMS, USER, Layer, site_packages
 from hanse.session import bundled
 
 RECIPE = "2"
@@ -129,11 +129,11 @@ class Builder:
         }
         try:
             return builders[layer]() if layer in builders else self._wheels(layer, *_WHEELS[layer])
-        except (debian.PackagesMissing, wheels.WheelsMissing, programs.ProgramsMissing) as failure:
+        except (debian.PackagesMissing, wheels.WheelsMissing, processors.Unsupported) as failure:
             raise ImagesMissing(str(failure)) from failure
 
     def _base(self) -> BuiltLayer:
-        key = _key(PACKAGES, NOT_IN_IMAGES, DROPPED, programs.architecture())
+        key = _key(PACKAGES, NOT_IN_IMAGES, DROPPED, processors.architecture())
 
         def fill(scratch: Path) -> list[Component]:
             if obstacle := without_packages(self._root):

@@ -2,7 +2,7 @@
 
 Both ways to build an image use it. manifests/images/Dockerfile runs:
 
-    python -m hanse.lab.images.source SITE_PACKAGES LAUNCHER EDGE_SITE_PACKAGES
+    python -m hanse.distribution.source SITE_PACKAGES LAUNCHER EDGE_SITE_PACKAGES
 """
 
 from __future__ import annotations
