@@ -198,4 +198,5 @@ def bits_of(integers: npt.NDArray[Any]) -> npt.NDArray[Any]:
 
 def _signs(integers: npt.NDArray[Any]) -> npt.NDArray[Any]:
     """Return all ones where the highest bit is set, and zero elsewhere."""
-    return (integers.view(f"<i{integers.itemsize}") >> (8 * integers.itemsize - 1)).view(integers.dtype)
+    signed: npt.NDArray[Any] = integers.view(f"<i{integers.itemsize}") >> (8 * integers.itemsize - 1)
+    return signed.view(integers.dtype)

@@ -146,7 +146,8 @@ class Run:
 
     def cluster(self, name: str) -> dict[str, Any]:
         """What the report says of one edge."""
-        return next(entry for entry in self.report["clusters"] if entry["name"] == name)
+        clusters: list[dict[str, Any]] = self.report["clusters"]
+        return next(entry for entry in clusters if entry["name"] == name)
 
     def diagnostics(self) -> str:
         """Everything that helps to understand a failed test."""

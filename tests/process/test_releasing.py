@@ -18,7 +18,7 @@ import pytest
 
 from federation.apps import contents
 from federation.system.version import VERSION
-from hanse.distribution import images
+from hanse.distribution import images, source
 from hanse.distribution.images import archive
 from hanse.lab import programs
 from tests.cluster import labs
@@ -106,7 +106,7 @@ def test_install_files_are_complete_and_name_the_releases_images(tmp_path: Path)
 
 def test_images_have_the_pages_that_hanse_serves() -> None:
     pages = {path for name in ("federation/serving", "hanse/ui") for path in (ROOT / name).glob("static/*.*")}
-    assert pages and pages <= set(images.source.files().values())
+    assert pages and pages <= set(source.files().values())
 
 
 @pytest.mark.full
