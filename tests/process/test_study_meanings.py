@@ -236,7 +236,25 @@ def test_the_document_has_words_and_the_median_survival(study) -> None:
     rows = rows[np.argsort(table["days"][rows])]
     survival = np.cumprod(1 - (table["died"][rows] == 2) / np.arange(len(rows), 0, -1))
     low, high = map(float, re.findall(r"\d+", rows_of(result["median-survival.csv"])["placebo"][0]))
-    assert low < table["days"][rows][np.argmax(survival <= 0.5)] <= high == low + 40
+    assert low < table["days"][rows][np.argmax(survival <= 0.5)] <= high <= low + 80
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_the_median_survival_lies_between_the_printed_times_in_a_thin_tail(study, seed: int) -> None:
+    """Few rows remain at the median, and the sites move some of them to other intervals."""
+    generator, table = np.random.default_rng(seed), without_ids(patients())
+    table["days"] = generator.permutation(900)[: len(ROW)] + 5
+    table["died"] = (generator.random(len(ROW)) < 0.25) * 1
+    result = study(tables(table), formula="Surv(days, died) ~ age", family="cox", group="arm")
+
+    for arm, (median, _) in rows_of(result["median-survival.csv"]).items():
+        rows = np.flatnonzero(np.char.lower(table["arm"].astype(str)) == arm.lower())
+        rows = rows[np.argsort(table["days"][rows])]
+        survival = np.cumprod(1 - table["died"][rows] / np.arange(len(rows), 0, -1))
+        if len(rows):
+            exact = np.append(table["days"][rows][survival <= 0.5], np.inf)[0]
+            low, high, *_ = [*map(float, re.findall(r"\d+", median)), np.inf]
+            assert low < exact <= high
 
 
 def test_separation_in_one_term_leaves_a_sites_other_terms(study) -> None:

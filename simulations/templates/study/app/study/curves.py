@@ -28,6 +28,7 @@ class Curves:
     rounding: the most by which the grid makes a curve too high.
     joining: about the most by which the events that count in a neighbouring interval shift it.
     remaining: both hold while so many rows of a group are at risk.
+    least, most: the curve of the exact times lies between these, at each time of the grid.
     """
 
     groups: Sequence[str]
@@ -40,6 +41,8 @@ class Curves:
     rounding: float
     joining: float
     remaining: int
+    least: Floats
+    most: Floats
 
     def to_rows(self) -> Iterator[list[object]]:
         yield ["group", "time", "at_risk", "events", "survival", "lower", "upper"]
@@ -48,19 +51,22 @@ class Curves:
             yield [self.groups[place], self.times[at], *(array[place, at].item() for array in arrays)]
 
     def to_median_rows(self) -> Iterator[list[str]]:
-        """Yield each group's median, and its interval from where the bands cross one half, as R does."""
+        """Yield the times between which each group's median lies, and its interval.
+
+        As in R, the interval is where the bands cross one half. The bands get the curve's own errors first.
+        """
         yield ["group", "median survival", "95 % interval"]
+        lower, upper = self.lower - (self.survival - self.least), self.upper + (self.most - self.survival)
         for place, group in enumerate(self.groups):
-            median, earliest, latest = (
-                self._find_half(curve[place]) for curve in (self.survival, self.lower, self.upper)
+            after, until, earliest, latest = (
+                self._find_half(curve[place]) for curve in (self.least, self.most, lower, upper)
             )
-            yield [
-                group,
-                "not reached" if median is None else f"above {median[0]:g}, at most {median[1]:g}",
-                "not reached"
-                if earliest is None
-                else f"{earliest[0]:g} to {'not reached' if latest is None else format(latest[1], 'g')}",
-            ]
+            median = interval = "not reached"
+            if after is not None:
+                median = f"above {after[0]:g}, " + (f"at most {until[1]:g}" if until else "or not reached")
+            if earliest is not None:
+                interval = f"{earliest[0]:g} to " + (f"{latest[1]:g}" if latest else "not reached")
+            yield [group, median, interval]
 
     def _find_half(self, curve: Floats) -> tuple[float, float] | None:
         """Return the interval of the grid in which a curve falls to one half; None if it stays above."""
@@ -105,7 +111,33 @@ def estimate(findings: Findings, warnings: list[str]) -> Curves | None:
         min(float(np.max(error, where=has_many, initial=0)), 1) for error in (survival - lowest, shifts)
     )
     times, shares = findings.description.times, survival.astype(float)
-    return Curves(groups, times, at_risk, events, shares, lower, upper, rounding, joining, remaining)
+    least, most = np.stack([_bound_curve(*group) for group in zip(counts, moved, strict=True)], axis=1)
+    return Curves(
+        groups, times, at_risk, events, shares, lower, upper, rounding, joining, remaining, least, most
+    )
+
+
+def _bound_curve(counts: Indices, moved: Indices) -> Floats:
+    """Return the least and the most that one group's exact curve can be, at each time of the grid.
+
+    counts: (events, censored) x intervals. moved: for both, the most rows that have moved past any one time.
+    Each event multiplies the curve by 1 - 1 / (the rows at risk). So the curve is lowest if all events
+    count as early as they can have been, each with as few rows at risk as it can have had.
+    """
+    events, censored = np.cumsum(counts, axis=1)
+    moved_events, moved_censored = moved
+    ranks, last = np.arange(1, events[-1] + 1), len(events) - 1
+    earliest = np.searchsorted(events + moved_events, ranks)
+    latest = np.minimum(np.searchsorted(events - moved_events, ranks), last)
+    uncensored = events[-1] + censored[-1] - (ranks - 1)
+    fewest_at_risk = uncensored - np.minimum(censored[latest] + moved_censored, censored[-1])
+    most_at_risk = uncensored - np.maximum(np.append(0, censored)[earliest] - moved_censored, 0)
+
+    def multiply(intervals: Indices, at_risk: Indices) -> Floats:
+        after_each_event = np.append(1.0, np.cumprod(1 - 1 / at_risk))
+        return after_each_event[np.searchsorted(intervals, np.arange(last), side="right")]
+
+    return np.array([multiply(earliest, fewest_at_risk), multiply(latest, most_at_risk)])
 
 
 def _count_moved(sums: Sums, counts: Indices) -> Indices:

@@ -74,8 +74,9 @@ def _add_survival(paper: Manuscript, findings: Findings, estimated: curves.Curve
         picture = figures.draw_survival(estimated, findings.to_title(time))
         paper.add_figure("survival.svg", "Kaplan-Meier curves", picture, curves.describe(findings, estimated))
         note = (
-            f"The {findings.to_title(time)} at which the curve above falls to 50 %, between two times of its "
-            "grid. It has the curve's sites and errors. `times` in training.yaml sets a finer grid."
+            f"The {findings.to_title(time)} at which the curve above falls to 50 %. Both columns allow for "
+            "the grid, and for the patients who count in a neighbouring interval. Secure aggregation that "
+            "the owners demand makes them narrower."
         )
         paper.add_table("median-survival.csv", "Median survival", estimated.to_median_rows(), note)
     note = "A small p says that the hazard ratio changes with time (score test of a linear trend)."
@@ -148,6 +149,7 @@ def _add_patients(paper: Manuscript, findings: Findings, described: list[list[st
         "The analysed rows. SMD is the standardized difference. A site withholds a small cell together with "
         'some other persons, and counts a small group only for all. A count then says "at least", a mean '
         'says "partial", and there is no SMD. Hidden cells are small, or would show one. '
+        '"other" has the levels that too few persons have at each site, and the cells that are no number. '
         f"{table_one.describe_bounds(findings)}"
     )
     paper.add_table("table-1.csv", "Table 1", described, note.strip())
