@@ -126,6 +126,11 @@ def write(
     (target / "training.yaml").write_text(yaml_text.dump([training]), "utf-8")
     for name, text in texts.items():
         (target / OWNERS / f"{name}.yaml").write_text(text, "utf-8")
+    if not masks and (outcomes.card(run).get("protection") or {}).get("masks"):
+        notes.append(
+            "the simulation had secure aggregation, and these files do not demand it, so an edge with few "
+            f"persons may refuse; to demand it, remove {target} and add --masks"
+        )
     if masks and template == "study":
         notes.append(_MASKED_STUDY)
     if template in _NOTES:

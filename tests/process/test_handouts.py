@@ -114,3 +114,13 @@ def test_a_template_trains_under_its_handout(tmp_path: Path, options: dict, word
     before, after = (card["metrics"][-1]["values"] for card in (first, second))
     name = "accuracy" if options else "error"
     assert after[name] == pytest.approx(before[name], abs=0.15)
+
+
+def test_an_owner_who_tests_a_handout_reads_what_the_hub_can_learn(project: Path) -> None:
+    type_command(project.parent, "handout", project, "a", "b", "--purpose", "Wear")
+    files = ("-f", project / "handout", "--policy", project / "handout/owners/a.yaml")
+
+    printed = " ".join(type_command(project.parent, "policy", "test", *files, "--examples", 100).split())
+
+    assert "It uses only the columns age, condition, load, temperature." in printed
+    assert "runs the hub can compute single persons' values" in printed

@@ -12,9 +12,10 @@ from pathlib import Path
 from typing import Any
 
 from coordinator.operator.planning import desired, snapshot
+from edge_agent.agent.datasets import offers
 from edge_agent.policy import answers, decision, private_data, reviews
 from edge_agent.policy.privacy import accountant, budget
-from federation.api import manifests, meta, policy, reasons, release_words, validation
+from federation.api import approvals, manifests, meta, policy, reasons, release_words, validation
 from federation.api.dataset import EdgeDataset
 from federation.api.training import (
     CREATOR_ANNOTATION,
@@ -31,7 +32,7 @@ from federation.wire import assignments
 from hanse.apps import blobs, cache, packing, resolver, signature_files
 from hanse.edge import machine_access, machines
 from hanse.edge.membership import edge_manifests, installed
-from hanse.edge.reviews import package_lists, rule_words
+from hanse.edge.reviews import app_reviews, known_templates, package_lists, rule_words
 from hanse.session import kube_api
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -50,12 +51,13 @@ class _Edge:
 class _Trial:
     """Holds a training as an edge would get it.
 
-    directory: of the app, if it is on this machine.
+    directory, app: if the app is on this machine.
     """
 
     assignment: assignments.Assignment
     lock: locks.Lock | None
     directory: Path | None
+    app: app_reviews.App | None
 
 
 def _available(edge: _Edge, name: str, protection: budget.Protection | None) -> float:
@@ -115,7 +117,8 @@ def _trial(session: Session, place: Path, settings: Sequence[str], signature_pat
             packages=lock_summary.summarize(lock),
         ),
     )
-    return _Trial(desired.assignment_of(planned), lock, app)
+    files = app_reviews.of_archive(packed, digest) if packed else None
+    return _Trial(desired.assignment_of(planned), lock, app, files)
 
 
 def _from_files(session: Session, paths: Sequence[Path], namespace: str) -> _Edge:
@@ -260,17 +263,34 @@ def run(
     eventual = decided
     if isinstance(decided, decision.Waiting):
         eventual = decision.decide_after_waiting(request, policies, now)
+    protection = private_data.read_protection(dataset) if dataset else None
+    available = _available(edge, assignment.dataset, protection)
     if isinstance(eventual, decision.Allowed) and dataset is not None:
-        protection = private_data.read_protection(dataset)
-        eventual = private_data.restrict(
-            request, eventual, protection, _available(edge, dataset.name, protection)
-        )
+        eventual = private_data.restrict(request, eventual, protection, available)
     if machine is not None:
         eventual = machine.situation().abilities.restrict(assignment, eventual, eventual)
     document = _document(request, decided, eventual) | _brought(session, trial, fetches_licences)
     if isinstance(eventual, decision.Allowed):
         document["settings"] = _describe_settings(eventual, policies)
+        node_config = offers.declared(dataset).node_config if dataset else {}
+        asked = reviews.build_approval_request(
+            request,
+            eventual.rule,
+            policies,
+            now,
+            protection=protection,
+            available=available,
+            node_config=node_config,
+        )
+        document["answer"] = [*_describe_template(trial.app, asked), *document["answer"]]
     return document
+
+
+def _describe_template(app: app_reviews.App | None, asked: approvals.ApprovalRequest) -> list[str]:
+    """Return the sentences with which a review of this app begins, if it is one of Hanse's templates."""
+    if app is None or (template := known_templates.closest(app)) is None:
+        return []
+    return template.describe(has_other_code=bool(asked.terms.image or app.packages()), request=asked)
 
 
 def _describe_settings(allowed: decision.Allowed, policies: Sequence[policy.EdgePolicy]) -> list[str]:

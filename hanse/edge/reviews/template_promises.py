@@ -28,7 +28,7 @@ from hanse.edge.reviews.hidden_text import visible
 _LISTED_COLUMNS: Final = 30
 _GUARD: Final = (
     "It sends no name or other text that fewer than {n} persons have, and guards against small groups that "
-    "arise by accident."
+    "arise by accident{caveat}."
 )
 _TRUST: Final = (
     "It sends exact {results}.",
@@ -213,7 +213,8 @@ def _describe_guard(template: str, limits: Limits) -> str:
         return "Your data set lowers its limit to 1 person, so names and values of single persons can leave."
     if template == "text":  # its model can repeat a name that one person has
         return f"It trains only on the texts of {minimum} or more persons. It does not anonymise the texts."
-    return _GUARD.format(n=minimum)
+    caveat = "" if limits.person else "; without spec.columns.person, it guesses who a person is"
+    return _GUARD.format(n=minimum, caveat=caveat)
 
 
 def _describe_trust(template: str) -> list[str]:
