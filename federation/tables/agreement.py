@@ -149,7 +149,7 @@ def _add_column(agreement: Agreement, name: str, parts: _Parts, settings: Settin
         schema.texts[name] = sorted(common, key=cells.category)
         agreement.warnings += disagreements.about_categories(name, parts)
         if has_rare or len(counts) > len(common):
-            remarks.add("rare ones may count as gaps")
+            remarks.add("rare ones may count as missing")
     lacking = sentences.listed(
         [edge for edge, part in parts.items() if not part.has_values and not part.is_kept], 3
     )

@@ -113,7 +113,7 @@ def about_numbers(name: str, parts: Mapping[str, ColumnSummary]) -> list[str]:
         )
     if wordy := [edge for edge, part in parts.items() if part.has_words]:
         warnings.append(
-            f"{name} has cells that are no number at {_edges(wordy)}. They count as gaps, unless you map "
+            f"{name} has cells that are no number at {_edges(wordy)}. They count as missing, unless you map "
             "them with values in training.yaml."
         )
     moments = {edge: part.numbers for edge, part in parts.items() if part.numbers and edge not in codes}
@@ -121,7 +121,7 @@ def about_numbers(name: str, parts: Mapping[str, ColumnSummary]) -> list[str]:
         usual = pooled(part for edge, part in moments.items() if edge not in far)
         warnings.append(
             f"{name} is {by_value({edge: _scale(moments[edge]) for edge in far})}, and {_scale(usual)} at "
-            "the other edges. Check its unit and its code for gaps."
+            "the other edges. Check its unit and its code for missing values."
         )
     return warnings
 

@@ -39,6 +39,8 @@ _SPELLINGS: Final = {
     "TRUE": "True",
     "FALSE": "False",
 }
+_IN_R: Final = {"1e309": "Inf"}
+"""`ast.unparse` writes infinity as a number that overflows."""
 _MISSING: Final = "NA"
 _SHORT_TRUTHS: Final = {"T": True, "F": False}
 _SIGNS: Final[Mapping[type, str]] = {
@@ -135,8 +137,8 @@ def to_tree(text: str) -> tuple[ast.expr, Writer]:
 
     def write(node: ast.AST) -> str:
         return re.sub(
-            r"""'[^']*'|"[^"]*"|\b_(\d+)_\b""",
-            lambda match: names[int(match[1])] if match[1] else match[0],
+            r"""'[^']*'|"[^"]*"|\b_(\d+)_\b|\b1e309\b""",
+            lambda match: names[int(match[1])] if match[1] else _IN_R.get(match[0], match[0]),
             ast.unparse(node),
         )
 

@@ -125,7 +125,7 @@ class Table:
         )
 
     def find_doubtful_gaps(self, name: str) -> list[str]:
-        """Return the words of a column of texts that count as gaps, and may be levels."""
+        """Return the words of a column of texts that count as missing, and may be levels."""
         texts = self[name].text_counts
         are_codes = all(text.isupper() and len(text) <= 3 for text in texts)  # NA beside EU
         doubtful = {"nil", "null", "-", "--"}

@@ -24,7 +24,7 @@ MINIMUM_ROWS: Final = limits.MINIMUM_PERSONS
 """The study of 0.4.0 reads this name."""
 
 MAXIMUM_CATEGORIES: Final = 100
-"""Of one column. The rarest count as gaps."""
+"""Of one column. The rarest count as missing."""
 WITHOUT_UNIT: Final = "numbers without a unit are taken to have the same"
 
 _SAMPLED_TEXTS: Final = 2000
@@ -201,7 +201,7 @@ def _by_content(table: reading.Table, name: str) -> ColumnSummary:
     if 2 * rows_each * sum(texts[text] for text in sample if measures.date(text)) > filled:
         days = column.by_text(schema.day, np.nan)
         has_others = (~np.isnan(days)).sum() < filled
-        remarks = ["cells that are no date count as gaps"] if has_others else []
+        remarks = ["cells that are no date count as missing"] if has_others else []
         return ColumnSummary(dates=_moments(table, name, days), remarks=remarks)
     summary = _categories(table, name)
     if 2 * (plain + rows_each * sum(texts[text] for text in sample if measures.quantity(text))) <= filled:
@@ -240,7 +240,7 @@ def _categories(table: reading.Table, name: str) -> ColumnSummary:
 def _numbers(table: reading.Table, name: str, rows: cells.Flags | None = None) -> ColumnSummary:
     """Describe a column of numbers, which may have units.
 
-    rows: the others count as gaps.
+    rows: the others count as missing.
     """
     column = table[name] if rows is None else table[name].with_value(~rows, None)
     quantities = {text: quantity for text in column.text_counts if (quantity := measures.quantity(text))}

@@ -54,7 +54,7 @@ def document(
         groups = test_table.describe_files()
         files += [{**group, "clusters": ["the hub"]} for group in groups]
         if missing := [name for name in used if name not in test_table.columns]:
-            notes.append(f"The hub's tables lack {', '.join(missing)}, which count as gaps there.")
+            notes.append(f"The hub's tables lack {', '.join(missing)}, which count as missing there.")
     if answers.silent_edges:
         notes.append(
             f"No description of files and columns has left {sentences.listed(answers.silent_edges)}. The "
@@ -178,9 +178,9 @@ def for_log(table: reading.Table, schema: Schema) -> Iterator[str]:
     if others := [name for name in names if name not in (*schema.inputs, table.label)]:
         yield f"columns that the model does not use: {', '.join(others)}"
     if missing := [name for name in schema.inputs if name not in table.columns]:
-        yield f"columns of the model that no table has, and that count as gaps: {', '.join(missing)}"
+        yield f"columns of the model that no table has, and that count as missing: {', '.join(missing)}"
     if wordy := [name for name in schema.numbers if table[name].text_counts and name not in schema.units]:
-        yield f"columns of numbers with texts, which count as gaps: {', '.join(wordy)}"
+        yield f"columns of numbers with texts, which count as missing: {', '.join(wordy)}"
 
 
 def _kind(schema: Schema, name: str) -> str:

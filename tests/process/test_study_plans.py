@@ -349,7 +349,7 @@ def test_a_level_among_numbers_is_not_called_a_gap(study) -> None:
     assert "x: unstaged" in rows_of(result["effects.csv"])
     assert not warnings_of(result)
     described = study(sites, formula="days ~ age", family="gaussian", **{"table-one": "x"})
-    assert "They count as gaps" in warnings_of(described)
+    assert "They count as missing" in warnings_of(described)
     assert rows_of(described["table-1.csv"])["x: other"] == ["90"]
 
 

@@ -36,8 +36,8 @@ def new(
         templates.Template | None,
         typer.Option(
             help="Create an app that predicts a class or a number from any tables, with this library. It "
-            "takes texts, dates, units, gaps, and several CSV, Parquet or Excel files for each edge. "
-            "`images` creates an app for one folder of images for each class. `text` creates one that "
+            "takes texts, dates, units, missing values, and several CSV, Parquet or Excel files for each "
+            "edge. `images` creates an app for one folder of images for each class. `text` creates one that "
             "tunes a pretrained model on texts. `study` creates one for the regression table of a paper."
         ),
     ] = None,

@@ -155,13 +155,15 @@ def _about_model(findings: Findings, fitted: FittedModel) -> Iterator[str]:
         yield (
             f"The model {name} is without {sites}: there, its rows or levels have too few persons, or differ "
             "from those of another model by too few. If a few missing values cause that, exclude them from "
-            "all models, as in `include: !is.na(bmi)`."
+            'all models, as in `include: "!is.na(bmi)"`. Otherwise merge its levels, widen its condition, '
+            "or ask the owner to lower spec.disclosure.minimumPersons."
         )
     elif not fitted.model.subset and fitted.rows < analysed_rows:
         rows = "few" if outputs.is_small(fitted.rows) else f"{fitted.rows:,}"
         yield (
             f"The model {name} has {rows} of the {analysed_rows:,} analysed rows, because the others have a "
-            "missing value. To compare models on the same rows, exclude these, as in `include: !is.na(bmi)`."
+            "missing value. To compare models on the same rows, exclude these, as in "
+            '`include: "!is.na(bmi)"`.'
         )
     if fitted.family == "cox" and not fitted.place and (p := fit.hazard_tests[-1][1]) < HAZARDS_P:
         yield (

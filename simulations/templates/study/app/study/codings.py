@@ -37,9 +37,9 @@ def check(sites: Sites, plan: plans.Plan, kinds: Sums) -> None:
         names = sites.name_flagged("hanse.lacks", place, lacking_counts[column, constant])
         listed = ", ".join(map(_quote, dict.fromkeys([*usual, *other])))
         raise NoResult(
-            f"{column} is {constant} for nobody at {names}: it has {sentences.listed(other, 10)} there, and "
-            f"{sentences.listed(usual, 10)} elsewhere; if they mean the same, map them with values in "
-            f"training.yaml; if not, add `known = {column} %in% c({listed})` to derive"
+            f"the column {column} is {constant} for nobody at {names}: it has {sentences.listed(other, 10)} "
+            f"there, and {sentences.listed(usual, 10)} elsewhere; if they mean the same, map them with "
+            f"values in training.yaml; if not, add `known = {column} %in% c({listed})` to derive"
         )
 
 

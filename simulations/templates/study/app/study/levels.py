@@ -100,7 +100,10 @@ def put_in_order(
             )
         first = levels[int(place == 0)]  # R, too, takes the later of two values for the event
     elif len(levels) < 2:
-        raise NoResult(f"{factor.label} has only the level {listed}; leave it out")
+        raise NoResult(
+            f"the term {factor.label} has the level {listed}, and no other that enough persons have at one "
+            "site; leave it out, or ask an owner with a rare level to lower spec.disclosure.minimumPersons"
+        )
     if first and cells.category(first) not in names:
         raise NoResult(f"no site has the level {first} of {factor.label}, only {listed}; name one of these")
     return sorted(levels, key=lambda level: cells.category(level) != cells.category(first))

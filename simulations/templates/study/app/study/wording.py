@@ -57,6 +57,8 @@ def describe(expression: Expression, labels: Labels) -> str:
         subject = _describe_operand(negated.operands[0], negated, labels)
         listed = join([_spell(value) for value in negated.values], "or") or "missing"
         return f"{subject} is not {listed}"
+    if operation in ("==", "!=") and (condition := _as_condition(expression)) is not None:
+        return describe(condition, labels)
     operands = [_describe_operand(operand, expression, labels) for operand in expression.operands]
     if operation == "in":
         return f"{operands[0]} is {join([_spell(value) for value in values], 'or')}"
@@ -88,6 +90,15 @@ def join(items: Sequence[str], conjunction: str) -> str:
     if len(items) < 2:
         return "".join(items)
     return f"{', '.join(items[:-1])} {conjunction} {items[-1]}"
+
+
+def _as_condition(comparison: Expression) -> Expression | None:
+    """Return `!is.na(x)` for `is.na(x) == 0`, and `is.na(x)` for `is.na(x) == TRUE`. Otherwise None."""
+    test, other = comparison.operands
+    if test.operation != "is_na" or other.operation != "constant" or other.values[0] not in (0, 1):
+        return None
+    is_affirmed = bool(other.values[0]) == (comparison.operation == "==")
+    return test if is_affirmed else Expression("!", operands=(test,))
 
 
 def _describe_factor(factor: Factor, labels: Labels) -> str:
