@@ -1,4 +1,4 @@
-"""A hub and two edges of 0.4.0 become this version and go back, while a training with packages runs."""
+"""A hub and two edges of 0.5.0 become this version and go back, while a training with packages runs."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
 NAME = f"upgrade-{CHECKOUT}"
 EDGES = BY_JOIN, BY_TOOL = ("basel", "ghent")
 """The first one uses `hanse join --apply`, the second one the same tool as the hub."""
-OLD = "0.4.0"
+OLD = "0.5.0"
 TRAINING, PRIVATE = "upgraded", test_private.NAME
 PACKAGE = "brought"
 SHOWS_PACKAGE = f"""
@@ -61,7 +61,7 @@ def on_edges(action: Callable[[str], object]) -> None:
 
 @pytest.fixture(scope="module")
 def old(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return earlier_releases.checkout(earlier_releases.WITH_STUDIES, tmp_path_factory.mktemp("old"))
+    return earlier_releases.checkout(earlier_releases.WITH_PLANS, tmp_path_factory.mktemp("old"))
 
 
 @pytest.fixture
@@ -74,7 +74,7 @@ def clusters(machine: choose.Machine, kubectl: Path, old: Path) -> Iterator[Clus
         for targets, nodes in ((["coordinator"], [HUB]), (["edge-agent", "client"], EDGES)):
             archives = [
                 python(
-                    source, "-c", BUILD.format(earlier_releases.lab_package(source), targets)
+                    source, "-c", BUILD.format(earlier_releases.images_package(source), targets)
                 ).splitlines()[-1]
                 for source in (old, ROOT)
             ]

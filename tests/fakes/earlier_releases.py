@@ -37,8 +37,9 @@ def command_module(source: Path) -> str:
     return "hanse.cli.main" if (source / "hanse/cli").is_dir() else "coordinator.cli.main"
 
 
-def lab_package(source: Path) -> str:
-    return "hanse.lab" if (source / "hanse/lab").is_dir() else "simulations.lab"
+def images_package(source: Path) -> str:
+    """Return the package of the module `images` in a checkout. It has moved since 0.5.0."""
+    return "hanse.distribution" if (source / "hanse/distribution").is_dir() else "hanse.lab"
 
 
 def kubectl_upgrade(source: Path) -> list[str]:
