@@ -16,13 +16,13 @@ from typing import Any, Final
 import safetensors
 import safetensors.numpy
 
+from federation.analytics.reader import notation
 from federation.api import reasons, validation
 from federation.api import training as training_api
 from federation.apps import comparison as comparison_app
 from federation.apps.comparison.dataset_statistics import cells, comparison, grouping, stability
 from federation.models import data_use, model_store, training_status
 from federation.models.training_view import KIND, Training
-from federation.tables import notation
 from hanse.apps import packing
 from hanse.display import failure_report
 from hanse.hub import downloads, selectors, submission, trainings

@@ -18,8 +18,8 @@ import pydantic
 from arro3 import core, io
 
 from edge_agent.parts import ordered_categories, persons, table_parts
+from federation.analytics.reader import table_formats
 from federation.api import dataset_privacy
-from federation.tables import table_formats
 
 _UNNAMED_INDEX = "__index_level_"
 _ALL_ROWS = 1 << 40

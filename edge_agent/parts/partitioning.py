@@ -17,9 +17,9 @@ from pathlib import Path, PurePosixPath
 import pydantic
 
 from edge_agent.parts import parquet_parts, person_lines, persons, table_parts, text_parts
+from federation.analytics.reader import table_files
 from federation.api import dataset_privacy, sentences
 from federation.system import strict_paths
-from federation.tables import table_files
 
 MAXIMUM_TEXT_CHARACTERS = 900
 """A summary must fit into the termination message of a pod."""

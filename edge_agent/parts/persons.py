@@ -10,7 +10,7 @@ import hmac
 import re
 import unicodedata
 
-from federation.tables import notation
+from federation.analytics.reader import notation
 
 _ROUNDED = re.compile(r"\d([.,]\d+e\+?|e\+)\d+", re.IGNORECASE)
 _SUFFIXES = re.compile(r"(\.[a-z][a-z0-9]{0,7})?(\.(gz|bz2|xz|zst))?$", re.IGNORECASE)

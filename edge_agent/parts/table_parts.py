@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from edge_agent.parts import persons
-from federation.tables import notation
+from federation.analytics.reader import notation
 
 RENUMBERED = "each part renumbers its rows"
 """A row's number depends on the persons above it."""

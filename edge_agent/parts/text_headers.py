@@ -14,8 +14,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from edge_agent.parts import persons, table_parts, text_records
 from edge_agent.parts.text_records import Record, TextFile
+from federation.analytics.reader import notation
 from federation.api import dataset_privacy
-from federation.tables import notation
 
 SAMPLED_ROWS = 1000
 

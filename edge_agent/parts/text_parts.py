@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from edge_agent.parts import persons, table_parts, text_headers, text_records
+from federation.analytics.reader import notation
 from federation.api import dataset_privacy
-from federation.tables import notation
 
 _TOTALS = frozenset(
     {"total", "totals", "grand total", "sum", "summe", "gesamt"}

@@ -14,10 +14,10 @@ from edge_agent.policy import rules
 from federation.api import dataset, policy
 from federation.system import version
 from federation.trust import credentials, directory
+from hanse.analytics import column_advice
 from hanse.doctor import findings
 from hanse.doctor.findings import Finding, Result, failed, ok, warning
 from hanse.edge import machine_access, machines
-from hanse.edge.datasets import column_advice
 from hanse.session.errors import Refused
 
 _Edge = machine_access.OnMachine

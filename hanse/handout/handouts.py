@@ -13,12 +13,13 @@ from typing import Any
 
 from safetensors.numpy import load_file
 
+from federation.analytics.reader import notation
+from federation.analytics.settings import Settings
+from federation.analytics.studies import plans
+from federation.analytics.training.schema import Schema
 from federation.api import meta, validation
 from federation.api.text import yaml_text
 from federation.apps import bundle
-from federation.tables import notation, plans
-from federation.tables.schema import Schema
-from federation.tables.settings import Settings
 from hanse.apps import signature_files
 from hanse.edge.datasets import proposals
 from hanse.edge.reviews import app_reviews, known_templates

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from federation.tables import tasks
+from federation.analytics.training import tasks
 from hanse.scaffolding.partitions import table_parts, trainer_columns
 from hanse.session import bundled
 from hanse.simulation.local import reviewed_apps

@@ -7,9 +7,11 @@ import difflib
 import json
 from collections.abc import Sequence
 
+from federation.analytics import settings
+from federation.analytics.formula_language import formulas
+from federation.analytics.studies import plans
 from federation.api import sentences, training
 from federation.apps.errors import NoResult
-from federation.tables import formulas, plans, settings
 from hanse.session.errors import Refused
 
 FAMILIES = formulas.FAMILIES

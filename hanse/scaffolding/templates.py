@@ -8,7 +8,8 @@ import json
 import random
 from pathlib import Path
 
-from federation.tables import newton, settings
+from federation.analytics import settings
+from federation.analytics.training import newton
 from hanse.scaffolding.partitions import table_parts
 from hanse.session import bundled
 

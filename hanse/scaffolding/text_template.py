@@ -7,9 +7,10 @@ import json
 import random
 from pathlib import Path
 
+from federation.analytics import reading, settings
+from federation.analytics.disclosure import limits
+from federation.analytics.reader import notation
 from federation.api import sentences
-from federation.tables import notation, reading, settings
-from federation.tables.disclosure import limits
 from hanse.scaffolding.partitions import table_parts
 from hanse.session.errors import Refused
 

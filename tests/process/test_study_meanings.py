@@ -291,7 +291,7 @@ def test_a_subgroup_may_lack_a_level_or_a_site(study) -> None:
 
 WRITE = """
 import json, pathlib, numpy, pandas, pyreadstat
-from federation.tables import statistics_files
+from federation.analytics.reader import statistics_files
 labels = {1: "none", 2: "mild", 3: "severe"}
 for name, stray in (("a", 1), ("b", 9)):
     pain = [stray, *(1 + row % 3 for row in range(89))]

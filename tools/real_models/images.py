@@ -13,7 +13,7 @@ import numpy as np
 from PIL import Image
 from sklearn import datasets, linear_model, pipeline, preprocessing
 
-from federation.tables.disclosure.limits import Limits
+from federation.analytics.disclosure.limits import Limits
 from hanse.scaffolding.templates import Template
 from tools.real_models import projects
 

@@ -18,10 +18,12 @@ from safetensors.numpy import load_file
 from sklearn import compose, ensemble, impute, linear_model, model_selection, neural_network, pipeline
 from sklearn import preprocessing as prepare
 
-from federation.tables import reading, records, row_reader
-from federation.tables.disclosure import training
-from federation.tables.disclosure.limits import Limits
-from federation.tables.settings import Settings
+from federation.analytics import reading
+from federation.analytics.disclosure import training
+from federation.analytics.disclosure.limits import Limits
+from federation.analytics.reader import row_reader
+from federation.analytics.settings import Settings
+from federation.analytics.training import records
 from tools.real_tables import commands
 from tools.real_tables.commands import AGREES, DIFFERS, SENTENCE, Verdict
 

@@ -9,13 +9,14 @@ from typing import Annotated
 
 import typer
 
+from federation.analytics.reader import notation
 from federation.api import dataset, meta
 from federation.api.text import yaml_text
-from federation.tables import notation
+from hanse.analytics import column_advice
 from hanse.cli.common import options, output
 from hanse.display import tables
 from hanse.edge import machines
-from hanse.edge.datasets import column_advice, proposals
+from hanse.edge.datasets import proposals
 from hanse.edge.keys import gates
 from hanse.edge.membership import edge_manifests
 from hanse.session.errors import Refused

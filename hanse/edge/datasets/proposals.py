@@ -17,12 +17,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
+from federation.analytics.disclosure.limits import Limits
+from federation.analytics.reader import notation
 from federation.api import dataset, dataset_privacy, manifests, meta, policy, sentences, validation
 from federation.api.text import globs
 from federation.apps import owner_settings
 from federation.kube import client
-from federation.tables import notation
-from federation.tables.disclosure.limits import Limits
 from hanse.edge.datasets import uploads
 from hanse.edge.membership import applying, edge_manifests
 from hanse.session import kube_api

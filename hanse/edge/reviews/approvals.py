@@ -20,8 +20,9 @@ from federation.api.policy import APPROVAL_ANNOTATION, EdgePolicy
 from federation.apps import bundle, lock
 from federation.apps import errors as app_errors
 from federation.kube import client, errors
+from hanse.analytics import template_promises
 from hanse.edge import access
-from hanse.edge.reviews import app_reviews, hidden_text, known_templates, template_promises, wheel_origins
+from hanse.edge.reviews import app_reviews, hidden_text, known_templates, wheel_origins
 from hanse.session.errors import Refused
 
 MAXIMUM_VALID_SECONDS = 3650 * 86_400

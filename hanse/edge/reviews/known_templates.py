@@ -16,7 +16,8 @@ from collections.abc import Iterator, Mapping
 
 from federation.api import approvals, sentences
 from federation.apps import bundle, comparison, config
-from hanse.edge.reviews import app_reviews, template_promises
+from hanse.analytics import template_promises
+from hanse.edge.reviews import app_reviews
 from hanse.session import bundled
 
 _SOURCES = bundled.SIMULATIONS / "templates"

@@ -19,21 +19,11 @@ from pathlib import Path
 import numpy as np
 from arro3 import core, io
 
+from federation.analytics import reading, settings
+from federation.analytics.disclosure import columns as person_columns
+from federation.analytics.reader import batches, dates_and_units, files, notation, row_reader, table_formats
+from federation.analytics.training import schema_inference, summaries, tasks
 from federation.api import sentences
-from federation.tables import (
-    agreement,
-    batches,
-    files,
-    measures,
-    notation,
-    reading,
-    row_reader,
-    settings,
-    summaries,
-    table_formats,
-    tasks,
-)
-from federation.tables.disclosure import columns as person_columns
 from hanse.scaffolding.partitions import schemes
 from hanse.session.errors import SimulationError
 from hanse.session.reporter import Reporter
@@ -66,7 +56,7 @@ class Partition:
         if path.stat().st_size > MAX_BYTES:
             raise SimulationError(f"--partition {path}: the limit is {MAX_BYTES >> 30} GiB; use a sample")
         self._path, self._reporter, self._for_template = path, reporter, for_template
-        self._shown_at, self._spellings = time.monotonic(), dict[int, measures.Spelling]()
+        self._shown_at, self._spellings = time.monotonic(), dict[int, dates_and_units.Spelling]()
         with _explained():
             self._layout = row_reader.layout(path)
             self.by = self._column("--by", scheme.by)
@@ -147,18 +137,18 @@ class Partition:
                 continue
             self._show(f"looking at the column {name}")
             summary = summaries.of_column(table, name.casefold())
-            if not agreement.is_id(name.casefold(), [summary]):
+            if not schema_inference.is_id(name.casefold(), [summary]):
                 self.coefficients += len(summary.categories or ()) or 2
                 continue
             self.ignored.append(name)
             self.notes.append(f"column {name} is listed in ignore: it looks like an id or a row number")
-            if not self.person and agreement.is_repeated([summary]):
+            if not self.person and schema_inference.is_repeated([summary]):
                 repeated_ids.append(name)
         persons = [name for name in repeated_ids if person_columns.may_be_person(name.casefold())]
-        self.notes += map(agreement.about_repeated_id, persons or repeated_ids)
+        self.notes += map(schema_inference.about_repeated_id, persons or repeated_ids)
         self.coefficients *= labels.count if self.task == tasks.CLASSIFICATION and labels.count > 2 else 1
 
-    def _settle_spellings(self, spellings: dict[str, measures.Spelling]) -> None:
+    def _settle_spellings(self, spellings: dict[str, dates_and_units.Spelling]) -> None:
         """Note what is assumed about dates and units. A column with two meanings is ignored."""
         for position, name in enumerate(self._layout.header):
             if (spelling := spellings.get(name.casefold())) is None:

@@ -9,8 +9,9 @@ from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import Any
 
+from federation.analytics.reader import notation, row_reader
+from federation.analytics.training import tasks
 from federation.api import sentences
-from federation.tables import notation, row_reader, tasks
 from hanse.session.errors import SimulationError
 
 MINIMUM_ROWS = 5

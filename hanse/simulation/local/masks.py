@@ -10,12 +10,13 @@ import dataclasses
 from collections.abc import Mapping
 from pathlib import Path
 
+from federation.analytics import reading
+from federation.analytics.settings import Settings
+from federation.analytics.training import schema_inference, summaries
 from federation.api import gate_terms, validation
 from federation.api.policy import EdgePolicy
 from federation.api.text import yaml_text
 from federation.apps.errors import NoResult
-from federation.tables import agreement, reading, summaries
-from federation.tables.settings import Settings
 from hanse.session.errors import Refused
 from hanse.simulation.local import private, scenario
 
@@ -112,7 +113,7 @@ def _write_columns(project: Path, edges: list[str]) -> None:
             )
             for edge in edges
         }
-        schema = agreement.agree(by_edge, settings).schema
+        schema = schema_inference.agree(by_edge, settings).schema
     except (ValueError, NoResult) as error:
         raise Refused(f"--masks needs the model's columns beforehand, but {error}") from None
     (project / "app" / private.COLUMNS).write_text(schema.to_json(), "utf-8")

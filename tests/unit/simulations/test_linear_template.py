@@ -7,9 +7,9 @@ from typing import Any
 import numpy as np
 import pytest
 
-from federation.tables import newton
-from federation.tables.disclosure import training
-from federation.tables.disclosure.persons import Persons
+from federation.analytics.disclosure import training
+from federation.analytics.disclosure.persons import Persons
+from federation.analytics.training import newton
 from tests.fakes import template_app
 
 app = template_app.app

@@ -11,9 +11,17 @@ from typing import Any
 import numpy as np
 import pytest
 
+from federation.analytics import reading
+from federation.analytics.settings import Settings
+from federation.analytics.training import (
+    model_metrics,
+    profiling,
+    records,
+    schema_inference,
+    summaries,
+    usage,
+)
 from federation.models import data_use
-from federation.tables import agreement, measuring, reading, records, summaries, survey, usage
-from federation.tables.settings import Settings
 from tests.fakes import saved_tables, template_app
 
 app = template_app.app
@@ -26,11 +34,11 @@ class Study:
         settings = Settings.of(config)
         self.tables = {edge.name: reading.read(edge, settings) for edge in sorted(root.iterdir())}
         texts = {
-            edge: survey.answer(table, settings)["summary"]["json"] for edge, table in self.tables.items()
+            edge: profiling.answer(table, settings)["summary"]["json"] for edge, table in self.tables.items()
         }
         self.sent = "".join(texts.values())
         self.summaries = {edge: summaries.JSON.validate_json(text) for edge, text in texts.items()}
-        answers = survey.Survey(agreement.agree(self.summaries, settings), self.summaries)
+        answers = profiling.Survey(schema_inference.agree(self.summaries, settings), self.summaries)
         self.schema = answers.agreement.schema
         self.use = data_use.of_card({data_use.CARD_KEY: usage.document(answers, self.schema, settings)})
 
@@ -170,13 +178,13 @@ def test_a_label_that_fits_no_task_is_refused(
 def test_the_size_that_a_gate_reports_does_not_change_the_pooled_loss() -> None:
     classes = ["ill", "well"]
     measured = [
-        measuring.of_classes(np.tile([share, 1 - share], (rows, 1)), np.zeros(rows, int), classes)
+        model_metrics.of_classes(np.tile([share, 1 - share], (rows, 1)), np.zeros(rows, int), classes)
         for share, rows in ((0.5, 10), (0.25, 30))
     ]
     for record in measured:
         record["num-examples"] = 200
     expected = -(10 * np.log(0.5) + 30 * np.log(0.25)) / 40
-    assert measuring.pooled_classes(measured, classes, 0.2)["loss"] == pytest.approx(expected)
+    assert model_metrics.pooled_classes(measured, classes, 0.2)["loss"] == pytest.approx(expected)
 
 
 def test_a_regression_is_measured_and_served_in_the_labels_unit(app: Any, tmp_path: Path) -> None:
@@ -199,10 +207,10 @@ def test_a_regression_is_measured_and_served_in_the_labels_unit(app: Any, tmp_pa
     actual = np.array([float(cell.removesuffix(" EUR")) for cell in cells("y")])
     errors = predictor(inputs)["y"] - actual
     measured = [
-        measuring.measure(app.model.numbers(weights, inputs), targets, schema, np.arange(len(targets)))
+        model_metrics.measure(app.model.numbers(weights, inputs), targets, schema, np.arange(len(targets)))
         for inputs, targets in examples
     ]
-    pooled = measuring.pooled(measured, schema, 0.2)
+    pooled = model_metrics.pooled(measured, schema, 0.2)
 
     assert np.abs(errors).mean() < 10
     assert [pooled[name] for name in ("mae", "rmse", "r2")] == pytest.approx(
@@ -335,7 +343,7 @@ def test_the_settings_hold_beside_a_file_of_columns(tmp_path: Path, config: dict
         json.dumps({"label": "Y", "classes": [0, 1], "numbers": {"age": [5, 2], "treated": [0, 1]}})
     )
     if isinstance(outcome, list):
-        assert survey.ask(None, Settings.of(config), file).agreement.schema.inputs == outcome
+        assert profiling.ask(None, Settings.of(config), file).agreement.schema.inputs == outcome
     else:
         with pytest.raises(ValueError, match=outcome):
-            survey.ask(None, Settings.of(config), file)
+            profiling.ask(None, Settings.of(config), file)

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 from typer import testing
 
+from federation.analytics.disclosure.limits import Withheld
+from federation.analytics.settings import Settings
 from federation.apps import bundle, config, owner_settings
-from federation.tables.disclosure.limits import Withheld
-from federation.tables.settings import Settings
 from hanse.apps import needs
 from hanse.cli import root
 from hanse.scaffolding import templates

@@ -1,3 +1,3 @@
-"""An alias: apps of earlier releases import `federation.tables.notation` by this path."""
+"""An alias: apps of earlier releases import `federation.analytics.reader.notation` by this path."""
 
-from federation.tables.notation import *  # noqa: F403
+from federation.analytics.reader.notation import *  # noqa: F403

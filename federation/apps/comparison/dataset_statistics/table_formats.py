@@ -1,3 +1,3 @@
-"""An alias: apps of earlier releases import `federation.tables.table_formats` by this path."""
+"""An alias: apps of earlier releases import `federation.analytics.reader.table_formats` by this path."""
 
-from federation.tables.table_formats import *  # noqa: F403
+from federation.analytics.reader.table_formats import *  # noqa: F403

@@ -1,3 +1,3 @@
-"""An alias: apps of earlier releases import `federation.tables.row_reader` by this path."""
+"""An alias: apps of earlier releases import `federation.analytics.reader.row_reader` by this path."""
 
-from federation.tables.row_reader import *  # noqa: F403
+from federation.analytics.reader.row_reader import *  # noqa: F403

@@ -9,11 +9,12 @@ from pathlib import Path
 
 import pytest
 
+from federation.analytics import histograms
+from federation.analytics.disclosure import bins
+from federation.analytics.reader import row_reader
 from federation.apps import bundle, comparison
 from federation.apps.comparison.dataset_statistics import cells, grouping, stability
 from federation.apps.comparison.dataset_statistics import comparison as documents
-from federation.tables import histograms, row_reader
-from federation.tables.disclosure import bins
 
 
 def test_no_small_count_follows_from_what_is_published() -> None:

@@ -13,7 +13,7 @@ import arro3.io
 import pytest
 from arro3.core import Array, DataType, Field, Schema
 
-from federation.tables import row_reader, table_formats
+from federation.analytics.reader import row_reader, table_formats
 from tests.fakes import saved_tables
 
 # arro3 has no constructor for an array of this type.

@@ -13,7 +13,8 @@ import arro3.io
 import pytest
 from arro3.core import Array, DataType, Table
 
-from federation.tables import histograms, row_reader, table_files
+from federation.analytics import histograms
+from federation.analytics.reader import row_reader, table_files
 
 
 @pytest.fixture

@@ -6,9 +6,9 @@ from typing import Any
 import numpy as np
 import pytest
 
+from federation.analytics.training import model_metrics
+from federation.analytics.training.schema import Schema
 from federation.models import round_history
-from federation.tables import measuring
-from federation.tables.schema import Schema
 from hanse.display import intervals, report_scores
 from hanse.display.intervals import Sample
 
@@ -62,7 +62,7 @@ def samples(draw: np.random.Generator, metric: str, *shape: Any, edges: int = 3)
             targets = targets.astype(int)
         for own, models in zip(both, ((first, None), (second, first)), strict=True):
             own.append(
-                Sample(measuring.measure(models[0], targets, schema, persons, models[1]), len(persons))
+                Sample(model_metrics.measure(models[0], targets, schema, persons, models[1]), len(persons))
             )
     return both
 
@@ -108,8 +108,8 @@ def test_the_auc_from_histograms_is_the_exact_one_and_its_interval_covers_the_tr
     for _ in range(TRIALS):
         targets = (draw.random(400) < 0.1).astype(int)
         chances = 1 / (1 + np.exp(2.2 - 0.1 * draw.normal(targets)))  # all between 0.07 and 0.15
-        counts = measuring.histograms(np.column_stack([1 - chances, chances]), targets, schema)
-        lists = measuring.of_histograms(counts, schema, 1)
+        counts = model_metrics.histograms(np.column_stack([1 - chances, chances]), targets, schema)
+        lists = model_metrics.of_histograms(counts, schema, 1)
         exact = (chances[targets == 1, None] > chances[targets == 0]).mean()
         assert lists.pop("auc") == pytest.approx(exact, abs=0.003)
         low, high = report_scores.Scores.of(round_history.Phase(lists=lists)).auc_limits

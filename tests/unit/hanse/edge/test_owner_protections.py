@@ -11,12 +11,14 @@ from arro3 import core, io
 
 from edge_agent.agent.datasets import offers
 from edge_agent.policy import reviews
+from federation.analytics import histograms, reading
+from federation.analytics.disclosure.limits import Limits, Withheld
+from federation.analytics.settings import Settings
+from federation.analytics.training import summaries
 from federation.api import dataset, validation
 from federation.api.errors import ManifestError
-from federation.tables import histograms, reading, summaries
-from federation.tables.disclosure.limits import Limits, Withheld
-from federation.tables.settings import Settings
-from hanse.edge.datasets import column_advice, proposals
+from hanse.analytics import column_advice
+from hanse.edge.datasets import proposals
 from hanse.session.errors import Refused
 from tests.fakes import trainers
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from flwr.app import Context, RecordDict
 
-from federation.tables import histograms
+from federation.analytics import histograms
 from hanse import comparisons
 from hanse.cli.dataset import dataset_comparison
 from tests.fakes import saved_tables

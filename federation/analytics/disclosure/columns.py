@@ -1,0 +1,139 @@
+"""Finds the column that says who a person is, and the columns that name persons. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+import numpy as np
+
+from federation.analytics.disclosure.limits import Limits, Withheld
+from federation.analytics.disclosure.persons import Persons
+from federation.analytics.reader import cells
+
+UNIQUE_SHARE: Final = 0.8
+"""If this share of the persons have a value that nobody else has, the column names them."""
+
+_LEAST_PERSONS: Final = 10
+"""A column with a vague name and fewer values is no guess for the person: `subject` may be that of an exam.
+"""
+_LEAST_AGES: Final = 5
+"""With fewer different ages, many a category has only one of them."""
+_NUMBER: Final = r"[\W_]?(id|no|nr|num|number|nummer|code|key|name)"
+_CLEAR_NAME: Final = re.compile(
+    rf"((patient|person|proband)(en)?|pat|subject|subj|participant|customer|employee|user|record){_NUMBER}"
+    r"|usubjid|mrn|ssn|nhs[\W_]?(no|number)|pseudonym|(last|sur|family|full|nach)[\W_]?name"
+)
+_PATIENT_NAME: Final = re.compile(
+    rf"((patient|proband)(en)?|pat|subject|subj|participant){_NUMBER}|usubjid|mrn"
+)
+_STAFF_NAME: Final = re.compile(rf"(user|employee){_NUMBER}")
+_VAGUE_NAME: Final = re.compile(r"patient(in)?|person|subject|participant|(p|study[\W_]?)?id|name")
+_OTHER_ID_NAME: Final = re.compile(
+    rf"(.*[\W_])?(id|uid|uuid|mrn)|(case|passenger|row)({_NUMBER})?|subj|record|customer|user"
+    r"|index|unnamed: 0|column 1"
+)
+_AGE_NAME: Final = re.compile(r"(.*[\W_])?(age|alter|dob|birth.*|geburt.*)([\W_].*)?")
+
+
+def may_be_person(name: str) -> bool:
+    """Whether a column's name is one such as `patient_id`."""
+    return bool(_CLEAR_NAME.fullmatch(name) or _VAGUE_NAME.fullmatch(name))
+
+
+def may_be_id(name: str) -> bool:
+    """Whether a name is that of an id, also of a visit or a row. A column `name` may have products."""
+    name = re.sub(r"(?<=name)s$", "", name)
+    return name != "name" and (may_be_person(name) or bool(_OTHER_ID_NAME.fullmatch(name)))
+
+
+def choose_person(
+    originals: Mapping[str, cells.Column], limits: Limits, named_by_hub: str = "", *, must_repeat: bool = True
+) -> str:
+    """Return the column by which persons are counted; empty if each row counts as one.
+
+    The owner's column comes first. Then comes one that looks like a person's and whose values repeat, because
+    the hub could name none, or a wrong one. The hub's column wins if it joins values of that one.
+
+    originals: the columns before any setting has rewritten them.
+    must_repeat: False for the first rows of a table, whose persons may come again later.
+    Raises: Withheld if the owner's column is missing.
+    """
+    if limits.person and limits.person not in originals:
+        raise Withheld(
+            f"no table has the column {limits.person}, which spec.columns.person of the data set names; its "
+            "owner must correct one of them"
+        )
+    if limits.person:
+        return limits.person
+    guess = _guess_person(originals, limits, must_repeat=must_repeat)
+    if named_by_hub not in originals:
+        return guess
+    if guess and not joins(originals[named_by_hub], originals[guess]):
+        return guess
+    return named_by_hub
+
+
+def joins(column: cells.Column, other: cells.Column) -> bool:
+    """Whether each repeated value of the other column has one value of this one, as a stay has a patient."""
+    return _determines(other, column, share=1)
+
+
+def _guess_person(originals: Mapping[str, cells.Column], limits: Limits, *, must_repeat: bool) -> str:
+    """Return the column with the fewest values that looks like a person's; empty if there is none."""
+    ages = [
+        column
+        for name, column in originals.items()
+        if _AGE_NAME.fullmatch(name) and len(column.category_counts()) >= _LEAST_AGES
+    ]
+    has_patients = any(map(_PATIENT_NAME.fullmatch, originals))
+    guesses = []
+    for name, column in originals.items():
+        has_clear_name = bool(_CLEAR_NAME.fullmatch(name))
+        may_be_alias = bool(ages and column.texts) and not _AGE_NAME.fullmatch(name)
+        if not (may_be_person(name) or may_be_alias):
+            continue
+        # An owner may allow patient_id so that a training can group by it. It is still the person.
+        if limits.vouches_for(name) and not has_clear_name:
+            continue
+        # Beside patient_id, user_id is the clerk who has entered the row.
+        if has_patients and _STAFF_NAME.fullmatch(name):
+            continue
+        value_count = len(column.category_counts())
+        if value_count < (2 if has_clear_name else _LEAST_PERSONS):
+            continue
+        if must_repeat and value_count == (~column.is_gap).sum():
+            continue
+        # Whatever its name, a text that repeats and always has the same age is a person.
+        if may_be_person(name) or (
+            2 * value_count <= len(column) and any(_determines(column, age) for age in ages)
+        ):
+            is_second_choice = "name" in name or not may_be_person(name)  # two persons can share a name
+            guesses.append((value_count, is_second_choice, name))
+    return min(guesses)[-1] if guesses else ""
+
+
+def _determines(column: cells.Column, other: cells.Column, share: float = UNIQUE_SHARE) -> bool:
+    """Whether this share of a column's repeated values go with only one value of another column."""
+    if len(column) != len(other):
+        return False
+    places, (texts, other_places) = column.categories()[1], other.categories()
+    pairs = np.unique(places.astype(np.int64) * len(texts) + other_places)
+    is_repeated = np.bincount(places) > 1
+    return bool(is_repeated.any() and np.mean(np.bincount(pairs // len(texts))[is_repeated] == 1) >= share)
+
+
+def to_persons(column: cells.Column, limits: Limits) -> Persons:
+    """Return the persons that a column names. All rows without a value count as one person."""
+    return Persons(column.categories()[1], limits.minimum_persons)
+
+
+def names_persons(column: cells.Column, persons: Persons) -> bool:
+    """Whether nearly each person with a value has one that nobody else has."""
+    texts, places = column.categories()
+    keys, places = persons.keys[places > 0], places[places > 0]
+    pairs = np.unique(keys.astype(np.int64) * len(texts) + places)
+    is_unique = np.bincount(pairs % len(texts), minlength=len(texts))[places] == 1
+    count = len(np.unique(keys))
+    return count >= persons.minimum > 1 and len(np.unique(keys[is_unique])) >= UNIQUE_SHARE * count

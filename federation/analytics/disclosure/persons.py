@@ -1,0 +1,198 @@
+"""Judges texts, counts and sums by the persons behind their rows. Pure."""
+
+from __future__ import annotations
+
+import dataclasses
+import functools
+from typing import Any, Final
+
+import numpy as np
+import numpy.typing as npt
+
+from federation.analytics.disclosure import bins
+from federation.analytics.reader.cells import Flags, Floats, Indices, Rows
+
+SHARE_OF_ONE: Final = 0.9
+"""One person may have at most this share of a column's variation, or of a count, as in ACRO."""
+SHARE_OF_FEW: Final = 0.99
+"""Fewer persons than the minimum may have at most this share together. Costs and stays reach 0.9."""
+
+_RANK_TOLERANCE: Final = 1e-13
+"""A direction with a smaller share of the largest eigenvalue is the rounding of collinear columns."""
+_ROUNDING: Final = 1e-12
+"""A column whose range is a smaller share of its values is constant."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Persons:
+    """Holds the person of each row. keys: equal for the rows of one person, and from 0."""
+
+    keys: Indices
+    minimum: int
+
+    @classmethod
+    def one_per_row(cls, rows: int, minimum: int) -> Persons:
+        return cls(np.arange(rows), minimum)
+
+    def __getitem__(self, rows: Rows) -> Persons:
+        return Persons(self.keys[rows], self.minimum)
+
+    @functools.cached_property
+    def count(self) -> int:
+        return int(np.count_nonzero(np.bincount(self.keys)))
+
+    # ---- threshold ----
+
+    @property
+    def are_enough(self) -> bool:
+        """Whether a text or a sum of all these rows may leave."""
+        return bool(len(self.keys)) and not self.are_few
+
+    @property
+    def are_few(self) -> bool:
+        """Whether there are some, but not enough."""
+        return bool(self.find_small(np.zeros(len(self.keys), np.intp), 1)[0])
+
+    def find_small(self, places: Indices, size: int) -> Flags:
+        """Return for each of `size` cells whether it has too few persons. places: the cell of each row.
+
+        An empty cell is not small. A cell whose rows are nearly all one person's is small.
+        """
+        rows = np.bincount(places, minlength=size)
+        if self.minimum <= 1 or self.count == len(self.keys):
+            return (rows > 0) & (rows < self.minimum)
+        pairs, pair_rows = np.unique(self.keys.astype(np.int64) * size + places, return_counts=True)
+        most_rows = np.zeros(size, np.int64)
+        np.maximum.at(most_rows, pairs % size, pair_rows)
+        are_few = np.bincount(pairs % size, minlength=size) < self.minimum
+        return np.asarray((rows > 0) & (are_few | (most_rows > SHARE_OF_ONE * rows)))
+
+    def find_rare(self, values: npt.NDArray[Any]) -> Flags:
+        """Return the rows whose value too few persons have."""
+        different, places = np.unique(values, return_inverse=True)
+        return self.find_small(places, len(different))[places]
+
+    def count_in_bins(self, places: Indices, size: int) -> Indices:
+        """Return the histogram of `join_bins`. All counts are 0 if there are too few persons."""
+        joined = self.join_bins(places, size)
+        return np.bincount(joined[joined >= 0], minlength=size)
+
+    def count_in_intervals(self, places: Indices, size: int) -> Indices:
+        """As `count_in_bins`, but a few late rows do not pull a full interval away from its time.
+
+        Law: if each row is a person, fewer rows than the minimum move past any one time.
+        """
+        joined, counts = self.join_bins(places, size), np.zeros(size, np.intp)
+        for mean in np.unique(joined[joined >= 0]):
+            run = np.sort(places[joined == mean])
+            earliest, latest = sorted((run[-self.minimum], run[self.minimum - 1]))
+            counts[np.clip(mean, earliest, latest)] = len(run)
+        return counts
+
+    def join_bins(self, places: Indices, size: int) -> Indices:
+        """Return each row's bin, after neighbouring bins are joined until each has enough persons.
+
+        The rows of joined bins get their mean bin. All get -1 if there are too few persons.
+        """
+        counts = np.bincount(places, minlength=size)
+        key_count = int(self.keys.max(initial=0)) + 1
+        pairs = np.unique(places.astype(np.int64) * key_count + self.keys)
+        filled, starts = np.unique(pairs // key_count, return_index=True)
+        members = {
+            place: keys[: self.minimum].tolist()
+            for place, keys in zip(filled.tolist(), np.split(pairs % key_count, starts)[1:], strict=True)
+        }
+        joined = np.full(size, -1)
+        for first, last in bins.join(members, self.minimum):
+            run = np.arange(first, last + 1)
+            joined[run] = round(np.average(run, weights=counts[run]))
+        return joined[places]
+
+    # ---- dominance ----
+
+    def find_middle(self, values: Floats) -> int:
+        """Return the row with the lower median of the persons' first values. Many visits do not move it."""
+        rows = (
+            np.arange(len(values))
+            if self.count == len(values)
+            else np.unique(self.keys, return_index=True)[1]
+        )
+        return int(rows[np.argpartition(values[rows], (len(rows) - 1) // 2)[(len(rows) - 1) // 2]])
+
+    def find_dominant(self, values: Floats) -> Flags:
+        """Return the rows of the few persons who have nearly all of the variation; none if there are none.
+
+        A rare 1 among zeros is dominant, and so is an age of 3000. values: finite.
+        """
+        distances = np.abs(values - values[self.find_middle(values)]) if len(values) else values
+        if self.minimum <= 1 or not distances.any():
+            return np.zeros(len(values), np.bool_)
+        shares = np.bincount(self.keys, np.square(distances / distances.max()))
+        largest = _find_largest(shares, self._few)
+        together = np.cumsum(shares[largest]) / shares.sum()
+        needed = 1 if together[0] > SHARE_OF_ONE else int(np.sum(together <= SHARE_OF_FEW)) + 1
+        return np.isin(self.keys, largest[:needed] if needed <= len(largest) else [])
+
+    def find_exposed(self, values: Floats, is_rewritten: Flags) -> Flags:
+        """Return the rows that a sum of these values would show.
+
+        A value that the hub has written is a tag: with an age of 50.001, each sum shows that person in its
+        last digits. So such a value needs enough persons, like a category.
+        """
+        is_tagged = is_rewritten & self.find_rare(values) if is_rewritten.any() else is_rewritten
+        return is_tagged if is_tagged.any() else self.find_dominant(values)
+
+    # ---- leverage ----
+
+    def find_set_apart(self, matrix: Floats) -> Flags:
+        """Return the rows of few persons who have nearly all of the variation of some mix of the columns.
+
+        For one row, that share is its leverage. matrix: rows x columns.
+        """
+        is_apart = np.zeros(len(matrix), np.bool_)
+        if self.minimum <= 1 or not len(matrix):
+            return is_apart
+        basis = _orthonormalize(matrix)
+        leverages = np.einsum("ij,ij->i", basis, basis)
+        by_person = np.bincount(self.keys, leverages)
+        # A group's share is at most the sum of its leverages, so each such group has one of these persons.
+        for person in np.flatnonzero(by_person > SHARE_OF_ONE / self._few).tolist():
+            rows = self.keys == person
+            direction = basis @ basis[np.argmax(leverages * rows)]
+            largest = _find_largest(np.bincount(self.keys, np.square(direction)), self._few)
+            groups = [(rows, SHARE_OF_ONE)]
+            groups += [
+                (np.isin(self.keys, largest[:size]), SHARE_OF_FEW) for size in range(1, len(largest) + 1)
+            ]
+            for group, largest_share in groups:
+                if np.linalg.norm(basis[group], 2) ** 2 > largest_share:
+                    is_apart |= group
+                    break
+        return is_apart
+
+    @property
+    def _few(self) -> int:
+        """The size of the largest group that may not dominate. More than half of all persons always do."""
+        return max(min(self.minimum - 1, self.count // 2), 1)
+
+
+def find_varying(matrix: Floats) -> Indices:
+    """Return the places of the columns that vary by more than their rounding."""
+    return np.flatnonzero(np.ptp(matrix, axis=0) > _ROUNDING * np.abs(matrix).max(axis=0))
+
+
+def _find_largest(values: npt.NDArray[Any], count: int) -> Indices:
+    places = np.argpartition(values, -count)[-count:]
+    return places[np.argsort(-values[places], kind="stable")]
+
+
+def _orthonormalize(matrix: Floats) -> Floats:
+    """Return an orthonormal basis of the columns and a constant."""
+    centred = matrix[:, find_varying(matrix)].astype(np.float64)
+    centred -= centred.mean(axis=0)
+    centred /= np.abs(centred).max(axis=0)
+    centred /= np.linalg.norm(centred, axis=0)
+    lengths, directions = np.linalg.eigh(centred.T @ centred)
+    is_independent = lengths > _RANK_TOLERANCE * lengths.max(initial=0)
+    basis = centred @ (directions[:, is_independent] / np.sqrt(lengths[is_independent]))
+    return np.column_stack([basis, np.full(len(matrix), len(matrix) ** -0.5)])

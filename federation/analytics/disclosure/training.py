@@ -1,0 +1,347 @@
+"""Chooses and changes the rows from which a template computes its model and its metrics. Pure.
+
+An edge does not refuse a training for a rare input. It replaces the cell or leaves the row out, and says so:
+
+    a category of too few persons                     counts as a missing value
+    missing values of too few, or an extreme number   get the column's usual value at this edge
+    too few persons whom the inputs set apart         the rows are left out, if sums of products leave
+
+No row is ever chosen by its label. An edge that dropped its few deaths would train on survivors, and the
+model's risks would be too low. So an edge keeps a rare class where no sum of that class leaves by itself.
+Otherwise it stays out as a whole, and so it does for an extreme label.
+
+The check runs on all rows, and again on the training rows, because the hub reads sums of both.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+import math
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final
+
+import numpy as np
+import numpy.typing as npt
+
+from federation.analytics import reading
+from federation.analytics.disclosure.limits import TooFewPersons, Withheld
+from federation.analytics.disclosure.persons import Persons, find_varying
+from federation.analytics.reader.cells import Flags, Floats, Indices
+from federation.analytics.settings import Settings
+from federation.analytics.training import model_metrics, newton, splits
+from federation.analytics.training.schema import Schema
+
+METRIC: Final = "hanse.withheld."
+"""Begins the name of a metric for each flag of `Division.withheld`. Masks let no list leave."""
+DROPS_ROWS, STAYS_OUT, HOLDS_OUT_NOBODY = 1, 2, 4
+"""The first of these flags is their sum. STAYS_OUT is never added to another."""
+GAP: Final = -1
+
+_MOST_SET_APART: Final = 0.25
+"""Without a larger share of its rows, an edge would train on a selection and not on its data."""
+
+
+class Cause(enum.IntEnum):
+    """Why an edge stays out. An edge of 0.5.0 always sends the first."""
+
+    TOO_FEW_PERSONS = 0
+    RARE_CLASS = 1
+    UNNAMED_CLASS = 2
+    EXTREME_LABEL = 3
+    SET_APART = 4
+
+
+EXPLANATIONS: Final = {
+    Cause.TOO_FEW_PERSONS: "too few persons would remain",
+    Cause.RARE_CLASS: "too few persons have one of the classes",
+    Cause.UNNAMED_CLASS: "a class is too rare to be named",
+    Cause.EXTREME_LABEL: "the labels of a few persons would decide its sums",
+    Cause.SET_APART: "the columns set a few persons apart",
+}
+_STEPS: Final = {
+    Cause.TOO_FEW_PERSONS: "add rows",
+    Cause.RARE_CLASS: "have the owners demand secure aggregation (masks)",
+    Cause.UNNAMED_CLASS: "merge it into another class with values",
+    Cause.EXTREME_LABEL: "if these labels are codes such as 999, name them in gaps",
+    Cause.SET_APART: "list columns in ignore",
+}
+
+
+class StaysOut(TooFewPersons):
+    """This edge uses none of its rows."""
+
+    def __init__(self, table: reading.Table, cause: Cause) -> None:
+        super().__init__(str(table.refuse(EXPLANATIONS[cause], _STEPS[cause])))
+        self.cause = cause
+
+
+@dataclasses.dataclass(frozen=True)
+class Examples:
+    """Holds the rows of one side as numbers.
+
+    features: rows x numbers. targets: numbers of classes, or the scaled label.
+    """
+
+    features: Floats
+    targets: npt.NDArray[Any]
+    persons: Persons
+
+    def may_send_trees(self, leaves: npt.NDArray[Any]) -> bool:
+        """Whether each leaf has enough persons, as its value is their mean. leaves: rows x trees."""
+        return not any(self.persons.find_rare(tree).any() for tree in leaves.T)
+
+    def count_scores(self, probabilities: Floats, schema: Schema) -> Indices:
+        """Return `model_metrics.histograms` with enough persons in each bin.
+
+        Both classes have the same bins. Bins that were joined for each class alone would separate them.
+        """
+        places = self.persons.join_bins(model_metrics.bin_scores(probabilities, schema), model_metrics.BINS)
+        cells = (self.targets * model_metrics.BINS + places)[places >= 0]
+        return np.bincount(cells, minlength=2 * model_metrics.BINS).reshape(2, model_metrics.BINS)
+
+
+@dataclasses.dataclass(frozen=True)
+class Division:
+    """Holds the training rows and the held-out rows of an edge.
+
+    clusters: for each held-out row, the number of the person whom the training's settings name.
+
+    withheld: a flag about the rows, and for each input 1 if values are replaced; or STAYS_OUT and its Cause.
+    refusal: why the edge uses no row; empty if it does.
+    """
+
+    training: Examples
+    held_out: Examples
+    clusters: Indices
+    withheld: list[int]
+    refusal: str = ""
+
+
+def to_metrics(flags: Sequence[int], schema: Schema) -> dict[str, int]:
+    """Every edge sends the same names, because the hub warns of a metric that some edges lack."""
+    metrics = {f"{METRIC}{place}": 0 for place in range(len(schema.inputs) + 1)}
+    return metrics | {f"{METRIC}{place}": flag for place, flag in enumerate(flags)}
+
+
+def read_flags(metrics: Mapping[str, Any], schema: Schema) -> list[int]:
+    """Return `Division.withheld` from the metrics of a reply, without the cause of STAYS_OUT."""
+    flags = [round(metrics.get(f"{METRIC}{place}", 0)) for place in range(len(schema.inputs) + 1)]
+    return [STAYS_OUT] if flags[0] == STAYS_OUT else flags
+
+
+def read_cause(metrics: Mapping[str, Any]) -> Cause:
+    """Return why the edge of a reply with STAYS_OUT stays out."""
+    code = round(metrics.get(f"{METRIC}1", 0))
+    return Cause(code) if code in list(Cause) else Cause.TOO_FEW_PERSONS
+
+
+def divide(
+    table: reading.Table,
+    schema: Schema,
+    settings: Settings,
+    seed: object,
+    to_features: Callable[[reading.Table, Schema], Floats],
+    *,
+    sends_products: bool,
+) -> Division:
+    """Return the rows to train on and the held-out ones; both empty if too few remain. Raises: ValueError.
+
+    sends_products: the edge sends sums of the products of two features, as for Newton's method.
+    """
+    _check_columns(table, schema, settings)
+    divider = _Divider(schema, settings, to_features, sends_products)
+    try:
+        return divider.divide(table, seed)
+    except StaysOut as refusal:
+        nobody = divider.to_examples(table.rows(np.zeros(0, np.intp)))
+        return Division(nobody, nobody, np.zeros(0, np.intp), [STAYS_OUT, int(refusal.cause)], str(refusal))
+
+
+@dataclasses.dataclass(frozen=True)
+class _Divider:
+    """Holds the arguments of `divide` that all its steps need."""
+
+    schema: Schema
+    settings: Settings
+    to_features: Callable[[reading.Table, Schema], Floats]
+    sends_products: bool
+
+    def divide(self, table: reading.Table, seed: object) -> Division:
+        """Divide the rows, or raise StaysOut."""
+        schema, settings = self.schema, self.settings
+        self._check_labels(table)
+        changed = table.kept & {*schema.inputs}
+        table = _blend(table, schema, changed)
+        split = splits.split(
+            table, [schema.label, *schema.inputs], settings.validation_fraction, settings.person, seed
+        )
+        # To hold out fewer of one class would choose rows by their label. So the edge holds out nobody.
+        split = _hold_out_enough(split, table.persons)
+        if self._needs_all_rows(table):
+            split = _hold_out_nobody(split)
+        try:
+            training = self._choose_training(table, split.training, changed)
+        except StaysOut:
+            if not len(split.held_out):
+                raise
+            split = _hold_out_nobody(split)
+            training = self._choose_training(table, split.training, changed)
+
+        about_rows = DROPS_ROWS if len(training.targets) < len(split.training) else 0
+        if table.limits.is_active and not len(split.held_out):
+            about_rows += HOLDS_OUT_NOBODY
+        flags = [about_rows, *(int(name in changed) for name in schema.inputs)]
+        return Division(training, self.to_examples(table.rows(split.held_out)), split.persons, flags)
+
+    def to_examples(self, table: reading.Table) -> Examples:
+        return Examples(self.to_features(table, self.schema), self.schema.targets(table), table.persons)
+
+    def _shows_classes(self, table: reading.Table) -> bool:
+        """Whether the hub reads this edge's sums of each class. A gradient of a linear model has them."""
+        return bool(self.schema.classes) and self.sends_products and not table.limits.is_masked
+
+    def _needs_all_rows(self, table: reading.Table) -> bool:
+        """Whether a class would usually have too few persons left to train on."""
+        if not self._shows_classes(table) or not table.limits.is_active:
+            return False
+        needed = math.ceil(table.persons.minimum / (1 - self.settings.validation_fraction))
+        return bool(Persons(table.persons.keys, needed).find_rare(self.schema.targets(table)).any())
+
+    def _check_labels(self, table: reading.Table) -> None:
+        """Raise StaysOut unless the labels of all these rows may enter a sum."""
+        if not self.schema.classes:
+            check_numeric_labels(table, self.schema.targets(table))
+            return
+        if not table.persons.are_enough:
+            raise StaysOut(table, Cause.TOO_FEW_PERSONS)
+        label = table[table.label]
+        is_rare = table.persons.find_rare(label.categories()[1])
+        if (label[is_rare].indices_in(self.schema.classes) < 0).any():
+            raise StaysOut(table, Cause.UNNAMED_CLASS)
+        if is_rare.any() and self._shows_classes(table):
+            raise StaysOut(table, Cause.RARE_CLASS)
+
+    def _choose_training(self, table: reading.Table, rows: Indices, changed: set[str]) -> Examples:
+        """Return these rows, without those that their inputs set apart. Raises: StaysOut."""
+        least_rows = (1 - _MOST_SET_APART) * len(rows)
+        while True:
+            self._check_labels(table.rows(rows))
+            examples = self.to_examples(_blend(table.rows(rows), self.schema, changed))
+            # A wider model sends no products, and has more columns than rows anyway.
+            is_wide = len(find_varying(examples.features)) > newton.MAXIMUM_COEFFICIENTS
+            if is_wide or not self.sends_products:
+                return examples
+            is_apart = examples.persons.find_set_apart(examples.features)
+            if not is_apart.any():
+                break
+            rows = rows[~is_apart]
+            if len(rows) < least_rows:
+                raise StaysOut(table, Cause.SET_APART)
+        # The summary has sums of all rows, and those of the training rows can be subtracted from them.
+        has_small_rest = table.persons[np.setdiff1d(np.arange(len(table)), rows)].are_few
+        if has_small_rest or self._labels_set_apart(table, examples):
+            raise StaysOut(table, Cause.SET_APART)
+        return examples
+
+    def _labels_set_apart(self, table: reading.Table, examples: Examples) -> bool:
+        """Whether the inputs give the label of all persons but a few."""
+        labels = examples.targets
+        if self.schema.classes:
+            if not self._shows_classes(table):
+                return False
+            labels = np.eye(len(self.schema.classes))[labels]
+        return bool(examples.persons.find_set_apart(np.column_stack([examples.features, labels])).any())
+
+
+def check_numeric_labels(table: reading.Table, labels: Floats) -> None:
+    """Raise StaysOut unless the labels of a regression may enter a sum. labels: finite."""
+    if not table.persons.are_enough:
+        raise StaysOut(table, Cause.TOO_FEW_PERSONS)
+    if table.persons.find_exposed(labels, table.find_rewritten(table.label)).any():
+        raise StaysOut(table, Cause.EXTREME_LABEL)
+
+
+def release_numbers(table: reading.Table, name: str, values: Floats) -> Floats:
+    """Return the numbers of a column whose mean and variance may leave. values: NaN for a missing value."""
+    is_filled = ~np.isnan(values)
+    values = values[is_filled]
+    sources = _blend_numbers(values, table.persons[is_filled], table.find_rewritten(name)[is_filled])
+    return np.asarray(values[sources[sources != GAP]])
+
+
+def _blend_numbers(values: Floats, persons: Persons, is_rewritten: Flags) -> Indices:
+    """Return for each row the row whose number it gets, or GAP. values: NaN for a missing value."""
+    all_rows, is_gap = np.arange(len(values)), np.isnan(values)
+    sources = np.where(is_gap, GAP, all_rows)
+    is_changed = is_gap & persons[is_gap].are_few
+    # The usual value must be one that remains, or else a rare one would spread.
+    while persons[is_kept := ~is_gap & ~is_changed].are_enough:
+        sources[is_changed] = all_rows[is_kept][persons[is_kept].find_middle(values[is_kept])]
+        rows = np.flatnonzero(sources != GAP)
+        is_exposed = persons[rows].find_exposed(values[sources[rows]], is_rewritten[sources[rows]])
+        if not is_exposed.any():
+            return sources
+        if is_changed[sources[rows[is_exposed]]].all():
+            break
+        is_changed[sources[rows[is_exposed]]] = True
+    return np.full(len(values), GAP)
+
+
+def _blend_categories(places: Indices, persons: Persons) -> Indices:
+    """Return for each row the row whose category it gets, or GAP. places: GAP for a missing value."""
+    is_gap = (places == GAP) | persons.find_rare(places)
+    sources = np.where(is_gap, GAP, np.arange(len(places)))
+    # The sums of all rows, less those of each category, are the sums of the missing values.
+    if persons[is_gap].are_few and not is_gap.all():
+        sources[is_gap] = np.argmax(places == np.bincount(places[~is_gap]).argmax())
+    return sources
+
+
+def _blend(table: reading.Table, schema: Schema, changed: set[str]) -> reading.Table:
+    """Return a table whose inputs set no few persons apart. changed: gets the names of changed columns."""
+    columns = dict(table.columns)
+    for name in schema.inputs if table.limits.is_active else ():
+        column = table[name]
+        if name in schema.texts:
+            places = column.indices_in(schema.texts[name])
+            is_gap = places == GAP
+            sources = _blend_categories(np.where(table.names_persons(name), GAP, places), table.persons)
+        else:
+            values = schema.numbers_in(table, name)
+            is_gap = np.isnan(values)
+            sources = _blend_numbers(values, table.persons, table.find_rewritten(name))
+        if (sources != np.where(is_gap, GAP, np.arange(len(table)))).any():
+            columns[name] = column[sources].with_value(sources == GAP, None)
+            changed.add(name)
+    return dataclasses.replace(table, columns=columns)
+
+
+def _check_columns(table: reading.Table, schema: Schema, settings: Settings) -> None:
+    """The schema comes in a message. It must agree with the run config, which the owner has reviewed."""
+    if settings.label not in ("", schema.label) or {*settings.ignore} & {*schema.inputs}:
+        raise Withheld("the model has other columns than label and ignore allow; correct training.yaml")
+    if table.limits.person in schema.inputs:
+        raise Withheld(f"{table.limits.person} names the persons of this edge; list it in ignore")
+    table.require(schema.inputs)
+    table.check_label(is_class=bool(schema.classes))
+
+
+def _hold_out_enough(split: splits.Split, persons: Persons) -> splits.Split:
+    """Hold out the persons with the lowest lots until there are enough; nobody if too few would remain."""
+    if persons.minimum <= 1 or persons[split.held_out].are_enough:
+        return split
+    keys_by_lot = persons.keys[np.argsort(split.lots, kind="stable")]
+    first_rows = np.sort(np.unique(keys_by_lot, return_index=True)[1])
+    rows = np.concatenate([split.held_out, split.training])
+    is_held_out = np.isin(persons.keys[rows], keys_by_lot[first_rows[: persons.minimum]])
+    training, held_out = rows[~is_held_out], rows[is_held_out]
+    if not (persons[held_out].are_enough and persons[training].are_enough):
+        return _hold_out_nobody(split)
+    clusters = np.unique(persons.keys[held_out], return_inverse=True)[1]
+    return splits.Split(training, held_out, clusters, split.lots)
+
+
+def _hold_out_nobody(split: splits.Split) -> splits.Split:
+    nobody = np.zeros(0, np.intp)
+    return splits.Split(np.concatenate([split.held_out, split.training]), nobody, nobody, split.lots)

@@ -1,0 +1,516 @@
+"""Finds out how a table is saved, and yields its rows as texts: CSV with any separator, Parquet, or Excel."""
+
+from __future__ import annotations
+
+import codecs
+import collections
+import contextlib
+import csv
+import dataclasses
+import functools
+import gzip
+import io
+import itertools
+import mmap
+import re
+import zipfile
+import zlib
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any, BinaryIO, Final, cast
+
+from federation.analytics.reader import notation, statistics_files
+
+BLANKS: Final = " "
+SEPARATORS: Final = ",;\t|"
+PARQUET: Final = "parquet"
+WORKBOOK: Final = "workbook"
+SAMPLED_LINES: Final = 2000
+MAXIMUM_LINE_CHARACTERS: Final = 1_000_000
+MAXIMUM_WORKBOOK_BYTES: Final = 256 << 20
+"""Unpacked. A workbook is read into memory as a whole."""
+_BLOCK_BYTES: Final = 1 << 20
+_WORKBOOK_MARKS: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
+
+Row = tuple[int, list[str]]
+"""The number of a row's last line in the file, and its values."""
+
+
+class Unreadable(ValueError):
+    """A file is not a table. The text is a sentence with the next step."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Layout:
+    """How a file is written.
+
+    title: the file's name in messages.
+    encoding: that of the text, or PARQUET or WORKBOOK.
+    header: the names of its columns, see `notation.name`.
+    lines_above: how many lines are above the first row of data.
+    typed: the positions of columns that the file stores as numbers.
+    left_out: sentences about the parts of the file that are not read as data. They quote no cell.
+    units: the cells of the row of units below the header, if there is one.
+    codebooks: see `statistics_files.Content`.
+    """
+
+    title: str
+    encoding: str
+    separator: str = ","
+    header: tuple[str, ...] = ()
+    lines_above: int = 0
+    typed: frozenset[int] = frozenset()
+    left_out: tuple[str, ...] = ()
+    units: tuple[str, ...] = ()
+    codebooks: Mapping[int, Mapping[str, float]] = dataclasses.field(default_factory=dict, compare=False)
+
+    def place(self, line: int) -> str:
+        return f"{self.title}, {'row' if self.encoding in (PARQUET, WORKBOOK) else 'line'} {line}"
+
+
+def layout(path: Path, title: str, columns: Sequence[str]) -> Layout:
+    """Find the header: the first row with most of these columns, or else one that looks like names."""
+    if path.suffix.lower() in statistics_files.READERS:
+        sheet = _sheet(path, title)
+        return Layout(
+            title, WORKBOOK, ";", _names(sheet.rows[0][1]), typed=sheet.typed, codebooks=sheet.codebooks
+        )
+    start = Layout(title, _encoding(path, title))
+    if start.encoding == PARQUET:
+        with _parquet(path, title) as (batches, types):
+            fields = [batches.schema.field(position) for position in _data_columns(batches)]
+            typed = frozenset(place for place, field in enumerate(fields) if types.is_numeric(field.type))
+            return dataclasses.replace(start, header=_names([field.name for field in fields]), typed=typed)
+    if start.encoding == WORKBOOK:
+        return _workbook_layout(path, title, columns)
+    sample = list(itertools.islice(_lines(path, start), SAMPLED_LINES))
+    if not any(map(str.strip, sample)):
+        raise Unreadable(f"{title} is empty")
+    parsed: dict[str, list[Row]] = {separator: [] for separator in SEPARATORS + BLANKS}
+    for separator, sampled_rows in parsed.items():
+        with contextlib.suppress(Unreadable):  # `rows` reports it if this is the file's separator
+            for row in _split(sample, dataclasses.replace(start, separator=separator)):
+                sampled_rows.append(row)
+    choice = _header_with(columns, parsed) or _likely_header(parsed)
+    if choice is None:
+        raise Unreadable(
+            f"{title} has no row with the names of its columns above the data; want a CSV file with a header"
+        )
+    separator, index = choice
+    (line, header), *below = parsed[separator][index:]
+    if separator in (BLANKS, "\t") and below and _has_row_names(sample[line - 1], header, below):
+        header = ["", *header]
+    return _with_header(dataclasses.replace(start, separator=separator), header, parsed[separator], index)
+
+
+def _with_header(start: Layout, header: Sequence[str], sample: Sequence[Row], index: int) -> Layout:
+    """Complete a layout whose header is the row of the sample with this index."""
+    (line, _), *below = sample[index:]
+    left_out = list(start.left_out)
+    if any(not values[0].lower().startswith(("sep=", "```")) for _, values in sample[:index]):
+        left_out.append(f"the header is in row {line}, and what is above it is not used")
+    if len(below) > 1 and _has_units(below[0][1], [values for _, values in below[1:51]]):
+        line, units = below[0]
+        start = dataclasses.replace(start, units=tuple(units))
+        left_out.append(f"row {line} is taken for units, and is not used")
+    names = _names(header[: _width(header)])
+    return dataclasses.replace(start, header=names, lines_above=line, left_out=tuple(left_out))
+
+
+def rows(path: Path, how: Layout) -> Iterator[Row]:
+    """Yield the rows below the header. They may have more or fewer values than there are columns."""
+    if how.encoding == WORKBOOK:
+        yield from (
+            (line, list(values)) for line, values in _sheet(path, how.title).rows if line > how.lines_above
+        )
+        return
+    if how.encoding != PARQUET:
+        yield from _split(_lines(path, how), how)
+        return
+    with _parquet(path, how.title) as (batches, types):
+        positions, numbers = _data_columns(batches), itertools.count(1)
+        for batch in batches:
+            for values in zip(
+                *(_texts(batch.column(position), types) for position in positions), strict=True
+            ):
+                yield next(numbers), list(values)
+
+
+# ---- Parquet -----------------------------------------------------------------------------------------------
+
+
+def parquet_batches(path: Path) -> Any:
+    """Return arro3's reader of a Parquet file. Call this in place of `arro3.io.read_parquet`.
+
+    arro3 aborts the process if the Arrow schema in the file's footer has a dictionary of booleans or of
+    nulls, which pandas writes for such categories. Such a file is read without that schema: a category then
+    has the type of its values, and a time with a zone is in UTC.
+    """
+    from arro3.core import DataType
+    from arro3.io import read_parquet
+
+    batches = read_parquet(path)
+    if not any(_has_unreadable_dictionary(field, DataType) for field in batches.schema.types):
+        return batches
+    with path.open("rb") as stream:
+        content = mmap.mmap(stream.fileno(), 0, access=mmap.ACCESS_COPY)  # the file stays as it is
+    content[content.rfind(b"ARROW:schema")] = ord("_")
+    return read_parquet(memoryview(content))
+
+
+def _has_unreadable_dictionary(data_type: Any, types: Any) -> bool:
+    if types.is_dictionary(data_type):
+        unreadable = (types.is_boolean, types.is_null, types.is_fixed_size_binary)
+        return any(is_of_kind(data_type.value_type) for is_of_kind in unreadable)
+    # arro3 does not give the parts of each nested type, but its description has them.
+    return types.is_nested(data_type) and "Dictionary(" in repr(data_type)
+
+
+@contextlib.contextmanager
+def _parquet(path: Path, title: str) -> Iterator[tuple[Any, Any]]:
+    """Yield a reader of batches, and Arrow's types."""
+    try:
+        import arro3.io  # noqa: F401 - `parquet_batches` needs it
+        from arro3.core import DataType
+    except ImportError:
+        raise Unreadable(
+            f"{title} is a Parquet file, which needs the package arro3-io; run `pip install arro3-io`, or "
+            "on a cluster use the current client image of Hanse"
+        ) from None
+    try:
+        yield parquet_batches(path), DataType
+    except (GeneratorExit, KeyboardInterrupt, SystemExit, MemoryError):
+        raise
+    except BaseException:  # a damaged footer raises Rust's PanicException, which is no Exception
+        raise Unreadable(f"{title} is a damaged or incomplete Parquet file; export it again") from None
+
+
+def _data_columns(batches: Any) -> list[int]:
+    """Return the positions of all columns but the unnamed index of pandas."""
+    return [place for place, name in enumerate(batches.schema.names) if not name.startswith("__index_level_")]
+
+
+def _texts(column: Any, types: Any) -> list[str]:
+    if not (types.is_nested(column.type) or types.is_fixed_size_binary(column.type)):
+        column = column.cast(types.string())  # a float32 stays 0.7, as in a CSV file
+    return ["" if value is None else str(value).strip() for value in column.to_pylist()]
+
+
+# ---- workbooks ---------------------------------------------------------------------------------------------
+
+
+@dataclasses.dataclass(frozen=True)
+class _Sheet:
+    """The sheet of a workbook that is read. typed: the positions of the columns with numbers."""
+
+    name: str
+    rows: list[Row]
+    other_sheets: int
+    typed: frozenset[int]
+    codebooks: Mapping[int, Mapping[str, float]]
+
+
+def _workbook_layout(path: Path, title: str, columns: Sequence[str]) -> Layout:
+    sheet = _sheet(path, title)
+    sample = sheet.rows[:SAMPLED_LINES]
+    named = _header_with(columns, {";": sample})
+    index = named[1] if named else _header_index(sample, by_blanks=False)
+    if index is None:
+        raise Unreadable(
+            f"{title} has no row with the names of its columns above the data in its largest sheet; add one"
+        )
+    other_sheets = f"{sheet.other_sheets} other sheet{' is' if sheet.other_sheets == 1 else 's are'} not used"
+    left_out = (
+        (f"its largest sheet, {sheet.name}, is read, and {other_sheets}",) if sheet.other_sheets else ()
+    )
+    # With a semicolon as the separator, the text 1.250 alone does not show its decimal mark.
+    start = Layout(title, WORKBOOK, ";", typed=sheet.typed, left_out=left_out)
+    return _with_header(start, sample[index][1], sample, index)
+
+
+def without_sheet_name(left_out: str) -> str:
+    return re.sub(r"(?s)largest sheet, .*, is read", "largest sheet is read", left_out)
+
+
+def _sheet(path: Path, title: str) -> _Sheet:
+    status = path.stat()
+    return _largest_sheet(path, title, (status.st_mtime_ns, status.st_size))
+
+
+@functools.lru_cache(maxsize=1)  # a table is read several times
+def _largest_sheet(path: Path, title: str, _version: tuple[int, int]) -> _Sheet:
+    codebooks: Mapping[int, Mapping[str, float]] = {}
+    if path.suffix.lower() in statistics_files.READERS:
+        content = _read_statistics(path, title)
+        name, cells, other_sheets, codebooks = "", list(enumerate(content.rows)), 0, content.codebooks
+    else:
+        name, cells, other_sheets = _cells(path, title)
+    rows = [(line, [_cell_text(cell) for cell in row]) for line, row in cells]
+    typed = {at for _, row in cells for at, cell in enumerate(row) if type(cell) in (int, float)}
+    for line, row in cells:
+        for position in typed:
+            # The numbers around it do not show what a typist has meant.
+            if isinstance(cell := row[position], str) and notation.has_two_meanings(cell.strip()):
+                raise Unreadable(
+                    f"{title}, row {line}, column {position + 1} of the table: a text such as 1,250 or 1.250 "
+                    "may be 1250 or 1.25; store the cell as a number"
+                )
+    return _Sheet(name, [row for row in rows if any(row[1])], other_sheets, frozenset(typed), codebooks)
+
+
+def _cells(path: Path, title: str) -> tuple[str, list[tuple[int, list[Any]]], int]:
+    """Return the name and the filled rows of the largest visible sheet, and how many others have cells."""
+    try:
+        import python_calamine
+    except ImportError:
+        raise Unreadable(
+            f"{title} is a workbook, which needs the package python-calamine; run `pip install "
+            "python-calamine`, or on a cluster use the current client image of Hanse"
+        ) from None
+    try:
+        if _unpacked_bytes(path) > MAXIMUM_WORKBOOK_BYTES:
+            raise Unreadable(
+                f"{title} has more than {MAXIMUM_WORKBOOK_BYTES >> 20} MiB when it is unpacked; save the "
+                "table as CSV or Parquet"
+            )
+        with path.open("rb") as stream, python_calamine.CalamineWorkbook.from_filelike(stream) as workbook:
+            sizes, largest = [], None
+            for about in workbook.sheets_metadata:
+                if about.typ == python_calamine.SheetTypeEnum.WorkSheet:
+                    sheet = workbook.get_sheet_by_name(about.name)
+                    is_visible = about.visible == python_calamine.SheetVisibleEnum.Visible
+                    sizes.append(size := sheet.height * sheet.width)
+                    if is_visible and size > (largest.height * largest.width if largest else 0):
+                        largest = sheet
+            if largest is None:
+                raise Unreadable(f"{title} is empty")
+            top = largest.start[0] if largest.start else 0
+            rows = enumerate(largest.to_python(), start=top + 1)
+            filled = [(line, row) for line, row in rows if any(cell != "" for cell in row)]
+            return largest.name, filled, sum(map(bool, sizes)) - 1
+    except (Unreadable, PermissionError, KeyboardInterrupt, SystemExit, MemoryError):
+        raise
+    except BaseException:  # Rust's PanicException is no Exception. The library's texts may quote a cell.
+        raise Unreadable(
+            f"{title} is an archive, or a workbook that is damaged, has a password or has cells far from its "
+            "table; save the table as CSV or Parquet"
+        ) from None
+
+
+def _read_statistics(path: Path, title: str) -> statistics_files.Content:
+    if not statistics_files.is_available():
+        raise Unreadable(
+            f"{title} is a file of SPSS, Stata or SAS; run `pip install pyreadstat`, or save the table as "
+            "CSV, Parquet or Excel"
+        )
+    if path.stat().st_size > statistics_files.MAXIMUM_BYTES:
+        raise Unreadable(f"{title} has more than {statistics_files.MAXIMUM_BYTES >> 20} MiB; save it as CSV")
+    try:
+        return statistics_files.read(path)
+    except (PermissionError, MemoryError):
+        raise
+    except Exception:  # the library's texts may quote a cell
+        raise Unreadable(
+            f"{title} is damaged, or no file of SPSS, Stata or SAS; save the table as CSV"
+        ) from None
+
+
+def _unpacked_bytes(path: Path) -> int:
+    if not zipfile.is_zipfile(path):
+        return path.stat().st_size
+    with zipfile.ZipFile(path) as archive:
+        return sum(entry.file_size for entry in archive.infolist())
+
+
+def _cell_text(cell: object) -> str:
+    """Return a cell as a CSV file has it. A spreadsheet shows 15 digits, and stores 3 as 3.0."""
+    if isinstance(cell, bool):
+        return str(cell).lower()
+    if isinstance(cell, float) and 1e15 <= abs(cell) < notation.LONG_CODE:
+        return f"{cell:.0f}"
+    return f"{cell:.15g}" if isinstance(cell, float) else str(cell).strip()
+
+
+# ---- text --------------------------------------------------------------------------------------------------
+
+
+def _encoding(path: Path, title: str) -> str:
+    """Return the file's encoding: as its mark says, UTF-8 if it is valid, or that of Windows."""
+    decoder = codecs.getincrementaldecoder("utf-8")()
+    with _binary(path, title) as stream:
+        block = stream.read(_BLOCK_BYTES)
+        if block.startswith(b"PAR1") and b"\0" in block:
+            return PARQUET
+        if block.startswith(_WORKBOOK_MARKS):
+            return WORKBOOK
+        if block.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+            return "utf-16"
+        if block[1:4:2] == b"\0\0":
+            return "utf-16-le"
+        try:
+            while block:
+                decoder.decode(block)
+                block = stream.read(_BLOCK_BYTES)
+            decoder.decode(b"", final=True)
+        except UnicodeDecodeError:
+            return "cp1252"
+    return "utf-8-sig"
+
+
+@contextlib.contextmanager
+def _binary(path: Path, title: str) -> Iterator[BinaryIO]:
+    try:
+        with gzip.open(path) if path.suffix.lower() == ".gz" else path.open("rb") as stream:
+            yield cast(BinaryIO, stream)
+    except (EOFError, gzip.BadGzipFile, zlib.error):
+        raise Unreadable(f"{title} is a damaged or incomplete gzip file; copy it again") from None
+
+
+@contextlib.contextmanager
+def text_stream(path: Path, how: Layout) -> Iterator[io.TextIOWrapper]:
+    with _binary(path, how.title) as binary, io.TextIOWrapper(binary, how.encoding, "replace") as stream:
+        yield stream
+
+
+def _lines(path: Path, how: Layout) -> Iterator[str]:
+    with text_stream(path, how) as stream:
+        while line := stream.readline(MAXIMUM_LINE_CHARACTERS + 1):
+            if len(line) > MAXIMUM_LINE_CHARACTERS:
+                raise Unreadable(
+                    f"{how.title} has a line of more than {MAXIMUM_LINE_CHARACTERS} characters; save the "
+                    "table as Parquet"
+                )
+            yield line
+
+
+def _split(lines: Iterable[str], how: Layout) -> Iterator[Row]:
+    """Yield the rows below `how.lines_above` that have a value."""
+    has_ended = False
+
+    def until_the_end() -> Iterator[str]:
+        nonlocal has_ended
+        yield from map(str.strip, lines) if how.separator == BLANKS else lines
+        has_ended = True
+
+    reader = csv.reader(until_the_end(), delimiter=how.separator, skipinitialspace=True)
+    line = 0
+    try:
+        for row in reader:
+            if has_ended:
+                raise csv.Error("a quote is not closed")
+            line, values = reader.line_num, list(map(str.strip, row))
+            if (
+                line > how.lines_above
+                and any(values)
+                and not (len(values) == 1 and values[0].startswith("```"))
+            ):
+                yield line, values
+    except csv.Error as error:
+        raise Unreadable(f"{how.place(line + 1)}: {error}; correct the line") from None
+
+
+# ---- headers -----------------------------------------------------------------------------------------------
+
+
+def _header_with(columns: Sequence[str], parsed: dict[str, list[Row]]) -> tuple[str, int] | None:
+    """Return the separator and the index of the first row with most of the names, if that is over half."""
+    names = {notation.name(name).casefold() for name in columns}
+    best, most = None, len(names) // 2
+    for separator, sample in parsed.items():
+        for index, (_, values) in enumerate(sample):
+            if most == len(names):
+                return best
+            matches = len(names.intersection(notation.name(value).casefold() for value in values))
+            if matches > most and (separator != BLANKS or _is_aligned(sample[index : index + 50])):
+                best, most = (separator, index), matches
+    return best
+
+
+def _likely_header(parsed: dict[str, list[Row]]) -> tuple[str, int] | None:
+    """Return the separator that gives most values, and the index of its header."""
+    best, most = None, -1
+    for separator, sample in parsed.items():
+        index = _header_index(sample, by_blanks=separator == BLANKS)
+        if index is None:
+            continue
+        line, header = sample[index]
+        if separator == BLANKS:
+            # Texts have blanks too, so another separator wins unless it skips this header.
+            is_free = best is None or most == 0 or parsed[best[0]][best[1]][0] > line
+            return (separator, index) if is_free and _is_aligned(sample[index:]) else best
+        fit = sum(_width(values) for _, values in sample[index:]) if _width(header) > 1 else 0
+        if fit > most:
+            best, most = (separator, index), fit
+    return best
+
+
+def _header_index(sample: Sequence[Row], *, by_blanks: bool) -> int | None:
+    """Return the first row of names that is about as wide as most rows."""
+    widths = [_width(values) for _, values in sample]
+    counts = collections.Counter(widths)
+    usual = max(counts, key=lambda width: (counts[width] if width > 1 else 0, width), default=0)
+    for index, (_, values) in enumerate(sample):
+        # R and pandas number their rows in a column without a name.
+        is_numbered = by_blanks and index == 0 and len(sample) > 1 and sample[1][1][0] in ("0", "1")
+        width = widths[index] + (is_numbered and widths[index] < usual)
+        if width >= usual and _is_header(values[: widths[index]]) and not (by_blanks and width > usual):
+            below = widths[index + 1 :]
+            if 2 * sum(length > width for length in below) <= len(below):  # else it has names of groups
+                return index
+    return None
+
+
+def _is_aligned(sample: Sequence[Row]) -> bool:
+    """Whether a header and its rows, split at blanks, are a table and not texts of several words."""
+    header, *below = (values for _, values in sample)
+    if len(header) < 2 or not below or set("".join(header)) & set(SEPARATORS):
+        return False
+    if any(value.endswith(",") or set(value) & set(";\t|") for value in below[0]):
+        return False
+    if len(header) > 2 and all(len(row) == len(header) and "," not in "".join(row) for row in below):
+        return True
+    fitting = sum(len(row) - len(header) in (0, 1) and any(map(_is_number, row)) for row in below)
+    return 2 * fitting > len(below)
+
+
+def _has_row_names(header_line: str, header: Sequence[str], below: Sequence[Row]) -> bool:
+    """Whether R or pandas has written a first column without a name."""
+    is_marked = header_line.startswith(('"', " "))
+    return is_marked and all(_width(values) == len(header) + 1 for _, values in below)
+
+
+def _width(values: Sequence[str]) -> int:
+    return next((width for width in range(len(values), 0, -1) if values[width - 1]), 0)
+
+
+def _is_header(row: Sequence[str]) -> bool:
+    """Whether most cells are names: neither numbers nor empty, and each only once."""
+    names = {cell.lower() for cell in row if cell and not _is_number(cell)}
+    return 2 * len(names) > len(row) and not row[0].lower().startswith("sep=")
+
+
+def _names(header: Sequence[str]) -> tuple[str, ...]:
+    names: dict[str, None] = {}
+    for place, cell in enumerate(header, start=1):
+        name = notation.name(cell) or f"column {place}"
+        names[name if name not in names else f"{name} ({place})"] = None
+    return tuple(names)
+
+
+def _has_units(first: Sequence[str], data_rows: Sequence[Sequence[str]]) -> bool:
+    """Whether the first row below the header has units where the other rows have numbers."""
+    numeric = {
+        place
+        for place in range(len(first))
+        if 2 * sum(place < len(row) and _is_number(row[place]) for row in data_rows) > len(data_rows)
+    }
+    if not numeric or any(_is_number(first[place]) for place in numeric):
+        return False
+    filled = {place for place, cell in enumerate(first) if cell.lower() not in notation.NOT_MEASURED}
+    if not filled:
+        return set(first) <= {"", "-"}  # columns without a unit; NA is a missing value
+    return filled <= numeric or len(filled & numeric) > 1
+
+
+def _is_number(cell: str) -> bool:
+    return notation.number(cell) is not None

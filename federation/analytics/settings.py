@@ -1,0 +1,130 @@
+"""What the run config says about the columns. Pure. A run config has only texts, so lists are written out:
+
+ignore: name, "weight, net"
+gaps: "-999; cholesterol: 0"
+values: "outcome: 1=yes, 0=no; sex: w=f"
+"""
+
+from __future__ import annotations
+
+import csv
+import dataclasses
+import io
+from collections.abc import Collection, Iterable, Mapping
+
+from federation.analytics.disclosure.limits import Limits
+from federation.analytics.reader import notation
+from federation.analytics.training import tasks
+from federation.api import sentences
+from federation.apps import owner_settings
+from federation.apps.errors import NoResult
+
+ALL_COLUMNS = ""
+
+
+@dataclasses.dataclass(frozen=True)
+class Settings:
+    """Names of columns are as `name` writes them. Empty fields leave the choice to the data.
+
+    person: the column that has the same value in all rows of a person.
+    categories, numbers: columns that the model uses in this way, whatever they look like.
+    classes: those that the label may have. positive: of two classes, the one that is looked for.
+    replacements: column, old value and new value. An empty new value is a gap.
+    limits: those of the data set's owner.
+    """
+
+    label: str = ""
+    task: str = ""
+    person: str = ""
+    ignore: tuple[str, ...] = ()
+    categories: tuple[str, ...] = ()
+    numbers: tuple[str, ...] = ()
+    classes: tuple[str, ...] = ()
+    positive: str = ""
+    replacements: tuple[tuple[str, str, str], ...] = ()
+    validation_fraction: float = 0.2
+    limits: Limits = dataclasses.field(default_factory=Limits)
+
+    @classmethod
+    def of(cls, config: Mapping[str, object], node_config: Mapping[str, object] | None = None) -> Settings:
+        """Read a run config, or raise NoResult. node_config: by default that of the client which calls."""
+
+        def text(key: str) -> str:
+            return str(config.get(key, "")).strip()
+
+        fraction = float(text("validation-fraction") or cls.validation_fraction)
+        if not 0 < fraction < 1:
+            raise NoResult(f"validation-fraction is {fraction}; want a number between 0 and 1")
+        if (task := text("task").lower()) not in ("", tasks.CLASSIFICATION, tasks.REGRESSION):
+            raise NoResult(f"task is {task}; want {tasks.CLASSIFICATION} or {tasks.REGRESSION}")
+        ignore, categories, numbers = (
+            tuple(map(name, split_list(text(key)))) for key in ("ignore", "categories", "numbers")
+        )
+        limits = Limits.parse(owner_settings.get_published() if node_config is None else node_config)
+        if text("leave-out"):  # those sites add zeros, so a masked sum can be that of this site alone
+            limits = dataclasses.replace(limits, is_masked=False)
+        return cls(
+            label=name(text("label")),
+            task=task,
+            person=name(text("person")),
+            ignore=ignore,
+            categories=categories,
+            numbers=numbers,
+            classes=tuple(split_list(text("classes"))),
+            positive=text("positive"),
+            replacements=(*_gaps(text("gaps")), *_values(text("values"))),
+            validation_fraction=fraction,
+            limits=limits,
+        )
+
+    def warn_of_unmatched(self, matched: Collection[int]) -> list[str]:
+        """Return a warning if some replacements change no cell. matched: the places of the others."""
+        entries = []
+        for place, (column, old, new) in enumerate(self.replacements):
+            if place not in matched and old.lower() not in notation.NOT_MEASURED - {"none"}:
+                entry = f"{old}={new}" if new else old
+                entries.append(f"{column}: {entry}" if column else entry)
+        if not entries:
+            return []
+        return [f"No edge has a cell for {sentences.listed(entries)} of values or gaps. Check the spelling."]
+
+    @property
+    def named_columns(self) -> dict[str, str]:
+        """Each column that a setting names, with that setting."""
+        names = {column: "gaps" if not new else "values" for column, _, new in self.replacements}
+        for key in ("ignore", "categories", "numbers"):
+            names |= dict.fromkeys(getattr(self, key), key)
+        return {column: key for column, key in (names | {self.person: "person"}).items() if column}
+
+
+def name(text: str) -> str:
+    return notation.key(text)
+
+
+def listed(names: Iterable[str]) -> str:
+    """Return the text of a setting that lists these names."""
+    text = io.StringIO()
+    csv.writer(text, lineterminator="").writerow(names)
+    return text.getvalue()
+
+
+def split_list(text: str) -> list[str]:
+    return [item.strip() for row in csv.reader([text], skipinitialspace=True) for item in row if item.strip()]
+
+
+def _by_column(text: str) -> Iterable[tuple[str, str]]:
+    for part in text.split(";"):
+        column, _, items = part.partition(":") if ":" in part else (ALL_COLUMNS, "", part)
+        yield from ((name(column), item) for item in split_list(items.strip()))
+
+
+def _gaps(text: str) -> Iterable[tuple[str, str, str]]:
+    return ((column, code, "") for column, code in _by_column(text))
+
+
+def _values(text: str) -> Iterable[tuple[str, str, str]]:
+    for column, item in _by_column(text):
+        old, _, new = (part.strip() for part in item.rpartition("="))
+        if not (column and old and new):
+            raise NoResult(f'values has {item!r}; write it as in "outcome: 1=yes, 0=no; sex: w=f"')
+        yield column, old, new

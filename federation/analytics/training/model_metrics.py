@@ -1,0 +1,228 @@
+"""Measures a model at one edge, and on the rows of all. Pure.
+
+Beside its metrics, an edge reports the sums from which a report computes intervals. Their names are in
+`federation.models.app_metrics`. The rows of a person are not independent, so they are added up first.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+import numpy as np
+import numpy.typing as npt
+
+from federation.analytics.disclosure.limits import MINIMUM_PERSONS
+from federation.analytics.reader.cells import Floats, Indices
+from federation.analytics.training.schema import Schema
+from federation.models import app_metrics
+
+EXAMPLES: Final = "num-examples"
+
+BINS: Final = 400
+_FINEST_LOGIT: Final = 0.05
+_BOUNDS: Final = _FINEST_LOGIT * np.sinh(np.linspace(-6.5, 6.5, BINS + 1))
+"""Of the bins, in logits from that of the class's share. A weak model has all its scores near 0."""
+
+Metrics = dict[str, Any]
+Integers = npt.NDArray[np.integer[Any]]
+
+
+def measure(
+    predictions: Floats, targets: Any, schema: Schema, persons: Integers, reference: Floats | None = None
+) -> Metrics:
+    """Return the metrics of one edge's rows.
+
+    predictions: rows x classes of probabilities, or the scaled label of each row.
+    persons: the number of each row's person, from 0. reference: the predictions of a model to compare with.
+    """
+    if schema.target is None:
+        return of_classes(predictions, targets, schema.classes, persons, reference)
+    rows, spread = max(len(targets), 1), schema.target[1]
+    losses, of_mean = (_errors(guess, targets, spread) for guess in (predictions, np.zeros(len(targets))))
+    loss, baseline = (float(errors["mse"].sum()) / rows / spread**2 for errors in (losses, of_mean))
+    return {
+        **_of_errors(loss, baseline, spread),
+        "mae": float(losses["mae"].sum()) / rows,
+        "baseline-loss": baseline,
+        f"{app_metrics.BASELINE}mae": float(of_mean["mae"].sum()) / rows,
+        **_sums(losses, None if reference is None else _errors(reference, targets, spread), persons),
+    }
+
+
+def of_classes(
+    probabilities: Floats,
+    targets: Integers,
+    classes: Sequence[str],
+    persons: Integers | None = None,
+    reference: Floats | None = None,
+) -> Metrics:
+    """Return accuracy, loss, and the counts confusion/ACTUAL/PREDICTED. See `measure`."""
+
+    def hits(guesses: Floats) -> dict[str, Floats]:
+        return {"accuracy": (guesses.argmax(axis=1) == targets).astype(np.float64)}
+
+    confusion, rows = np.zeros((len(classes), len(classes)), int), max(len(targets), 1)
+    np.add.at(confusion, (targets, probabilities.argmax(axis=1)), 1)
+    of_targets = probabilities[np.arange(len(targets)), targets].astype(np.float64)
+    persons = np.arange(len(targets)) if persons is None else persons
+    return {
+        "accuracy": int(confusion.trace()) / rows,
+        "loss": float(-np.log(of_targets.clip(1e-12)).sum() / rows),
+        **dict(zip(_cell_names(classes), confusion.ravel().tolist(), strict=True)),
+        **_sums(hits(probabilities), None if reference is None else hits(reference), persons),
+    }
+
+
+def pooled(
+    records: Sequence[Mapping[str, Any]], schema: Schema, fraction: float, positive: int | None = 1
+) -> Metrics:
+    """Return the metrics of all rows together. An average of the edges' recalls or r2 would be another.
+
+    fraction: of its rows that an edge holds out. positive: the class whose recall is the sensitivity.
+    """
+    if schema.target is None:
+        return pooled_classes(records, schema.classes, fraction, positive)
+    rows, spread = [_rows(record, (), fraction) for record in records], schema.target[1]
+    squared = [
+        {**record, "loss": (record["rmse"] / spread) ** 2} if "rmse" in record else record
+        for record in records
+    ]
+    means = _means(squared, rows, ("loss", "baseline-loss", "mae"))
+    if "loss" in means:
+        means |= _of_errors(means["loss"], means.get("baseline-loss"), spread)
+    return {name: value for name, value in means.items() if name != "baseline-loss"}
+
+
+def pooled_classes(
+    records: Sequence[Mapping[str, Any]], classes: Sequence[str], fraction: float, positive: int | None = None
+) -> Metrics:
+    """See `pooled`."""
+    names = _cell_names(classes)
+    metrics = _means(records, [_rows(record, names, fraction) for record in records], ("accuracy", "loss"))
+    if not has_counts(records, classes):
+        return metrics
+    counts = np.array([[round(record[name]) for name in names] for record in records]).sum(axis=0)
+    confusion = counts.reshape(len(classes), len(classes))
+    hits, actual, predicted = confusion.diagonal(), confusion.sum(axis=1), confusion.sum(axis=0)
+    if not (present := np.flatnonzero(actual)).size:
+        return metrics
+    recalls = {int(place): float(hits[place] / actual[place]) for place in present}
+    metrics |= dict(zip(names, counts.tolist(), strict=True))
+    metrics |= {f"recall/{_escaped(classes[place])}": recall for place, recall in recalls.items()}
+    metrics["accuracy"] = float(hits.sum() / actual.sum())
+    metrics["recall"] = float(np.mean(list(recalls.values())))
+    metrics["f1"] = float(np.mean(2 * hits[present] / (actual + predicted)[present]))
+    if positive is not None and len(classes) == len(present) == 2:
+        metrics |= {"sensitivity": recalls[positive], "specificity": recalls[1 - positive]}
+    return metrics
+
+
+def has_counts(records: Sequence[Mapping[str, Any]], classes: Sequence[str]) -> bool:
+    """Whether the owners have let all counts of the confusion matrices leave."""
+    names = set(_cell_names(classes))
+    return bool(records) and all(names <= record.keys() for record in records)
+
+
+def histograms(probabilities: Floats, targets: Integers, schema: Schema) -> Integers:
+    """Return 2 x bins: for each of two classes, how often the model gives the second one which score."""
+    return np.bincount(targets * BINS + bin_scores(probabilities, schema), minlength=2 * BINS).reshape(
+        2, BINS
+    )
+
+
+def bin_scores(probabilities: Floats, schema: Schema) -> Indices:
+    """Return the bin of each row's score in `histograms`."""
+    chances = probabilities.astype(np.float64).clip(1e-300)
+    logits = np.log(chances[:, 1]) - np.log(chances[:, 0]) - _usual_logit(schema)
+    return np.asarray(np.searchsorted(_BOUNDS[1:-1], logits))
+
+
+def of_histograms(counts: Integers, schema: Schema, positive: int) -> Metrics:
+    """Return `auc`, and the lists from which a report draws its curves. counts: the sum of `histograms`."""
+    if not counts.sum(axis=1).all():
+        return {}
+    scores = 1 / (1 + np.exp(-(_BOUNDS[:-1] + _BOUNDS[1:]) / 2 - _usual_logit(schema)))
+    negatives, positives = counts
+    if not positive:
+        scores, positives, negatives = 1 - scores[::-1], negatives[::-1], positives[::-1]
+    below = (np.cumsum(negatives) - negatives / 2) / negatives.sum()
+    filled, name = positives + negatives > 0, _escaped(schema.classes[positive])
+    return {
+        "auc": float(positives @ below / positives.sum()),
+        f"{app_metrics.SCORES}{name}": [float(f"{score:.4g}") for score in scores[filled]],
+        app_metrics.POSITIVES: positives[filled].tolist(),
+        app_metrics.NEGATIVES: negatives[filled].tolist(),
+    }
+
+
+def _usual_logit(schema: Schema) -> float:
+    first, second = (max(share, 1e-4) for share in schema.shares or (1, 1))
+    return math.log(second / first)
+
+
+def _errors(predictions: Floats, targets: Floats, spread: float) -> dict[str, Floats]:
+    errors = (predictions.astype(np.float64) - targets) * spread
+    return {"mae": np.abs(errors), "mse": np.square(errors)}
+
+
+def _of_errors(loss: float, baseline: float | None, spread: float) -> Metrics:
+    """Return the metrics of a regression.
+
+    loss, baseline: the mean squared errors of the scaled label, of the model and of the mean.
+    """
+    metrics = {"loss": loss, "rmse": max(loss, 0) ** 0.5 * spread}  # noise can make a loss negative
+    return metrics if baseline is None else metrics | {"r2": 1 - loss / baseline if baseline > 0 else 0.0}
+
+
+def _sums(losses: Mapping[str, Floats], others: Mapping[str, Floats] | None, persons: Integers) -> Metrics:
+    """Return the sums from which the hub computes metrics and their intervals.
+
+    losses, others: by metric, its value for each row, of the model and of the reference.
+    """
+    sizes = np.bincount(persons)
+    sums: Metrics = {
+        EXAMPLES: len(persons),
+        app_metrics.ROWS: len(persons),
+        app_metrics.PERSONS: len(sizes),
+        app_metrics.PAIRS: int(sizes @ sizes),
+    }
+    differences = {
+        f"{app_metrics.PAIRED}{name}": others[name] - losses[name] for name in others or () if others
+    }
+    for name, values in {**losses, **differences}.items():
+        # The powers of a few persons' errors would give each of them away.
+        by_person = (
+            np.bincount(persons, values - values.mean()) if len(sizes) >= MINIMUM_PERSONS else np.zeros(0)
+        )
+        sums[f"{app_metrics.SQUARES}{name}"] = float(np.sum(by_person**2))
+        sums[f"{app_metrics.CUBES}{name}"] = float(np.sum(by_person**3))
+    return sums
+
+
+def _rows(record: Mapping[str, Any], cell_names: Sequence[str], fraction: float) -> float:
+    """A gate that withholds all counts reports the size of the whole data set as num-examples."""
+    if app_metrics.ROWS in record:
+        return float(record[app_metrics.ROWS])
+    if cell_names and record.keys() >= set(cell_names):
+        return math.fsum(record[name] for name in cell_names)
+    return float(record.get(EXAMPLES, 1) * fraction)
+
+
+def _means(records: Sequence[Mapping[str, Any]], rows: Sequence[float], names: Sequence[str]) -> Metrics:
+    means = {}
+    for name in names:
+        terms = [(record[name], count) for record, count in zip(records, rows, strict=True) if name in record]
+        if total := math.fsum(count for _, count in terms):
+            means[name] = math.fsum(value * count for value, count in terms) / total
+    return means
+
+
+def _cell_names(classes: Sequence[str]) -> list[str]:
+    names = list(map(_escaped, classes))
+    return [f"confusion/{actual}/{predicted}" for actual in names for predicted in names]
+
+
+def _escaped(name: str) -> str:
+    return name.replace("/", "\N{DIVISION SLASH}")  # "/" separates the parts of a metric's name

@@ -1,0 +1,162 @@
+"""The label and the columns of a model, which turn rows into numbers in the same way at all edges.
+
+`columns.json` of an app, and the array `columns` of a model, have a schema as JSON:
+
+    {"label": "outcome", "classes": ["healthy", "ill"],    a regression has "target": [mean, spread]
+     "numbers": {"weight": [mean, spread]}, "texts": {"sex": ["f", "m"]},
+     "dates": {"visit": [mean, spread]}, "units": {"weight": "kg"},    optional; dates in days since 1970
+     "shares": [0.8, 0.2]}                                             optional; of the classes
+"""
+
+from __future__ import annotations
+
+import datetime as dt
+import json
+import math
+from collections.abc import Sequence
+from typing import Annotated, Any, Final
+
+import numpy as np
+import numpy.typing as npt
+import pydantic
+
+from federation.analytics import reading
+from federation.analytics import settings as table_settings
+from federation.analytics.reader import cells, dates_and_units
+from federation.analytics.training import tasks
+from federation.apps.errors import NoResult
+
+DAY_ZERO: Final = dt.datetime.fromisoformat("1970-01-01")
+
+_POSITIVE: Final = {
+    "case",
+    "yes",
+    "y",
+    "true",
+    "positive",
+    "ja",
+    "oui",
+    "ill",
+    "sick",
+    "dead",
+    "died",
+    "deceased",
+    "death",
+    "malignant",
+}
+_NEGATIVE: Final = {
+    "no",
+    "n",
+    "false",
+    "negative",
+    "nein",
+    "none",
+    "healthy",
+    "well",
+    "normal",
+    "alive",
+    "living",
+    "survived",
+    "censored",
+}
+_Scale = tuple[float, Annotated[float, pydantic.Field(gt=0)]]
+_Name = Annotated[str, pydantic.AfterValidator(table_settings.name)]
+
+
+class Schema(pydantic.BaseModel):
+    model_config = pydantic.ConfigDict(extra="forbid", allow_inf_nan=False, coerce_numbers_to_str=True)
+
+    label: _Name
+    classes: list[str] = []
+    shares: list[float] = []
+    target: _Scale | None = None
+    numbers: dict[_Name, _Scale] = {}
+    texts: dict[_Name, list[str]] = {}
+    dates: dict[_Name, _Scale] = {}
+    units: dict[_Name, str] = {}
+
+    @classmethod
+    def parse(cls, text: bytes | str) -> Schema:
+        """Read a schema from its JSON. Raises: NoResult."""
+        try:
+            schema = cls.model_validate(json.loads(text))
+        except pydantic.ValidationError as error:
+            fault = error.errors()[0]
+            raise NoResult(f"columns.json: {'.'.join(map(str, fault['loc']))}: {fault['msg']}") from None
+        except ValueError as error:
+            raise NoResult(f"columns.json is no JSON: {error}") from None
+        if (schema.target is None) == (len(schema.classes) < 2):
+            raise NoResult("columns.json needs either two or more classes, or a target")
+        return schema
+
+    def to_json(self) -> str:
+        document = self.model_dump(exclude_defaults=True) | {"numbers": self.numbers, "texts": self.texts}
+        return json.dumps(document, indent=1)
+
+    @property
+    def inputs(self) -> list[str]:
+        return [*self.numbers, *self.texts, *self.dates]
+
+    @property
+    def task(self) -> str:
+        return tasks.CLASSIFICATION if self.classes else tasks.REGRESSION
+
+    @property
+    def description(self) -> str:
+        if self.classes:
+            return f"{self.task}: predicts {self.label}, one of {len(self.classes)} classes"
+        unit = self.units.get(self.label)
+        return f"{self.task}: predicts {self.label}, a number{f' in {unit}' if unit else ''}"
+
+    def positive(self, named: str = "") -> int:
+        """Return which of two classes is looked for: the named one, one such as yes, or the rarer one."""
+        is_rarer = not self.shares or self.shares[1] <= self.shares[0]
+        usual = 1 if self.classes == ["0", "1"] else int(is_rarer)
+        return positive_of(self.label, self.classes, named, "positive", usual)
+
+    def numbers_in(self, table: reading.Table, name: str) -> cells.Floats:
+        """Return a column of numbers or dates without its scale; NaN for a gap. Raises: ValueError."""
+        column, unit = table[name], self.units.get(name, "")
+        if name in self.dates:
+            return np.asarray(column.by_text(day, np.nan))
+
+        def number(text: str) -> float:
+            value, cell_unit = dates_and_units.quantity(text) or (math.nan, unit)
+            if unit and dates_and_units.unit_key(cell_unit) != dates_and_units.unit_key(unit):
+                raise ValueError(f"{name} has another unit than {unit}; convert it, or add it to ignore")
+            return value if unit else math.nan
+
+        if not column.texts:
+            return column.numbers
+        return np.where(np.isnan(column.numbers), column.by_text(number, np.nan), column.numbers)
+
+    def targets(self, table: reading.Table) -> npt.NDArray[Any]:
+        """Return the number of each row's class, or its scaled label. Raises: ValueError."""
+        if self.target is not None:
+            targets = (self.numbers_in(table, self.label) - self.target[0]) / self.target[1]
+            if np.isnan(targets).any():
+                raise ValueError(f"{self.label} has text, and a regression needs numbers; correct it")
+            return targets
+        if ((places := table[self.label].indices_in(self.classes)) < 0).any():
+            raise ValueError(
+                f"{self.label} has other classes than {', '.join(self.classes)}, perhaps too rare to be "
+                "named; map them with values in training.yaml"
+            )
+        return places.astype(np.int64)
+
+
+def positive_of(label: str, values: Sequence[str], named: str, setting: str, otherwise: int) -> int:
+    """Return the place of the named one of two values, or of one such as yes. Raises: NoResult."""
+    names = [cells.category(value) for value in values]
+    if named and cells.category(named) not in names:
+        raise NoResult(f"{setting} is {named}, and {label} has {' and '.join(values)}; name one of these")
+    for place, (name, other) in enumerate((names, names[::-1])):
+        if name == cells.category(named) if named else name in _POSITIVE or other in _NEGATIVE:
+            return place
+    return otherwise
+
+
+def day(text: str) -> float:
+    """Return the days from 1970 to a date; NaN for any other text."""
+    date = dates_and_units.date(text)
+    return math.nan if date is None else (date - DAY_ZERO) / dt.timedelta(days=1)

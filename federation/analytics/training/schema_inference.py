@@ -1,0 +1,222 @@
+"""Chooses the task and the columns of the model from the summaries of all edges, and says why. Pure."""
+
+from __future__ import annotations
+
+import dataclasses
+import math
+import re
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping
+from typing import Final
+
+from federation.analytics.disclosure import columns
+from federation.analytics.reader import cells
+from federation.analytics.settings import Settings
+from federation.analytics.training import schema_drift, summaries, tasks
+from federation.analytics.training.schema import Schema
+from federation.analytics.training.summaries import ColumnSummary, Moments, Summary
+from federation.api import sentences
+from federation.apps.errors import NoResult
+
+MAXIMUM_LEVELS: Final = 10
+"""So few different numbers with a unit are categories."""
+
+_TIME_NAME: Final = re.compile(r"(?<![a-z])(age|year|time|month|week|day|date)s?(?![a-z])")
+_LEAST_IDS: Final = 10
+_CERTAIN_COINCIDENCES: Final = 7
+"""If so many pairs of equal numbers are expected, chance gives none in one table of a thousand."""
+
+_Parts = Mapping[str, ColumnSummary]
+"""A column's summaries by the name of their edge."""
+
+
+@dataclasses.dataclass
+class Agreement:
+    """Holds the schema that follows from all summaries.
+
+    remarks: by column, what was assumed about it, or why it is not used. warnings: whole sentences.
+    """
+
+    schema: Schema
+    remarks: dict[str, list[str]] = dataclasses.field(default_factory=dict)
+    warnings: list[str] = dataclasses.field(default_factory=list)
+
+
+def agree(by_edge: Mapping[str, Summary], settings: Settings) -> Agreement:
+    """Choose the task and the columns. Raises: NoResult if no meaningful model follows from the summaries."""
+    names = {name for summary in by_edge.values() for name in summary.names}
+    for name, key in settings.named_columns.items():
+        if name not in names:
+            raise NoResult(f"no edge has the column {name}; correct {key} in training.yaml")
+    labels = {edge: summary.label for edge, summary in by_edge.items()}
+    if len(set(labels.values())) > 1:
+        raise NoResult(f"the last column is {schema_drift.by_value(labels)}; set label in training.yaml")
+    agreement = _with_task(min(labels.values()), by_edge, settings)
+    for name in sorted({name for summary in by_edge.values() for name in summary.columns}):
+        parts = {edge: summary.columns.get(name, ColumnSummary()) for edge, summary in by_edge.items()}
+        agreement.remarks[name] = _add_column(agreement, name, parts, settings)
+    ids = {name for summary in by_edge.values() for name in summary.repeated_ids}
+    agreement.warnings += map(about_repeated_id, sorted(ids))
+    if all(summary.matched is not None for summary in by_edge.values()):
+        agreement.warnings += settings.warn_of_unmatched(
+            {place for summary in by_edge.values() for place in summary.matched or ()}
+        )
+    if not agreement.schema.inputs:
+        reasons = "; ".join(
+            f"{name}: {', '.join(texts)}" for name, texts in list(agreement.remarks.items())[:5]
+        )
+        raise NoResult(f"the model can use no column beside {agreement.schema.label}; {reasons or 'add one'}")
+    return agreement
+
+
+def _with_task(label: str, by_edge: Mapping[str, Summary], settings: Settings) -> Agreement:
+    classes = {edge: summary.classes for edge, summary in by_edge.items() if summary.classes is not None}
+    targets = {edge: summary.target for edge, summary in by_edge.items() if summary.target is not None}
+    withholding = [edge for edge, summary in by_edge.items() if summary.has_rare_label]
+    if len(classes) == len(by_edge):
+        counts = Counter[str]()
+        for edge_classes in classes.values():
+            # An edge of 0.4.0 sends 0 for a rare class.
+            counts.update({name: rows or 1 for name, rows in edge_classes.items()})
+        rows = summaries.spellings(counts + Counter({name: 1 for name in settings.classes}))
+        if 2 <= len(rows) <= tasks.MAXIMUM_CLASSES:
+            warnings = schema_drift.about_classes(label, classes, list(rows), settings.classes, withholding)
+            shares = [round(count / sum(rows.values()), 4) for count in rows.values()]
+            return Agreement(Schema(label=label, classes=list(rows), shares=shares), warnings=warnings)
+        if len(rows) < 2 and withholding:
+            raise NoResult(
+                f"{label} has no second class that may leave, because too few persons have it at "
+                f"{sentences.listed(withholding, 3)}; merge classes with values, or ask an owner to lower "
+                "spec.disclosure.minimumPersons"
+            )
+        if len(rows) < 2 or len(targets) < len(by_edge):
+            raise NoResult(
+                f"{label} has {len(rows)} classes, want 2 to {tasks.MAXIMUM_CLASSES}; set another label"
+            )
+    if len(targets) < len(by_edge):
+        kinds = {edge: "numbers" if edge in targets else "text" for edge in by_edge}
+        raise NoResult(f"{label} has {schema_drift.by_value(kinds)}; correct it")
+    if problem := schema_drift.about_units(targets):
+        raise NoResult(f"{label} {problem}")
+    if not any(part.numbers for part in targets.values()):
+        raise NoResult("no edge has enough persons to train on; add rows")
+    units = {label: unit} if (unit := _unit(targets)) else {}
+    schema = Schema(label=label, target=_scale(part.numbers for part in targets.values()), units=units)
+    return Agreement(schema, warnings=schema_drift.about_numbers(label, targets))
+
+
+def _add_column(agreement: Agreement, name: str, parts: _Parts, settings: Settings) -> list[str]:
+    """Add a column to the schema if the model can use it. Return remarks about it."""
+    schema = agreement.schema
+    if name not in (*settings.categories, *settings.numbers) and is_id(name, parts.values()):
+        return [_about_id(agreement, name, parts, settings)]
+    if _has_levels(parts.values()):
+        parts = {edge: dataclasses.replace(part, numbers=None, remarks=[]) for edge, part in parts.items()}
+    elif problem := schema_drift.about_units(parts):
+        agreement.warnings.append(f"{name} {problem}. The model does not use it.")
+        return [f"it {problem}"]
+    elif problems := [f"at {edge}, {part.problem}" for edge, part in parts.items() if part.problem]:
+        return problems[:1]
+    kinds = {edge: kind for edge, part in parts.items() if (kind := _kind(part))}
+    if len(set(kinds.values())) > 1:
+        problem = (
+            f"has {schema_drift.by_value(kinds)}; map its values, or list it in categories in training.yaml"
+        )
+        agreement.warnings.append(f"{name} {problem}. The model does not use it.")
+        return [f"it {problem}"]
+    has_rare = any(part.has_rare for part in parts.values())
+    if not kinds and has_rare:
+        return ["no edge has enough persons with the same text, as with ids and free text"]
+    keeping = sentences.listed([edge for edge, part in parts.items() if part.is_kept], 3)
+    kept = [f"the owner of {keeping} does not let templates use it"] if keeping else []
+    if not kinds:
+        return kept or ["no edge has values of enough persons in it"]
+    remarks = {remark for part in parts.values() for remark in part.remarks}
+    if "numbers" in kinds.values():
+        schema.numbers[name] = _scale(part.numbers for part in parts.values())
+        agreement.warnings += schema_drift.about_numbers(name, parts)
+        if unit := _unit(parts):
+            schema.units[name] = unit
+            remarks.update(
+                summaries.WITHOUT_UNIT for part in parts.values() if part.numbers and not part.unit
+            )
+    elif "dates" in kinds.values():
+        schema.dates[name] = _scale(part.dates for part in parts.values())
+    else:
+        counts = summaries.spellings(
+            sum((Counter(part.categories) for part in parts.values()), Counter[str]())
+        )
+        common = sorted(counts, key=lambda text: (-counts[text], text))[: summaries.MAXIMUM_CATEGORIES]
+        schema.texts[name] = sorted(common, key=cells.category)
+        agreement.warnings += schema_drift.about_categories(name, parts)
+        if has_rare or len(counts) > len(common):
+            remarks.add("rare ones may count as missing")
+    lacking = sentences.listed(
+        [edge for edge, part in parts.items() if not part.has_values and not part.is_kept], 3
+    )
+    about_lacking = [f"missing or nearly empty at {lacking}"] if lacking else []
+    return [*sorted(remarks), *kept, *about_lacking]
+
+
+def _kind(part: ColumnSummary) -> str:
+    return "numbers" if part.numbers else "dates" if part.dates else "text" if part.categories else ""
+
+
+def is_id(name: str, all_parts: Iterable[ColumnSummary]) -> bool:
+    """The order of the rows is no sign, because sorting a file must not change the model's columns."""
+    parts = [part for part in all_parts if part.has_values]
+    if not parts or not all(part.values for part in parts) or sum(part.values for part in parts) < _LEAST_IDS:
+        return False
+    if columns.may_be_id(name) or any(part.is_coded and part.categories for part in parts):
+        return True
+    # Measurements in a narrow range meet by chance. Numbers that never do were given out.
+    coincidences = sum(
+        part.filled * (part.filled - 1) / 2 / (math.sqrt(4 * math.pi) * part.numbers.spread)
+        for part in parts
+        if part.numbers and part.numbers.spread
+    )
+    are_different = all(part.is_whole and part.values == part.filled for part in parts)
+    return are_different and coincidences > _CERTAIN_COINCIDENCES and not _TIME_NAME.search(name)
+
+
+def is_repeated(parts: Collection[ColumnSummary]) -> bool:
+    return sum(part.values for part in parts) < 0.95 * sum(part.filled for part in parts)
+
+
+def about_repeated_id(name: str) -> str:
+    return (
+        f"{name} looks like an id that repeats. If it names a person, set `person: {name}` in training.yaml. "
+        "Otherwise a person is in the training and in the evaluation, and the figures are too good."
+    )
+
+
+def _about_id(agreement: Agreement, name: str, parts: _Parts, settings: Settings) -> str:
+    if is_repeated(parts.values()) and not settings.person:
+        agreement.warnings.append(about_repeated_id(name))
+    key = "numbers" if any(part.numbers for part in parts.values()) else "categories"
+    return f"it looks like an id or a row number; to use it, list it in {key} in training.yaml"
+
+
+def _has_levels(all_parts: Iterable[ColumnSummary]) -> bool:
+    """Whether numbers with units are better taken for categories, as the doses 5 mg and 10 mg are."""
+    parts = list(all_parts)
+    measured = [part for part in parts if part.repeats is not None]
+    if not measured or any(part.categories is None and (part.has_values or part.problem) for part in parts):
+        return False
+    if any(part.categories and part.repeats is None for part in parts):  # an edge has other texts
+        return True
+    is_no_number = any(part.problem for part in measured) or schema_drift.about_units(
+        dict(enumerate(measured))
+    )
+    levels = {text for part in measured for text in part.categories or ()}
+    return all(part.repeats for part in measured) and bool(is_no_number or len(levels) <= MAXIMUM_LEVELS)
+
+
+def _unit(parts: _Parts) -> str:
+    return max(part.unit for part in parts.values())
+
+
+def _scale(parts: Iterable[Moments | None]) -> tuple[float, float]:
+    """Return mean and spread. A constant column has the spread 1."""
+    pooled = schema_drift.pooled(filter(None, parts))
+    return pooled.mean, pooled.spread if pooled.spread > 1e-12 * abs(pooled.mean) else 1.0

@@ -1,0 +1,80 @@
+"""Answers requests with a model of a table. `federation.serving.predictors` describes the attributes."""
+
+from __future__ import annotations
+
+import datetime as dt
+import math
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Final
+
+import numpy as np
+
+from federation.analytics import reading
+from federation.analytics.reader import cells, notation
+from federation.analytics.training.schema import DAY_ZERO, Schema, day
+
+FAR_DEVIATIONS: Final = 4
+"""Hanse warns of a number at this distance from `usual`, and `warnings` of such a date."""
+
+
+class Predictor:
+    """Turns requests into rows of a table, and predictions into an answer.
+
+    predict: returns the probabilities of the classes for the rows of a table, or their scaled labels.
+    """
+
+    def __init__(self, schema: Schema, predict: Callable[[reading.Table], cells.Floats]) -> None:
+        self._schema, self._predict = schema, predict
+        self.usual, self.choices, self.units = schema.numbers, schema.texts, schema.units
+        self.description = schema.description
+        self.inputs = {name: "FP64" if name in schema.numbers else "BYTES" for name in schema.inputs}
+        self.outputs = (
+            {schema.label: "BYTES", "probability": "FP64"} if schema.classes else {schema.label: "FP64"}
+        )
+        self.optional = set(self.inputs)
+        self.example: dict[str, Any] = {name: float(f"{mean:.3g}") for name, (mean, _) in self.usual.items()}
+        self.example |= {name: categories[0] for name, categories in schema.texts.items()}
+        self.example |= {name: _date(mean) for name, (mean, _) in schema.dates.items()}
+
+    def __call__(self, inputs: Mapping[str, Any]) -> dict[str, Any]:
+        schema, table = self._schema, self._table(inputs)
+        for name in schema.dates:
+            if any(math.isnan(day(text)) for text in table[name].text_counts):
+                raise ValueError(f"{name} needs a date such as {self.example[name]}")
+        predictions = self._predict(table).astype(np.float64)
+        if schema.target is not None:
+            return {schema.label: predictions * schema.target[1] + schema.target[0]}
+        classes = np.array(schema.classes)[predictions.argmax(axis=1)]
+        return {schema.label: classes, "probability": predictions.max(axis=1)}
+
+    def warnings(self, inputs: Mapping[str, Any]) -> Iterator[tuple[int, str]]:
+        """Yield a row's index and a sentence for each unknown category, and each date far from the data."""
+        table, doubts = self._table(inputs), list[tuple[int, str]]()
+        for name, categories in self._schema.texts.items():
+            texts, places = table[name].categories()
+            for row in np.flatnonzero((table[name].indices_in(categories) < 0) & (places > 0)).tolist():
+                text = texts[places[row]][:40]
+                doubts.append((row, f"the model does not know the {name} {text!r}, and takes it for a gap"))
+        for name, (mean, spread) in self._schema.dates.items():
+            days = self._schema.numbers_in(table, name)
+            for row in np.flatnonzero(np.abs(days - mean) > FAR_DEVIATIONS * spread).tolist():
+                text = table[name].texts[table[name].codes[row]]
+                doubts.append((row, f"{name} {text} is far from the model's data, around {_date(mean)}"))
+        return iter(sorted(doubts, key=lambda doubt: doubt[0]))
+
+    def _table(self, inputs: Mapping[str, Any]) -> reading.Table:
+        if len({len(values) for values in inputs.values()}) != 1:
+            raise ValueError("all inputs need the same number of rows")
+        columns = {name: cells.Column.of(map(_value, values.tolist())) for name, values in inputs.items()}
+        return reading.Table(columns=columns)
+
+
+def _value(cell: Any) -> cells.Value:
+    """A category such as 3 may come as the text 3.0."""
+    value = cell.decode() if isinstance(cell, bytes) else cell
+    number = notation.number(value) if isinstance(value, str) and not notation.is_long_code(value) else None
+    return value if number is None else number
+
+
+def _date(days: float) -> str:
+    return (DAY_ZERO + dt.timedelta(days=days)).date().isoformat()

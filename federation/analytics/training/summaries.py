@@ -1,0 +1,304 @@
+"""What the hub learns about an edge's table: names, classes, sums, and common categories. Pure.
+
+The summary is a reply like any other, so the rules of the edge's owner decide whether it leaves. It covers
+the held-out rows too, because the columns that follow from it decide which rows these are.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import math
+import re
+from collections import Counter
+from typing import Any, Final
+
+import numpy as np
+import numpy.typing as npt
+import pydantic
+
+from federation.analytics import reading
+from federation.analytics import settings as table_settings
+from federation.analytics.disclosure import limits, training
+from federation.analytics.reader import cells, dates_and_units
+from federation.analytics.training import schema, tasks
+
+MINIMUM_ROWS: Final = limits.MINIMUM_PERSONS
+"""The study of 0.4.0 reads this name."""
+
+MAXIMUM_CATEGORIES: Final = 100
+"""Of one column. The rarest count as missing."""
+WITHOUT_UNIT: Final = "numbers without a unit are taken to have the same"
+
+_SAMPLED_TEXTS: Final = 2000
+_GAP_CODES: Final = (-9999.0, -999.0, -99.0, -9.0, -1.0, 99.0, 999.0, 9999.0, 99999.0)
+_LEAST_CODES: Final = 20
+_DIGITS: Final = re.compile(r"\d+")
+
+
+@dataclasses.dataclass(frozen=True)
+class Moments:
+    count: int
+    mean: float
+    variance: float
+
+    @property
+    def spread(self) -> float:
+        return math.sqrt(self.variance)
+
+
+@dataclasses.dataclass
+class ColumnSummary:
+    """Each figure has passed the check of disclosure.
+
+    categories: the rows of the common values. has_rare: there are others.
+    repeats: for numbers with a unit, whether most are common categories too, as the doses 5 mg and 10 mg are.
+    unit: what follows the numbers in the cells. stated_units: signs such as $, or the row of units.
+    values, is_whole, is_coded: how many different values there are, whether all are whole numbers, and
+        whether all are the same text around different digits, such as P17.
+    gap_code: a value such as -999 that is common, and far from the other numbers.
+    has_words: some cells among the numbers are texts.
+    is_kept: the owner does not let templates use the column.
+    """
+
+    numbers: Moments | None = None
+    dates: Moments | None = None
+    categories: dict[str, int] | None = None
+    has_rare: bool = False
+    repeats: bool | None = None
+    unit: str = ""
+    stated_units: list[str] = dataclasses.field(default_factory=list)
+    filled: int = 0
+    values: int = 0
+    is_whole: bool = False
+    is_coded: bool = False
+    gap_code: float | None = None
+    has_words: bool = False
+    remarks: list[str] = dataclasses.field(default_factory=list)
+    problem: str = ""
+    is_kept: bool = False
+
+    @property
+    def has_values(self) -> bool:
+        return bool(self.numbers or self.dates or self.categories or self.has_rare)
+
+
+@dataclasses.dataclass
+class Summary:
+    """Describes an edge's table for the hub.
+
+    classes: the rows of each that enough persons have. target: the label, if it has numbers.
+
+    repeated_ids: ignored columns that may name a person. Only their names leave the edge.
+    has_rare_label: `classes` lacks a class, because too few persons have it.
+    matched: see `reading.Table`; None from an edge of 0.4.0.
+    """
+
+    label: str
+    classes: dict[str, int] | None
+    target: ColumnSummary | None
+    names: list[str]
+    columns: dict[str, ColumnSummary]
+    files: list[dict[str, Any]]
+    repeated_ids: list[str] = dataclasses.field(default_factory=list)
+    has_rare_label: bool = False
+    matched: list[int] | None = None
+
+
+JSON: Final = pydantic.TypeAdapter(Summary)
+COLUMN_JSON: Final = pydantic.TypeAdapter(ColumnSummary)
+
+
+def summarize(table: reading.Table, settings: table_settings.Settings) -> Summary:
+    """Describe all rows, or raise ValueError if the label fits no task or may not leave."""
+    task = tasks.CLASSIFICATION if settings.classes else settings.task
+    labels = labels_of(table[table.label])
+    is_class = _check_label(table, labels, task)
+    hidden = {table.label, settings.person, *settings.ignore}
+    names = [name for name in table.columns if table.limits.may_name(name) or name in settings.named_columns]
+    columns = {
+        name: of_column(table, name, as_categories=name in settings.categories)
+        for name in names
+        if name not in hidden
+    }
+    classes, target = spellings(table.count_common(table.label)) if is_class else None, None
+    if task != tasks.CLASSIFICATION and not labels.why_no_numbers(table.label):
+        # With both, the other edges show whether it is a number.
+        target = _numbers(table, table.label)
+        target.stated_units = sorted(table.units.get(table.label, ()))
+    return Summary(
+        table.label,
+        classes,
+        target,
+        names,
+        columns,
+        table.describe_files(),
+        has_rare_label=classes is not None and sum(classes.values()) < len(table),
+        matched=sorted(table.matched),
+    )
+
+
+def spellings(counts: Counter[str]) -> dict[str, int]:
+    """Return the rows of each class, under its commonest spelling."""
+    names: dict[str, str] = {}
+    rows = Counter[str]()
+    for name in sorted(counts, key=lambda name: (-counts[name], name)):
+        rows[names.setdefault(cells.category(name), name)] += counts[name]
+    return {name: rows[name] for name in sorted(rows, key=cells.category)}
+
+
+def labels_of(column: cells.Column) -> tasks.Labels:
+    labels = tasks.Labels()
+    labels.add_numbers(column.numbers[~np.isnan(column.numbers)])
+    labels.add(
+        cells.Column(np.broadcast_to(np.nan, len(column)), column.codes, column.texts).category_counts()
+    )
+    return labels
+
+
+def _check_label(table: reading.Table, labels: tasks.Labels, task: str) -> bool:
+    """Return whether the label has classes, or raise ValueError if it fits no task or may not leave."""
+    name = table.label
+    values: npt.NDArray[Any] = table[name].categories()[1]
+    is_class = (task or labels.task) == tasks.CLASSIFICATION
+    if is_class and not task and not labels.why_no_numbers(name):  # few persons may share each number
+        is_class = 2 * table.persons.find_rare(values).sum() < len(table)
+    if is_class and (problem := labels.why_no_classes(name)):
+        raise ValueError(f"{problem}; set label in training.yaml to another column")
+    if not is_class:
+        if problem := table.problems.get(name) or labels.why_no_numbers(name):
+            raise ValueError(f"{problem}; correct it, or set another label or task in training.yaml")
+        values = _with_quantities(table[name])
+    table.check_label(is_class=is_class)
+    if not is_class:
+        training.check_numeric_labels(table, values)
+    elif not table.count_common(name):
+        raise table.refuse(f"too few persons have a usable {name}", "merge classes with values")
+    return is_class
+
+
+def of_column(table: reading.Table, name: str, *, as_categories: bool = False) -> ColumnSummary:
+    if name in table.kept:
+        return ColumnSummary(is_kept=True)
+    if name in table.problems and not as_categories:
+        return ColumnSummary(problem=table.problems[name])
+    summary = _categories(table, name) if as_categories else _by_content(table, name)
+    words = [
+        f"{word} counts as a gap; if it is a category, map it with values"
+        for word in table.find_doubtful_gaps(name)
+    ]
+    summary.remarks = sorted({*summary.remarks, *table.guesses.get(name, ()), *words})
+    summary.stated_units = sorted(table.units.get(name, ()))
+    return summary
+
+
+def _by_content(table: reading.Table, name: str) -> ColumnSummary:
+    """Return sums of numbers or of dates, or the common categories."""
+    column = table[name]
+    texts, plain = column.text_counts, int((~np.isnan(column.numbers)).sum())
+    filled = plain + texts.total()
+    if 2 * plain > filled:
+        return _numbers(table, name)
+    sample = sorted(texts)[:: len(texts) // _SAMPLED_TEXTS + 1]
+    rows_each = texts.total() / max(sum(texts[text] for text in sample), 1)
+    if 2 * rows_each * sum(texts[text] for text in sample if dates_and_units.date(text)) > filled:
+        days = column.by_text(schema.day, np.nan)
+        has_others = (~np.isnan(days)).sum() < filled
+        remarks = ["cells that are no date count as missing"] if has_others else []
+        return ColumnSummary(dates=_moments(table, name, days), remarks=remarks)
+    summary = _categories(table, name)
+    if (
+        2 * (plain + rows_each * sum(texts[text] for text in sample if dates_and_units.quantity(text)))
+        <= filled
+    ):
+        return summary
+    # Numbers with units may also be categories, such as the doses 5 mg and 10 mg, or the rooms 3a and 3b.
+    is_common = column.indices_in(list(summary.categories or ())) >= 0
+    # The sums, less those of the categories, are the sums of the rare rows.
+    is_rare, values = ~is_common & ~column.is_gap, np.nan_to_num(_with_quantities(column))
+    rare = table.persons[is_rare]
+    is_shown = rare.are_few or rare.find_dominant(values[is_rare]).any()
+    return dataclasses.replace(
+        _numbers(table, name, ~is_rare if is_shown and is_common.any() else None),
+        categories=summary.categories,
+        has_rare=summary.has_rare,
+        repeats=bool(2 * is_common.sum() > filled),
+    )
+
+
+def _categories(table: reading.Table, name: str) -> ColumnSummary:
+    counts = table[name].category_counts()
+    by_rows = sorted(
+        (-rows, text if text.isdecimal() else cells.category(text))
+        for text, rows in table.count_common(name).items()
+    )
+    common = {text: -rows for rows, text in by_rows[:MAXIMUM_CATEGORIES]}
+    summary = ColumnSummary(categories=common, has_rare=len(common) < len(counts))
+    if table.persons[~table[name].is_gap].are_enough:
+        sample = sorted(counts)[:: len(counts) // _SAMPLED_TEXTS + 1]
+        summary.filled, summary.values = counts.total(), len(counts)
+        summary.is_coded = (
+            len(counts) >= _LEAST_CODES and len({_DIGITS.sub("0", text) for text in sample}) == 1
+        )
+    return summary
+
+
+def _numbers(table: reading.Table, name: str, rows: cells.Flags | None = None) -> ColumnSummary:
+    """Describe a column of numbers, which may have units.
+
+    rows: the others count as missing.
+    """
+    column = table[name] if rows is None else table[name].with_value(~rows, None)
+    quantities = {
+        text: quantity for text in column.text_counts if (quantity := dates_and_units.quantity(text))
+    }
+    has_words = any(text not in quantities and text.lower() != "none" for text in column.text_counts)
+    units = column.with_texts(lambda text: quantities[text][1] if text in quantities else None)
+    has_unit, plain = units.codes != cells.NO_TEXT, int((~np.isnan(column.numbers)).sum())
+    if not has_unit.any() or (table.persons[has_unit].are_few and plain > has_unit.sum()):
+        # 3a among numbers is a mistake.
+        return _of_values(table, name, column.numbers, has_words=has_words or bool(quantities))
+    keys = units.with_texts(dates_and_units.unit_key)
+    is_common = has_unit & ~table.persons.find_rare(keys.codes)
+    common = units[is_common].text_counts
+    if len(keys.text_counts) > 1:
+        listed = f" ({', '.join(sorted(unit for unit, _ in common.most_common(3)))})" if common else ""
+        return ColumnSummary(problem=f"it has several units{listed}; convert it to one")
+    summary = _of_values(table, name, _with_quantities(column), has_words=has_words)
+    if summary.numbers and common:
+        summary.unit = max(common)
+        summary.remarks = [WITHOUT_UNIT] if plain else []
+    return summary
+
+
+def _with_quantities(column: cells.Column) -> cells.Floats:
+    """Return each row's number, also if it has a unit."""
+    quantities = column.by_text(lambda text: (dates_and_units.quantity(text) or [np.nan])[0], np.nan)
+    return np.where(np.isnan(column.numbers), quantities, column.numbers)
+
+
+def _of_values(table: reading.Table, name: str, numbers: cells.Floats, *, has_words: bool) -> ColumnSummary:
+    """Describe plain numbers.
+
+    numbers: NaN for a gap.
+    """
+    summary = ColumnSummary(numbers=_moments(table, name, numbers), has_words=has_words)
+    if summary.numbers is None:
+        return summary
+    values = numbers[~np.isnan(numbers)]
+    summary.is_whole = bool((values == np.rint(values)).all())
+    if summary.is_whole:
+        summary.filled, summary.values = len(values), len(np.unique(values))
+    for code in {values.min(), values.max()}.intersection(_GAP_CODES):
+        others = values[values != code]
+        is_common = table.persons[numbers == code].are_enough and len(np.unique(others)) > tasks.FEW_CLASSES
+        if is_common and np.abs(others - code).min() > 3 * others.std():
+            summary.gap_code = float(code)
+    return summary
+
+
+def _moments(table: reading.Table, name: str, numbers: cells.Floats) -> Moments | None:
+    values = training.release_numbers(table, name, numbers)
+    if not len(values):
+        return None
+    ordered = np.sort(values)  # so that the last bits do not depend on the order of the rows
+    return Moments(len(values), float(ordered.mean()), float(ordered.var()))

@@ -1,0 +1,303 @@
+"""Says what an unchanged template does in one training at one edge. Pure.
+
+A review has three parts, in this order:
+
+    what holds      five sentences, and whom the owner must trust
+    what protects   against a partner whom the owner does not trust
+    the details     of this training: its plan, who counts as a person, and what the template sends
+
+The sentences follow from the run config and from the limits that the edge's check of disclosure reads. The
+check guards against accidents. No sentence may imply that it stops whoever chooses the settings.
+"""
+
+from __future__ import annotations
+
+import json
+import pathlib
+from collections.abc import Mapping
+from typing import Any, Final
+
+from federation.analytics import settings as table_settings
+from federation.analytics.disclosure.limits import Limits
+from federation.analytics.studies import plans
+from federation.api import approvals, sentences
+from federation.apps import bundle, config, errors, owner_settings
+from federation.apps.comparison.dataset_statistics import grouping
+from hanse.display.escapes import visible
+
+_LISTED_COLUMNS: Final = 30
+_GUARD: Final = (
+    "It sends no name or other text that fewer than {n} persons have, and guards against small groups that "
+    "arise by accident{caveat}."
+)
+_TRUST: Final = (
+    "It sends exact {results}.",
+    "Whoever chooses the settings or runs the hub can compute single persons' values from them, up to "
+    "whole {records}.",
+    "So approve it only for partners whom you would trust with {data}.",
+)
+_PROTECTION: Final = (
+    "Only a private data set (spec.privacy) protects against such a partner. Secure aggregation and a "
+    "`release` do not."
+)
+_NOT_PRIVATE: Final = {"study": "A study cannot use one.", "comparison": "A comparison cannot use one."}
+_TABLE_SUMMARY: Final = (
+    "The hub gets the names of columns, classes, categories and files, each column's mean and variance, and "
+    "the metrics of held-out persons."
+)
+_SMALL_COUNTS: Final = (
+    "Even in honest use, a count or a sum can be that of one person, such as the only one who has two values "
+    "together."
+)
+_SENDS: Final = {
+    "sklearn": [_TABLE_SUMMARY, "For the model, it gets sums over the training rows.", _SMALL_COUNTS],
+    "xgboost": [
+        _TABLE_SUMMARY,
+        "It also gets trees. Their thresholds are values of single persons, and their leaves together can "
+        "show each person's label.",
+        _SMALL_COUNTS,
+    ],
+    "torch": [_TABLE_SUMMARY, "It also gets a trained network, which can memorize rows.", _SMALL_COUNTS],
+    "images": [
+        "The hub gets the names of classes, counts of images, and metrics. A count of predictions or of "
+        "unused files can be small.",
+        "It also gets the trained layers of a network, which can memorize images, and the mean and "
+        "spread of their features. No DICOM tag leaves.",
+    ],
+    "text": [
+        "The hub gets metrics, and counts of the texts that were used, cut and left out. A count "
+        "can be small.",
+        "It also gets the trained part of a model. A language model can repeat its training texts word for "
+        "word, with the names in them. A classifier can show whether a text was among them.",
+    ],
+    "study": [
+        "The hub gets the names of levels, each column's mean and variance, the sums of each regression, the "
+        "counts of the flow chart, of Table 1 and of survival curves, and this site's own estimates.",
+        _SMALL_COUNTS,
+    ],
+    "comparison": [
+        "The hub gets the names of columns and files, and histograms with {n} or more persons in each bin."
+    ],
+}
+_UNDER_MASKS: Final = (
+    "Your rule demands secure aggregation (masks), so this edge adds even its smallest counts and groups to "
+    "the sum over all edges. The hub can read a small count in that sum."
+)
+_TRAINER: Final = (
+    "It limits each person's influence, and returns only sums over all persons: of the model's changes, "
+    "and of its metrics. Only the noise of a private data set makes these sums safe."
+)
+_EARLIER_LEAKS: Final = {
+    "tabular": "Its sums for the model can show the whole row of a person who has a rare class, category, "
+    "missing value or number. The hub's settings can choose these persons.",
+    "images": "It sends the name of each folder, which may be a person's, and can send the names of files.",
+    "study": "It counts persons only by the column that the hub names. Its names of levels, its sums and its "
+    "curves can then show single persons, and the hub's settings can choose them.",
+}
+
+
+def describe_earlier(package: str, release: str) -> list[str]:
+    """Return the warning for a template whose own code decides what leaves."""
+    if package not in _EARLIER_LEAKS:
+        return [_TRAINER]
+    return [
+        f"Warning: the edge's check of disclosure covers only a part of the template of {release}. "
+        f"{_EARLIER_LEAKS[package]} Ask for a project that `hanse new` of this version has made."
+    ]
+
+
+def describe(
+    template: str, files: Mapping[str, bytes], request: approvals.ApprovalRequest | None
+) -> list[str]:
+    """Return the sentences for a template that uses the edge's check. request: None for the defaults."""
+    if template not in _SENDS:
+        return [_TRAINER]
+    check = approvals.CheckSettings() if request is None else request.check
+    if check is None:
+        return [
+            "This edge's agent does not report a check of disclosure, so nothing is promised; upgrade it.",
+            *_describe_trust(template),
+        ]
+    try:
+        run_config = _read_run_config(files, "{}" if request is None else request.shown_terms.run_config)
+        settings = table_settings.Settings.of(run_config, _to_node_config(check))
+        has_plan = template == "study" and request is not None  # its defaults have no formula
+        plan = plans.parse(run_config) if has_plan else None
+    except (ValueError, errors.AppError):
+        return [
+            "Its settings or your limits cannot be read here, so nothing is promised.",
+            *_describe_trust(template),
+        ]
+    if check.private:
+        holds = ["The gate's noise protects the persons, so the check applies no limit."]
+        if template in _NOT_PRIVATE:
+            holds = [f"Your data set is private. {_NOT_PRIVATE[template]} The training will have no result."]
+        details = []
+    else:
+        holds = [_describe_guard(template, settings.limits), *_describe_trust(template)]
+        details = _describe_replies(template, settings)
+    lines = [
+        _describe_texts(run_config, settings)
+        if template == "text"
+        else _describe_columns(template, settings, plan),
+        *holds,
+        *_describe_task(template, settings, plan),
+        *_describe_rewriting(run_config),
+        *details,
+    ]
+    return [visible(line) for line in lines]
+
+
+def describe_unbound(request: approvals.ApprovalRequest) -> list[str]:
+    """Return what the owner must know if an app does not read through the check."""
+    columns = request.check.columns if request.check else None
+    if columns is None or (columns.allow is None and not columns.deny):
+        return []
+    return ["spec.columns of your data set does not bind this app. It can read every column."]
+
+
+def _to_node_config(check: approvals.CheckSettings) -> dict[str, object]:
+    return {
+        owner_settings.COLUMNS: json.dumps(check.columns.manifest() if check.columns else {}),
+        owner_settings.MASKED: check.masked,
+        owner_settings.PRIVATE: check.private,
+    } | ({} if check.minimum_persons is None else {owner_settings.MINIMUM_PERSONS: check.minimum_persons})
+
+
+def _read_run_config(files: Mapping[str, bytes], overrides: str) -> Mapping[str, Any]:
+    """The request has only the beginning of a very long run config, which then is no JSON."""
+    project = config.parse_project(files[bundle.PROJECT_FILE], pathlib.Path(bundle.PROJECT_FILE))
+    defaults = project["tool"]["flwr"]["app"].get("config", {})
+    return config.merge(defaults if isinstance(defaults, dict) else {}, dict(json.loads(overrides)))
+
+
+def _describe_columns(template: str, settings: table_settings.Settings, plan: plans.Plan | None) -> str:
+    if template == "images":
+        return "It uses all images, and predicts the folder that each is in."
+    if plan is not None:
+        columns = [name for name in dict.fromkeys([*plan.columns, settings.person]) if name]
+        return f"It uses only the columns {', '.join(columns)}."
+    if template == "study":
+        return "It uses only the columns of the training's plan."
+    limits = settings.limits
+    unused = {*settings.ignore, *limits.denied, limits.person} - {""}
+    if limits.allowed is not None:
+        return f"It uses only the columns {_list(sorted(limits.allowed - unused)) or '(none)'}."
+    if unused:
+        return f"It uses all columns except {_list(sorted(unused))}."
+    return "It uses all columns, because your data set lists none in spec.columns."
+
+
+def _describe_texts(run_config: Mapping[str, Any], settings: table_settings.Settings) -> str:
+    text, answer = (table_settings.name(str(run_config.get(key, ""))) for key in ("text", "answer"))
+    task = (
+        f"tunes a language model to write {answer}" if answer else f"predicts {settings.label or 'a label'}"
+    )
+    sentence = f"It reads the texts in the column {text}, and {task}."
+    if denied := [
+        name for name in (text, answer, settings.label) if name and not settings.limits.permits(name)
+    ]:
+        sentence += f" Your data set does not allow {_list(denied)}, so this edge will refuse."
+    return sentence
+
+
+def _find_minimum(template: str, limits: Limits) -> int:
+    if template == "comparison":
+        return max(limits.minimum_persons, grouping.MINIMUM_ROWS)
+    return limits.minimum_persons
+
+
+def _describe_guard(template: str, limits: Limits) -> str:
+    minimum = _find_minimum(template, limits)
+    if minimum == 1:
+        return "Your data set lowers its limit to 1 person, so names and values of single persons can leave."
+    if template == "text":  # its model can repeat a name that one person has
+        return f"It trains only on the texts of {minimum} or more persons. It does not anonymise the texts."
+    caveat = "" if limits.person else "; without spec.columns.person, it guesses who a person is"
+    return _GUARD.format(n=minimum, caveat=caveat)
+
+
+def _describe_trust(template: str) -> list[str]:
+    """Return what a dishonest hub can learn, and what protects against it."""
+    words = {"results": "sums and models", "records": "rows", "data": "these columns without names"}
+    if template == "images":
+        words |= {"records": "images", "data": "these images without names"}
+    if template == "text":
+        words |= {"records": "texts", "data": "these texts, and the names in them"}
+    if template == "comparison":
+        words |= {"results": "counts", "records": "columns"}
+    lines = [*(sentence.format_map(words) for sentence in _TRUST), _PROTECTION]
+    if template in _NOT_PRIVATE:
+        lines.append(_NOT_PRIVATE[template])
+    return lines
+
+
+def _describe_task(template: str, settings: table_settings.Settings, plan: plans.Plan | None) -> list[str]:
+    """Return what the training computes, and whether the owner's lists allow it."""
+    if plan is not None:
+        lines, needed = _describe_plan(plan), [name for name in plan.columns if name != plans.SITE]
+    elif template in ("images", "text", "comparison", "study"):
+        return []
+    elif settings.label:
+        lines, needed = [f"It predicts the column {settings.label}."], [settings.label]
+    else:
+        return ["It predicts the last column, or one that the hub names."]
+    if denied := [name for name in needed if not settings.limits.permits(name)]:
+        lines.append(f"Your data set does not allow {_list(denied)}, so this edge will refuse.")
+    return lines
+
+
+def _describe_plan(plan: plans.Plan) -> list[str]:
+    lines = [f"The outcome is {plan.main.outcome.label}."]
+    lines += [f"It computes {name} as {expression.label}." for name, expression in plan.derived]
+    if plan.criteria:
+        criteria = ", then ".join(criterion.label for criterion in plan.criteria)
+        lines.append(f"It includes the rows with {criteria}.")
+    for model in plan.models:
+        subset = f", in the rows with {model.subset.label}" if model.subset else ""
+        lines.append(f"The model {model.name} is {model.formula.text}{subset}.")
+    divided = f", for each {plan.group}" if plan.group else ""
+    return [*lines, f"Table 1 describes {_list([factor.label for factor in plan.table_one])}{divided}."]
+
+
+def _describe_rewriting(run_config: Mapping[str, Any]) -> list[str]:
+    lines = []
+    if keys := [key for key in ("values", "gaps") if run_config.get(key)]:
+        lines.append(f"The hub rewrites cells with {' and '.join(keys)}, before the check.")
+    if left_out := run_config.get("leave-out"):
+        lines.append(f"The study leaves out {left_out}, so a masked sum has fewer sites than it seems.")
+    return lines
+
+
+def _describe_replies(template: str, settings: table_settings.Settings) -> list[str]:
+    minimum = _find_minimum(template, settings.limits)
+    lines = [_describe_persons(template, settings, minimum)] if minimum > 1 else []
+    lines += [sentence.format(n=minimum) for sentence in _SENDS[template]]
+    if settings.limits.is_masked and template in ("study", "sklearn"):
+        lines.append(_UNDER_MASKS)
+    return lines
+
+
+def _describe_persons(template: str, settings: table_settings.Settings, minimum: int) -> str:
+    if template == "images" and settings.limits.person:
+        return "Each folder below that of a class counts as a person."
+    if template == "images":
+        return (
+            "Your data set has no spec.columns.person. DICOM files count by their patient's id, and each "
+            "other image counts as a person. So a folder "
+            f"with {minimum} images of one person is a class, and its name leaves."
+        )
+    if settings.limits.person:
+        return f"Persons are counted by your column {settings.limits.person}, which must exist."
+    otherwise = (
+        f"the hub's column {settings.person} does" if settings.person else "each row counts as a person"
+    )
+    return (
+        "Your data set has no spec.columns.person. If Hanse recognises a repeating column such as "
+        f"patient_id, it says who a person is; otherwise {otherwise}. A person with {minimum} rows can then "
+        f"count as {minimum}, and their name can leave."
+    )
+
+
+def _list(names: list[str]) -> str:
+    return sentences.listed(names, _LISTED_COLUMNS)
