@@ -53,7 +53,7 @@ def answer(table: reading.Table, settings: Settings) -> RecordDict:
         return RecordDict({"refusal": ConfigRecord({"text": str(refusal)})})
     for name in () if settings.person else sorted(table.columns.keys() & set(settings.ignore) - table.kept):
         parts = [summaries.of_column(table, name)]
-        if agreement.is_id(name, parts) and agreement.is_repeated(parts):
+        if schema_inference.is_id(name, parts) and schema_inference.is_repeated(parts):
             summary.repeated_ids.append(name)
     return RecordDict({"summary": ConfigRecord({"json": summaries.JSON.dump_json(summary).decode()})})
 
