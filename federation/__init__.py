@@ -17,6 +17,8 @@
 - `models`: what a training produces: its model, metrics, history and status.
 - `serving`: the model server.
 - `telemetry`: logs, metrics and traces.
+- `analytics`: tables and studies, for the templates. The packages above can be read without it.
+- `tables`: only the aliases by which apps import `analytics`.
 
 Start reading in `api/training` and in `wire/hanse.proto`.
 """

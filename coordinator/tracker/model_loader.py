@@ -2,7 +2,7 @@
 
 The copy is `federation.serving.pyfunc` with the modules of `federation` that it imports. Its package has the
 digest of these files in its name. So one process can load models of several releases, beside any Hanse.
-For an app that imports `federation.tables`, the copy has that library too.
+For an app that imports `federation.tables`, the copy has these aliases and their library too.
 """
 
 from __future__ import annotations
@@ -56,7 +56,8 @@ def loader(*, with_tables: bool = False) -> Loader:
     sources: dict[str, str] = {}
     waiting = [_ENTRY]
     if with_tables:
-        waiting += (f"tables.{file.stem}" for file in (_ROOT / "tables").glob("*.py"))
+        aliases = (file.relative_to(_ROOT).with_suffix("") for file in (_ROOT / "tables").rglob("*.py"))
+        waiting += (".".join(alias.parts) for alias in aliases)
         waiting.append("pretrained")
     while waiting:
         for file in _files_of(waiting.pop()):

@@ -22,6 +22,8 @@ PRIVATE: Final = "hanse.private"
 MINIMUM_PERSONS: Final = "minimum-persons"
 PERSONS_PER_TERM: Final = "persons-per-term"
 """The fields of `spec.disclosure`. Owners of 0.5.0 wrote these two keys into nodeConfig, and still can."""
+DEFAULT_MINIMUM_PERSONS: Final = 5
+DEFAULT_PERSONS_PER_TERM: Final = 3
 
 _NODE_CONFIG: Final = contextvars.ContextVar[Mapping[str, object] | None]("node_config", default=None)
 

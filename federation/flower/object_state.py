@@ -55,6 +55,7 @@ _KINDS: Final[Mapping[str, type | tuple[type, ...]]] = {
     "function": types.FunctionType,
     "code": CODE,
 }
+_LIBRARY: Final = "federation."
 _HEAP_TYPE: Final = 1 << 9  # Py_TPFLAGS_HEAPTYPE: a class that is defined in Python
 
 
@@ -278,11 +279,19 @@ def _check_structure(encoded: Any, origins: Origins) -> None:
             if path not in origins.objects:
                 raise Mismatch(f"there is no {path}")
             original, kind = origins.objects[path], encoded["is"]
-            if kind not in ("same", kind_of(original)) or encoded.get("class") not in (None, _name(original)):
+            is_of_class = "class" not in encoded or _is_same_class(encoded["class"], _name(original))
+            if kind not in ("same", kind_of(original)) or not is_of_class:
                 raise Mismatch(f"{path} is a {_name(original)}")
             if kind == "function" and list(cells_of(original)) != [name for name, _ in encoded["of"]]:
                 raise Mismatch(f"{path} has other variables")
         _check_structure(encoded.get("of"), origins)
+
+
+def _is_same_class(saved: str, current: str) -> bool:
+    """Compare two results of `_name`. A class of Hanse may have been in another module at the snapshot."""
+    if saved.startswith(_LIBRARY) and current.startswith(_LIBRARY):
+        return saved.rpartition(".")[2] == current.rpartition(".")[2]
+    return saved == current
 
 
 class _Reader:

@@ -75,7 +75,7 @@ def test_each_name_that_an_app_uses_is_there_and_documented(commit: str | None, 
 )
 def test_the_reader_is_still_at_its_old_path(name: str) -> None:
     old = pkgutil.resolve_name(f"federation.apps.comparison.dataset_statistics.{name}")
-    assert old.__module__.startswith("federation.tables.")
+    assert old.__module__.startswith("federation.analytics.reader.")
 
 
 def test_each_documented_module_exists() -> None:

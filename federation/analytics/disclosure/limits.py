@@ -10,7 +10,7 @@ from typing import Final
 from federation.analytics.reader import notation
 from federation.apps import owner_settings
 
-MINIMUM_PERSONS: Final = 5
+MINIMUM_PERSONS: Final = owner_settings.DEFAULT_MINIMUM_PERSONS
 """Unless the owner sets another number. The hub's check of the results always uses it."""
 
 
@@ -36,7 +36,7 @@ class Limits:
     """
 
     minimum_persons: int = MINIMUM_PERSONS
-    persons_per_term: float = 3
+    persons_per_term: float = owner_settings.DEFAULT_PERSONS_PER_TERM
     person: str = ""
     allowed: frozenset[str] | None = None
     denied: frozenset[str] = frozenset()

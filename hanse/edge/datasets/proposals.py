@@ -17,7 +17,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from federation.analytics.disclosure.limits import Limits
 from federation.analytics.reader import notation
 from federation.api import dataset, dataset_privacy, manifests, meta, policy, sentences, validation
 from federation.api.text import globs
@@ -37,8 +36,8 @@ _RULE_FIELDS: Final = frozenset(
     | {"runConfig", "strategies", "privacy", "limits", "release", "schedule"}
 )
 _LIMITS: Final = (
-    ("minimumPersons", owner_settings.MINIMUM_PERSONS, Limits.minimum_persons),
-    ("personsPerTerm", owner_settings.PERSONS_PER_TERM, Limits.persons_per_term),
+    ("minimumPersons", owner_settings.MINIMUM_PERSONS, owner_settings.DEFAULT_MINIMUM_PERSONS),
+    ("personsPerTerm", owner_settings.PERSONS_PER_TERM, owner_settings.DEFAULT_PERSONS_PER_TERM),
 )
 """The field of spec.disclosure, its earlier key in nodeConfig, and its default."""
 _POOLED_NODES: Final = "pooled-nodes"

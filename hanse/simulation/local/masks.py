@@ -10,13 +10,11 @@ import dataclasses
 from collections.abc import Mapping
 from pathlib import Path
 
-from federation.analytics import reading
-from federation.analytics.settings import Settings
-from federation.analytics.training import schema_inference, summaries
 from federation.api import gate_terms, validation
 from federation.api.policy import EdgePolicy
 from federation.api.text import yaml_text
 from federation.apps.errors import NoResult
+from hanse.analytics import simulated_columns
 from hanse.session.errors import Refused
 from hanse.simulation.local import private, scenario
 
@@ -105,15 +103,10 @@ def _demand(resource: scenario.EdgeResource, members: int, *, is_study: bool) ->
 
 def _write_columns(project: Path, edges: list[str]) -> None:
     """Write the columns on which the edges would agree without masks."""
+    directories = {edge: (project / scenario.EDGES / edge / "data").resolve() for edge in edges}
     try:
-        settings = Settings.of(scenario.configuration(scenario.read(project))["runConfig"], {})
-        by_edge = {
-            edge: summaries.summarize(
-                reading.read((project / scenario.EDGES / edge / "data").resolve(), settings), settings
-            )
-            for edge in edges
-        }
-        schema = schema_inference.agree(by_edge, settings).schema
+        run_config = scenario.configuration(scenario.read(project))["runConfig"]
+        columns = simulated_columns.infer(run_config, directories)
     except (ValueError, NoResult) as error:
         raise Refused(f"--masks needs the model's columns beforehand, but {error}") from None
-    (project / "app" / private.COLUMNS).write_text(schema.to_json(), "utf-8")
+    (project / "app" / private.COLUMNS).write_text(columns, "utf-8")

@@ -16,6 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.extra import numpy as st_numpy
 
+from federation.analytics.settings import Settings
 from federation.flower import object_state
 
 PLAIN = st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | st.text() | st.binary()
@@ -201,6 +202,22 @@ def test_what_cannot_be_made_again_is_refused(does: Callable[[Any], None], says:
     does(strategy)
     with pytest.raises(object_state.Unsafe, match=says):
         object_state.write({"thing": strategy}, baseline)
+
+
+def test_a_snapshot_that_names_an_earlier_module_of_hanse_is_read() -> None:
+    was = Thing(round=7, settings=Settings.of({"label": "stroke"}, {}))
+    written = object_state.write({"thing": was}, origins(thing=was))
+
+    def naming(name: bytes) -> object_state.Written:
+        state = written.state.replace(b"federation.analytics.settings.Settings", name)
+        assert state != written.state
+        return dataclasses.replace(written, state=state)
+
+    fresh = Thing(round=0, settings=Settings.of({"label": "stroke"}, {}))
+    with pytest.raises(object_state.Mismatch):
+        again(naming(b"tabular.settings.Settings"), origins(thing=fresh))
+    again(naming(b"federation.tables.settings.Settings"), origins(thing=fresh))
+    assert vars(fresh) == vars(was)
 
 
 def test_an_app_that_is_built_otherwise_is_found_before_anything_is_changed() -> None:

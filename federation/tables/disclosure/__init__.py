@@ -1,0 +1,1 @@
+"""The stable paths of `federation.analytics.disclosure`."""

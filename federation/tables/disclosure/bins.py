@@ -1,0 +1,3 @@
+"""The stable path of `federation.analytics.disclosure.bins`."""
+
+from federation.analytics.disclosure.bins import *  # noqa: F403

@@ -1,0 +1,3 @@
+"""The stable path of `federation.analytics.disclosure.headers`."""
+
+from federation.analytics.disclosure.headers import *  # noqa: F403

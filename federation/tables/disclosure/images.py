@@ -1,0 +1,3 @@
+"""The stable path of `federation.analytics.disclosure.images`."""
+
+from federation.analytics.disclosure.images import *  # noqa: F403

@@ -1,0 +1,3 @@
+"""The stable path of `federation.analytics.disclosure.outputs`."""
+
+from federation.analytics.disclosure.outputs import *  # noqa: F403

@@ -1,0 +1,3 @@
+"""The stable path of `federation.analytics.studies.exact_sums`."""
+
+from federation.analytics.studies.exact_sums import *  # noqa: F403

@@ -1,0 +1,3 @@
+"""The stable path of `federation.analytics.formula_language.expressions`."""
+
+from federation.analytics.formula_language.expressions import *  # noqa: F403

@@ -1,0 +1,3 @@
+"""The stable path of `federation.analytics.reader.files`."""
+
+from federation.analytics.reader.files import *  # noqa: F403

@@ -1,0 +1,3 @@
+"""The stable path of `federation.analytics.histograms`."""
+
+from federation.analytics.histograms import *  # noqa: F403

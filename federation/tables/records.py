@@ -1,0 +1,3 @@
+"""The stable path of `federation.analytics.training.records`."""
+
+from federation.analytics.training.records import *  # noqa: F403

@@ -1,0 +1,3 @@
+"""The stable path of `federation.analytics.training.serving`."""
+
+from federation.analytics.training.serving import *  # noqa: F403

@@ -1,0 +1,3 @@
+"""The stable path of `federation.analytics.reader.statistics_files`."""
+
+from federation.analytics.reader.statistics_files import *  # noqa: F403

@@ -1,0 +1,3 @@
+"""The stable path of `federation.analytics.training.profiling`."""
+
+from federation.analytics.training.profiling import *  # noqa: F403

@@ -1,0 +1,3 @@
+"""The stable path of `federation.analytics.training.usage`."""
+
+from federation.analytics.training.usage import *  # noqa: F403

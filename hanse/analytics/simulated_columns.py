@@ -1,0 +1,24 @@
+"""Finds a model's columns from the files of simulated edges, without a training."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from federation.analytics import reading
+from federation.analytics.settings import Settings
+from federation.analytics.training import schema_inference, summaries
+
+
+def infer(run_config: Mapping[str, Any], directories: Mapping[str, Path]) -> str:
+    """Return the schema on which the edges would agree as JSON, or raise ValueError or NoResult.
+
+    directories: the data of each edge, by its name.
+    """
+    settings = Settings.of(run_config, {})
+    by_edge = {
+        edge: summaries.summarize(reading.read(directory, settings), settings)
+        for edge, directory in directories.items()
+    }
+    return schema_inference.agree(by_edge, settings).schema.to_json()
