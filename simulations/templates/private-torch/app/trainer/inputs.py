@@ -39,7 +39,7 @@ def category(text: object) -> str:
 
 def features(row: Row) -> list[float]:
     """Return each number scaled and with a flag for a gap, and a flag for each category."""
-    values = []
+    values: list[float] = []
     for name, (middle, spread) in COLUMNS["numbers"].items():
         value = (number(row.get(name, "")) - middle) / spread
         values += [0.0, 1.0] if math.isnan(value) else [value, 0.0]
