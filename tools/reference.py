@@ -105,6 +105,7 @@ def _options(command: click.Command) -> list[tuple[str, str]]:
 
 MAY_CHANGE = {
     meta.Change.NEVER: "never",
+    meta.Change.UNTIL_STARTED: "until the start",
     meta.Change.ANY_TIME: "at once",
     meta.Change.ONCE: "to true",
     meta.Change.NEXT_ROUND: "next round",

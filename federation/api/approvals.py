@@ -118,7 +118,9 @@ class CheckSettings(ApiModel):
 
     columns: Annotated[dataset.Columns | None, Doc("is spec.columns of the data set.", _AGENT)] = None
     minimum_persons: Annotated[_Text | None, Doc("is its limit of persons, if it sets one.", _AGENT)] = None
-    masked: Annotated[bool, Doc("is true if the rule demands masks among known members.", _AGENT)] = False
+    masked: Annotated[
+        bool, Doc("is true if the rule demands secure aggregation among known members.", _AGENT)
+    ] = False
     private: Annotated[bool, Doc("is true if the gate adds noise.", _AGENT)] = False
 
 

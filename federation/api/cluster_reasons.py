@@ -16,7 +16,10 @@ class ClusterReason(Documented):
         "Its agent is not connected to the hub. Its operator finds the cause with `kubectl -n hanse logs "
         "deployment/hanse-agent`.",
     )
-    GATE_MISSING = "GateMissing", "Its agent is too old for masks or attestation. Have it upgraded."
+    GATE_MISSING = (
+        "GateMissing",
+        "Its agent is too old for secure aggregation or attestation. Have it upgraded.",
+    )
     AGENT_TOO_OLD = "AgentTooOld", "Its agent cannot install the packages of an app. Have it upgraded."
     NOT_A_MEMBER = "NotAMember", "It came after the members of secure aggregation were fixed."
     ABOVE_MAXIMUM = "AboveMaximum", "spec.clusters.maximum clusters take part already."
@@ -109,7 +112,7 @@ class ClusterReason(Documented):
     )
     PACKAGES_NOT_ALLOWED = (
         "PackagesNotAllowed",
-        "The owner's rule does not allow a package that the app brings, or so many bytes. Ask the owner.",
+        "The owner's rule does not allow a package that the app brings, or its size. Ask the owner.",
     )
     FETCHING_PACKAGES = "FetchingPackages", "The edge fetches and unpacks the app's packages and files."
     APP_TOO_LARGE = (

@@ -131,7 +131,11 @@ class Declaration(ApiModel):
 
     examples: Annotated[
         Annotated[int, Field(ge=1, le=2**53)] | None,
-        Doc("is the number of examples; without it, the hub does not know it.", Change.ANY_TIME),
+        Doc(
+            "is the number of examples. Without it, the hub learns only what the app reports. A rule with "
+            "release or secureAggregation needs it.",
+            Change.ANY_TIME,
+        ),
     ] = None
     schema_digest: Annotated[
         meta.Digest | None,
@@ -229,7 +233,8 @@ class EdgeDatasetSpec(ApiModel):
         Disclosure | None,
         Doc(
             "has the limits by which Hanse's templates guard against small groups that arise by accident. "
-            "The hub cannot override them. They do not stop whoever chooses a training's settings.",
+            "The hub cannot override them. They do not stop a partner who chooses a training's "
+            "settings to find single persons.",
             _NEXT,
         ),
     ] = None

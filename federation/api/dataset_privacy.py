@@ -123,7 +123,7 @@ class DatasetPrivacy(ApiModel):
         Doc(
             "is how many copies of the app run, each beside its own part. Twice the parts need half the "
             "noise, and more records alone do not lower it. Each part must have enough records for the app. "
-            "A reviewed trainer runs once, whatever this says.",
+            "A reviewed trainer always runs once.",
             _NEXT,
         ),
     ] = 30

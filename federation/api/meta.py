@@ -440,26 +440,26 @@ class SelectorExpression(ApiModel):
     key: Annotated[
         str,
         Field(min_length=1, max_length=MAXIMUM_LABEL_KEY_CHARACTERS, pattern=LABEL_KEY_PATTERN),
-        Doc("is the label's key.", Change.NEXT_ROUND),
+        Doc("is the label's key.", Change.ANY_TIME),
     ]
-    operator: Annotated[SelectorOperator, Doc("is how the label is compared.", Change.NEXT_ROUND)]
+    operator: Annotated[SelectorOperator, Doc("is how the label is compared.", Change.ANY_TIME)]
     values: Annotated[
         tuple[Annotated[str, Field(max_length=63, pattern=LABEL_VALUE_PATTERN)], ...],
         Field(max_length=MAXIMUM_SELECTOR_VALUES),
-        a_set("are the values to compare with.", Change.NEXT_ROUND),
+        a_set("are the values to compare with.", Change.ANY_TIME),
     ] = ()
 
 
 class LabelSelector(ApiModel):
     """Selects objects by their labels. An empty selector selects all."""
 
-    match_labels: Annotated[Labels, Doc("are labels that must all match.", Change.NEXT_ROUND)] = Field(
+    match_labels: Annotated[Labels, Doc("are labels that must all match.", Change.ANY_TIME)] = Field(
         default_factory=dict
     )
     match_expressions: Annotated[
         tuple[SelectorExpression, ...],
         Field(max_length=MAXIMUM_SELECTOR_EXPRESSIONS),
-        atomic("are requirements that must all be met.", Change.NEXT_ROUND),
+        atomic("are requirements that must all be met.", Change.ANY_TIME),
     ] = ()
 
     def matches(self, labels: Mapping[str, str]) -> bool:

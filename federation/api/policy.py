@@ -183,8 +183,8 @@ class PolicySecureAggregation(ApiModel):
             f"the ConfigMap {KNOWN_MEMBERS} has one key from `hanse gate key`; all owners should list the "
             "same. If a round asks n of them, (n + knownMembers) / 2, rounded down, must stay to its end. "
             "Set it to the number of all members: with fewer, the hub can subtract two rounds. Above 7, "
-            "masks take longer in large federations. Unless the rule has a release, metrics leave only in "
-            "the last round, with 4 decimals.",
+            "a round takes longer in large federations. Unless the rule has a release, metrics leave only "
+            "in the last round, with 4 decimals.",
             _ANY,
         ),
     ] = gate_terms.MINIMUM_MEMBERS
@@ -223,8 +223,8 @@ class PolicyPrivacy(ApiModel):
     secure_aggregation: Annotated[
         PolicySecureAggregation | None,
         Doc(
-            "refuses matching trainings without masks, even if another rule allows them. Without it, the "
-            "gate of a masked training believes the hub's list of members.",
+            "refuses matching trainings without secure aggregation, even if another rule allows them. "
+            "Without it, the gate believes the hub's list of the members of a sum.",
             _ANY,
         ),
     ] = None
@@ -267,7 +267,7 @@ class Limits(ApiModel):
     ] = None
     rounds: Annotated[
         Annotated[int, Field(ge=1, le=1_000_000)] | None,
-        Doc("is how many rounds a training may have at most.", _ANY),
+        Doc("is how many rounds a training may state at most. It does not limit what the app does.", _ANY),
     ] = None
     egress_bytes_per_day: Annotated[
         meta.Quantity | None,
@@ -418,7 +418,8 @@ class PolicyRule(ApiModel):
         Queue | None,
         Doc(
             "lets Kueue decide when clients run. Without Kueue they run at once, and the policy's status "
-            "says QueueIgnored. If several rules with a queue allow a training, the first by the names of "
+            "says QueueIgnored. An edge on a single machine refuses the training. "
+            "If several rules with a queue allow a training, the first by the names of "
             "policy and rule applies. A change moves clients when they wait. For a private data set, one Job "
             "holds the quota of all copies with pods that are never scheduled. That does not work beside a "
             "LocalQueue named default.",
@@ -427,7 +428,7 @@ class PolicyRule(ApiModel):
     ] = None
     release: Annotated[
         Release | None,
-        Doc("specifies what may leave the edge; without it, all that the app sends.", _ANY),
+        Doc("is the egress policy: what may leave the edge. Without it, all that the app sends.", _ANY),
     ] = None
     schedule: Annotated[Schedule | None, Doc("specifies when clients may run; without it, always.", _ANY)] = (
         None
@@ -501,7 +502,7 @@ class EdgePolicyStatus(ApiModel):
     ] = ()
     requests: Annotated[
         Annotated[tuple[approvals.ApprovalRequest, ...], Field(max_length=approvals.MOST_REQUESTS)] | None,
-        meta.atomic("says what those trainings ask for; absent with an agent of 0.2.0.", Change.BY_AGENT),
+        meta.atomic("says what those trainings ask for.", Change.BY_AGENT),
     ] = None
     audit: Annotated[
         AuditStatus | None, Doc("is the end of the edge's audit log, read every 10 seconds.", Change.BY_AGENT)

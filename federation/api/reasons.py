@@ -34,7 +34,7 @@ class TrainingPhase(Documented):
     PENDING = "Pending", "The hub has not read it yet, or did not accept it."
     WAITING = (
         "Waiting",
-        "It cannot go on: too few clusters can take part, or the condition Blocked has been true for 30 "
+        "It cannot continue: too few clusters can take part, or the condition Blocked has been true for 30 "
         "seconds. It starts, or resumes in the same round, when the cause is gone.",
     )
     PREPARING = "Preparing", "Enough clusters take part; the aggregator and the clients are starting."

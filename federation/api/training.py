@@ -178,7 +178,8 @@ class AppSource(ApiModel):
     path: Annotated[
         Annotated[str, Field(min_length=1, max_length=4096)] | None,
         Doc(
-            "is a directory with the app, relative to the manifest's file; in simulations only.",
+            "is a directory with the app, relative to the manifest's file. Simulations read it, and "
+            "`hanse apply` packs it into a ConfigMap. It does not work with kubectl.",
             Change.UNTIL_STARTED,
         ),
     ] = None
@@ -306,7 +307,7 @@ class Round(ApiModel):
         DeadlineFrom | None,
         Doc(
             "specifies when deadlineSeconds begins; without it, Sending. With DownloadEnd it begins for each "
-            "cluster when its download ends or stands still. The app's own timeout and graceSeconds still "
+            "cluster when its download ends or stalls. The app's own timeout and graceSeconds still "
             "apply.",
             Change.NEXT_ROUND,
         ),
@@ -751,7 +752,8 @@ class Privacy(ApiModel):
     secure_aggregation: Annotated[
         SecureAggregation | None,
         Doc(
-            "makes the gates mask their updates, so that the hub learns only the average of the model's "
+            "makes the gates add random masks to their updates, which cancel in the sum. "
+            "So the hub learns only the average of the model's "
             "arrays, and the sum of other arrays and of those in replies to queries. The members are "
             f"the {MINIMUM_MEMBERS} to {MAXIMUM_MEMBERS} clusters that are connected at the start. All get "
             "the same model and config. Updates are weighted by each data set's spec.declare.examples. That "
@@ -774,8 +776,8 @@ class Communication(ApiModel):
         Encoding | None,
         Doc(
             "specifies when arrays of 64 KiB or more travel as exact differences; without it, Auto. Auto "
-            "measures each line, and uses them below 500 Mbit/s, but not in simulations. The model is the "
-            "same. Older clients, and gates that filter, add noise or mask, use Plain.",
+            "measures each link, and uses them below 500 Mbit/s, but not in simulations. The model is the "
+            "same. Older clients, and gates with filters, noise or secure aggregation, use Plain.",
             Change.NEXT_START,
         ),
     ] = None
@@ -909,7 +911,7 @@ class FederatedTrainingSpec(ApiModel):
         Annotated[str, Field(min_length=1, max_length=MAXIMUM_PURPOSE_CHARACTERS)] | None,
         Doc(
             "tells the owners what their data are used for. Their rules can match it, and their audit logs "
-            "record it. After a change, clients restart and approvals are asked for again.",
+            "record it. After a change, clients restart and owners must approve again.",
             Change.ANY_TIME,
         ),
     ] = None
@@ -958,7 +960,8 @@ class FederatedTrainingSpec(ApiModel):
     stop: Annotated[
         bool,
         Doc(
-            "ends the training permanently and at once. Its status and the model of its last round stay.",
+            "ends the training permanently and at once. Its status stays. The model of its last round is "
+            "stored, unless the training is suspended or waits.",
             Change.ONCE,
         ),
     ] = False
@@ -966,7 +969,8 @@ class FederatedTrainingSpec(ApiModel):
         Annotated[int, Field(ge=1, le=2**31 - 1)] | None,
         Doc(
             "is how many seconds the training may take, waits included; without it, no limit. Then it stores "
-            "the model of its last round and fails. As with a Job, the time begins again after a suspension.",
+            "the model of its last round, unless it waits, and fails. As with a Job, the time begins again "
+            "after a suspension.",
             Change.ANY_TIME,
         ),
     ] = None
@@ -983,7 +987,8 @@ class FederatedTrainingSpec(ApiModel):
         Doc(
             (
                 "is how many seconds after its end the training is deleted, but not its models; without it, "
-                "never. With retrainPolicy OnChange the object stays, and only what belongs to it is deleted."
+                "never, unless the hub has the setting finished_trainings_kept. "
+                "With retrainPolicy OnChange the object stays, and only what belongs to it is deleted."
             ),
             Change.ANY_TIME,
         ),

@@ -151,7 +151,7 @@ class Run:
     ) -> Path:
         """Write one HTML file about the model, and return its path. The options are those of `hanse report`.
 
-        alone: the first report of a simulation trains once more for each cluster, with only its data.
+        alone: the first report of a simulation trains again for each cluster, with only its data.
         compare: do so also on a hub, and wait at most `timeout` seconds there.
         leave_out: also measure each cluster with a model that was trained without it.
         """

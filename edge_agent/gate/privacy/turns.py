@@ -2,6 +2,8 @@
 
 With a fixed reply time, each turn begins and ends at a moment that was set before any copy got the message.
 So a slow copy can neither signal to the hub nor take time from a copy of a later turn.
+A turn begins when the gate gives the message to the copies. It does not wait for a trainer to confirm the
+message, because that moment could depend on the data. It runs to its end if the hub ends its session.
 """
 
 from __future__ import annotations

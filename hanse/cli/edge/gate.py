@@ -38,7 +38,7 @@ def trust(
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Store the keys of other owners' gates, among which masks hide your updates.
+    """Store the keys of other owners' gates, among which secure aggregation hides your updates.
 
     Take each key from its owner, and not from the hub or its operator. The keys are in the ConfigMap
     hanse-known-members, and count for all your rules.
@@ -57,10 +57,11 @@ def replace_keys(
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Replace your gate's keys for the audit log and for masks, for example after a leak.
+    """Replace your gate's keys for the audit log and for secure aggregation, for example after a leak.
 
     The audit log continues, and both its old and its new key verify all of it. The other owners have to list
-    the new key for masks before your next training with masks or attestation. Budgets and state stay.
+    the other new key before your next training with secure aggregation or attestation. Budgets and state
+    stay.
 
     Example: `hanse gate replace-keys --only audit`
     """

@@ -1,5 +1,6 @@
 # The user who creates a training, or changes what it runs, becomes its creator. An update without the annotation keeps the
 # creator. A name that the user writes is left for the validating policy hanse-creators, which lists the same fields.
+# A webhook would work on every version of Kubernetes, but no user could change a training while the coordinator is down.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingAdmissionPolicy
 metadata:
