@@ -281,8 +281,8 @@ spec:
                   nullable: true
                 disclosure:
                   description: disclosure has the limits by which Hanse's templates guard against small groups that
-                    arise by accident. The hub cannot override them. They do not stop whoever chooses a training's
-                    settings. No default. May change at any time; running clients are replaced.
+                    arise by accident. The hub cannot override them. They do not stop a partner who chooses a training's
+                    settings to find single persons. No default. May change at any time; running clients are replaced.
                   properties:
                     minimumPersons:
                       description: minimumPersons is how many persons a name, a category or a group needs; 1 switches
@@ -409,8 +409,8 @@ spec:
                     parts:
                       description: parts is how many copies of the app run, each beside its own part. Twice the
                         parts need half the noise, and more records alone do not lower it. Each part must have enough
-                        records for the app. A reviewed trainer runs once, whatever this says. Default 30. Range
-                        2 to 200. May change at any time; applies to trainings that start afterwards.
+                        records for the app. A reviewed trainer always runs once. Default 30. Range 2 to 200. May
+                        change at any time; applies to trainings that start afterwards.
                       default: 30
                       maximum: 200
                       minimum: 2
@@ -531,8 +531,9 @@ spec:
                   description: declare is what the hub may know of the data. May change at any time.
                   properties:
                     examples:
-                      description: examples is the number of examples; without it, the hub does not know it. No
-                        default. Range 1 to 9007199254740992. May change at any time.
+                      description: examples is the number of examples. Without it, the hub learns only what the
+                        app reports. A rule with release or secureAggregation needs it. No default. Range 1 to 9007199254740992.
+                        May change at any time.
                       maximum: 9007199254740992
                       minimum: 1
                       type: integer

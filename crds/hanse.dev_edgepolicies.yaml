@@ -388,9 +388,9 @@ spec:
                                 rule: has(self.maximumEpsilon)
                             nullable: true
                           secureAggregation:
-                            description: secureAggregation refuses matching trainings without masks, even if another
-                              rule allows them. Without it, the gate of a masked training believes the hub's list
-                              of members. No default. May change at any time.
+                            description: secureAggregation refuses matching trainings without secure aggregation,
+                              even if another rule allows them. Without it, the gate believes the hub's list of
+                              the members of a sum. No default. May change at any time.
                             properties:
                               knownMembers:
                                 description: 'knownMembers is how many known gates, this one included, must be in
@@ -398,7 +398,7 @@ spec:
                                   one key from `hanse gate key`; all owners should list the same. If a round asks
                                   n of them, (n + knownMembers) / 2, rounded down, must stay to its end. Set it
                                   to the number of all members: with fewer, the hub can subtract two rounds. Above
-                                  7, masks take longer in large federations. Unless the rule has a release, metrics
+                                  7, a round takes longer in large federations. Unless the rule has a release, metrics
                                   leave only in the last round, with 4 decimals. Default 3. Range 3 to 100. May
                                   change at any time.'
                                 maximum: 100
@@ -477,8 +477,8 @@ spec:
                             format: int32
                             nullable: true
                           rounds:
-                            description: rounds is how many rounds a training may have at most. No default. Range
-                              1 to 1000000. May change at any time.
+                            description: rounds is how many rounds a training may state at most. It does not limit
+                              what the app does. No default. Range 1 to 1000000. May change at any time.
                             maximum: 1000000
                             minimum: 1
                             type: integer
@@ -512,11 +512,11 @@ spec:
                         nullable: true
                       queue:
                         description: queue lets Kueue decide when clients run. Without Kueue they run at once, and
-                          the policy's status says QueueIgnored. If several rules with a queue allow a training,
-                          the first by the names of policy and rule applies. A change moves clients when they wait.
-                          For a private data set, one Job holds the quota of all copies with pods that are never
-                          scheduled. That does not work beside a LocalQueue named default. No default. May change
-                          at any time.
+                          the policy's status says QueueIgnored. An edge on a single machine refuses the training.
+                          If several rules with a queue allow a training, the first by the names of policy and rule
+                          applies. A change moves clients when they wait. For a private data set, one Job holds
+                          the quota of all copies with pods that are never scheduled. That does not work beside
+                          a LocalQueue named default. No default. May change at any time.
                         properties:
                           name:
                             description: 'name is a LocalQueue in the agent''s namespace. Its ClusterQueue must
@@ -539,8 +539,8 @@ spec:
                         type: object
                         nullable: true
                       release:
-                        description: release specifies what may leave the edge; without it, all that the app sends.
-                          No default. May change at any time.
+                        description: 'release is the egress policy: what may leave the edge. Without it, all that
+                          the app sends. No default. May change at any time.'
                         properties:
                           arrays:
                             description: arrays are the arrays that may leave in replies to train messages, by name;
@@ -795,8 +795,7 @@ spec:
                   type: array
                   x-kubernetes-list-type: set
                 requests:
-                  description: requests says what those trainings ask for; absent with an agent of 0.2.0. At most
-                    30 items. Set by the edge agent.
+                  description: requests says what those trainings ask for. At most 30 items. Set by the edge agent.
                   items:
                     properties:
                       terms:
@@ -963,8 +962,8 @@ spec:
                             maxLength: 400
                             type: string
                           masked:
-                            description: masked is true if the rule demands masks among known members. Set by the
-                              edge agent.
+                            description: masked is true if the rule demands secure aggregation among known members.
+                              Set by the edge agent.
                             type: boolean
                           private:
                             description: private is true if the gate adds noise. Set by the edge agent.

@@ -140,8 +140,9 @@ spec:
                             - reference
                           type: object
                         path:
-                          description: path is a directory with the app, relative to the manifest's file; in simulations
-                            only. No default. At most 4096 characters. May change until the training has started.
+                          description: path is a directory with the app, relative to the manifest's file. Simulations
+                            read it, and `hanse apply` packs it into a ConfigMap. It does not work with kubectl.
+                            No default. At most 4096 characters. May change until the training has started.
                           maxLength: 4096
                           minLength: 1
                           type: string
@@ -230,8 +231,8 @@ spec:
                   type: string
                 purpose:
                   description: purpose tells the owners what their data are used for. Their rules can match it,
-                    and their audit logs record it. After a change, clients restart and approvals are asked for
-                    again. No default. At most 300 characters. May change at any time.
+                    and their audit logs record it. After a change, clients restart and owners must approve again.
+                    No default. At most 300 characters. May change at any time.
                   maxLength: 300
                   minLength: 1
                   type: string
@@ -246,7 +247,7 @@ spec:
                       properties:
                         matchLabels:
                           description: matchLabels are labels that must all match. No default. At most 64 entries.
-                            May change at any time; applies from the next round.
+                            May change at any time.
                           additionalProperties:
                             maxLength: 63
                             pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -255,19 +256,19 @@ spec:
                           type: object
                         matchExpressions:
                           description: matchExpressions are requirements that must all be met. No default. At most
-                            32 items. May change at any time; applies from the next round.
+                            32 items. May change at any time.
                           items:
                             properties:
                               key:
                                 description: key is the label's key. Required. At most 317 characters. May change
-                                  at any time; applies from the next round.
+                                  at any time.
                                 maxLength: 317
                                 minLength: 1
                                 pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
                                 type: string
                               operator:
                                 description: operator is how the label is compared. Required. One of In, NotIn,
-                                  Exists, DoesNotExist. May change at any time; applies from the next round.
+                                  Exists, DoesNotExist. May change at any time.
                                 enum:
                                   - In
                                   - NotIn
@@ -276,7 +277,7 @@ spec:
                                 type: string
                               values:
                                 description: values are the values to compare with. No default. At most 64 items.
-                                  May change at any time; applies from the next round.
+                                  May change at any time.
                                 items:
                                   maxLength: 63
                                   pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -346,9 +347,9 @@ spec:
                       format: int32
                     deadlineFrom:
                       description: deadlineFrom specifies when deadlineSeconds begins; without it, Sending. With
-                        DownloadEnd it begins for each cluster when its download ends or stands still. The app's
-                        own timeout and graceSeconds still apply. No default. One of Sending, DownloadEnd. May change
-                        at any time; applies from the next round.
+                        DownloadEnd it begins for each cluster when its download ends or stalls. The app's own timeout
+                        and graceSeconds still apply. No default. One of Sending, DownloadEnd. May change at any
+                        time; applies from the next round.
                       enum:
                         - Sending
                         - DownloadEnd
@@ -901,13 +902,13 @@ spec:
                           message: delta needs epsilon
                           rule: '!has(self.delta) || has(self.epsilon)'
                     secureAggregation:
-                      description: secureAggregation makes the gates mask their updates, so that the hub learns
-                        only the average of the model's arrays, and the sum of other arrays and of those in replies
-                        to queries. The members are the 3 to 100 clusters that are connected at the start. All get
-                        the same model and config. Updates are weighted by each data set's spec.declare.examples.
-                        That count and metrics are not masked. A value takes 8 bytes; in float32 arrays of 16,384
-                        values or more it takes 4, and may change by 64 in a round. No default. One of Required.
-                        Cannot change after creation.
+                      description: secureAggregation makes the gates add random masks to their updates, which cancel
+                        in the sum. So the hub learns only the average of the model's arrays, and the sum of other
+                        arrays and of those in replies to queries. The members are the 3 to 100 clusters that are
+                        connected at the start. All get the same model and config. Updates are weighted by each
+                        data set's spec.declare.examples. That count and metrics are not masked. A value takes 8
+                        bytes; in float32 arrays of 16,384 values or more it takes 4, and may change by 64 in a
+                        round. No default. One of Required. Cannot change after creation.
                       enum:
                         - Required
                       type: string
@@ -938,10 +939,10 @@ spec:
                       format: int64
                     encoding:
                       description: encoding specifies when arrays of 64 KiB or more travel as exact differences;
-                        without it, Auto. Auto measures each line, and uses them below 500 Mbit/s, but not in simulations.
-                        The model is the same. Older clients, and gates that filter, add noise or mask, use Plain.
-                        No default. One of Auto, Differences, Plain. May change at any time; applies to processes
-                        that start afterwards.
+                        without it, Auto. Auto measures each link, and uses them below 500 Mbit/s, but not in simulations.
+                        The model is the same. Older clients, and gates with filters, noise or secure aggregation,
+                        use Plain. No default. One of Auto, Differences, Plain. May change at any time; applies
+                        to processes that start afterwards.
                       enum:
                         - Auto
                         - Differences
@@ -965,14 +966,16 @@ spec:
                   default: false
                   type: boolean
                 stop:
-                  description: stop ends the training permanently and at once. Its status and the model of its last
-                    round stay. Default false. May change to true at any time, and cannot change back.
+                  description: stop ends the training permanently and at once. Its status stays. The model of its
+                    last round is stored, unless the training is suspended or waits. Default false. May change to
+                    true at any time, and cannot change back.
                   default: false
                   type: boolean
                 activeDeadlineSeconds:
                   description: activeDeadlineSeconds is how many seconds the training may take, waits included;
-                    without it, no limit. Then it stores the model of its last round and fails. As with a Job, the
-                    time begins again after a suspension. No default. Range 1 to 2147483647. May change at any time.
+                    without it, no limit. Then it stores the model of its last round, unless it waits, and fails.
+                    As with a Job, the time begins again after a suspension. No default. Range 1 to 2147483647.
+                    May change at any time.
                   maximum: 2147483647
                   minimum: 1
                   type: integer
@@ -987,8 +990,9 @@ spec:
                   format: int32
                 ttlSecondsAfterFinished:
                   description: ttlSecondsAfterFinished is how many seconds after its end the training is deleted,
-                    but not its models; without it, never. With retrainPolicy OnChange the object stays, and only
-                    what belongs to it is deleted. No default. Range 0 to 2147483647. May change at any time.
+                    but not its models; without it, never, unless the hub has the setting finished_trainings_kept.
+                    With retrainPolicy OnChange the object stays, and only what belongs to it is deleted. No default.
+                    Range 0 to 2147483647. May change at any time.
                   maximum: 2147483647
                   minimum: 0
                   type: integer

@@ -145,7 +145,7 @@ spec:
                     properties:
                       matchLabels:
                         description: matchLabels are labels that must all match. No default. At most 64 entries.
-                          May change at any time; applies from the next round.
+                          May change at any time.
                         additionalProperties:
                           maxLength: 63
                           pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -154,19 +154,19 @@ spec:
                         type: object
                       matchExpressions:
                         description: matchExpressions are requirements that must all be met. No default. At most
-                          32 items. May change at any time; applies from the next round.
+                          32 items. May change at any time.
                         items:
                           properties:
                             key:
                               description: key is the label's key. Required. At most 317 characters. May change
-                                at any time; applies from the next round.
+                                at any time.
                               maxLength: 317
                               minLength: 1
                               pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
                               type: string
                             operator:
                               description: operator is how the label is compared. Required. One of In, NotIn, Exists,
-                                DoesNotExist. May change at any time; applies from the next round.
+                                DoesNotExist. May change at any time.
                               enum:
                               - In
                               - NotIn
@@ -175,7 +175,7 @@ spec:
                               type: string
                             values:
                               description: values are the values to compare with. No default. At most 64 items.
-                                May change at any time; applies from the next round.
+                                May change at any time.
                               items:
                                 maxLength: 63
                                 pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
