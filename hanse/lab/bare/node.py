@@ -303,7 +303,10 @@ class Node:
     def _share_layers(self) -> None:
         """Let large image layers be the same files as on the lab's other nodes, to save disk space."""
         for layer in self.cluster.image_layers.glob("*"):
-            if layer.stat().st_size < _SHARED_BYTES:
+            try:
+                if layer.stat().st_size < _SHARED_BYTES:
+                    continue
+            except FileNotFoundError:  # containerd has just collected it
                 continue
             for neighbour in self.lab.clusters:
                 same, link = neighbour.image_layers / layer.name, self.cluster.imports / layer.name
