@@ -139,6 +139,9 @@ class Operators:
             f"{version} in the list",
         )
 
+    def uninstall(self, cluster: str) -> None:
+        self._helm(cluster, "uninstall", "hanse", "-n", _place(cluster)[1])
+
     def examine(self, cluster: str) -> None:
         """The doctor of this version is the check before an upgrade."""
         if cluster == HUB:  # the changelog's step for namespaces of earlier versions
@@ -241,6 +244,20 @@ def spend_budget(clusters: Clusters, spent: str) -> None:
     )
 
 
+def uninstall_beside_a_client(clusters: Clusters, operators: Operators) -> None:
+    """`helm uninstall` of this version ends the edge's client."""
+    operators.change(HUB, release.VERSION)
+    operators.change(BY_TOOL, release.VERSION)
+    clusters.offer(BY_TOOL, "left", {"held-1": True})
+    clusters.train("left", rounds=1, client_app=counting.CLIENT_APP, clusters={"minimum": 1})
+    client = counting.Victim(clusters, BY_TOOL, "left")
+    eventually(lambda: "works on round 1" in client.log(), lambda: str(clusters.status("left")))
+
+    operators.uninstall(BY_TOOL)
+
+    eventually(lambda: not client.pod(), "the end of the client")
+
+
 @pytest.mark.promise("A training continues while its hub and edges are upgraded and rolled back")
 @pytest.mark.parametrize("tool", ["kubectl", "helm"])
 def test_a_training_continues_through_an_upgrade_and_a_rollback(
@@ -297,6 +314,8 @@ def test_a_training_continues_through_an_upgrade_and_a_rollback(
 
     change_to(OLD, test_deaths.FIRST + 2)
     assert test_deaths.outcome(clusters.ended(TRAINING), EDGES) == reference
+    if tool == "helm":
+        uninstall_beside_a_client(clusters, operators)
     for edge in EDGES:
         (claim,) = clusters.get(edge, "pvc", "hanse", "--field-selector=metadata.name=hanse-gate")
         assert "deletionTimestamp" not in claim["metadata"], "the audit log stays"
