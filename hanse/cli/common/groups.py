@@ -116,6 +116,11 @@ def _common(key: str, text: str, *names: str, **settings: Any) -> click.Option:
 class Group(core.TyperGroup):
     """A group that finds a command in the singular and the plural."""
 
+    def __init__(self, *arguments: Any, **settings: Any) -> None:
+        super().__init__(*arguments, **settings)
+        # A click that has this error suggests a command itself, and typer would do it a second time.
+        self.suggest_commands = not hasattr(click.exceptions, "NoSuchCommand")
+
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Return the command that was typed: `hanse training list` is `hanse trainings list`."""
         for name in (cmd_name, f"{cmd_name}s", cmd_name.removesuffix("s")):
