@@ -128,23 +128,19 @@ def describe(
             "Its settings or your limits cannot be read here, so nothing is promised.",
             *_describe_trust(template),
         ]
-    if check.private:
-        holds = ["The gate's noise protects the persons, so the check applies no limit."]
-        if template in _NOT_PRIVATE:
-            holds = [f"Your data set is private. {_NOT_PRIVATE[template]} The training will have no result."]
-        details = []
+    if template == "text":
+        lines = [_describe_texts(run_config, settings)]
     else:
-        holds = [_describe_guard(template, settings.limits), *_describe_trust(template)]
-        details = _describe_replies(template, settings)
-    lines = [
-        _describe_texts(run_config, settings)
-        if template == "text"
-        else _describe_columns(template, settings, plan),
-        *holds,
-        *_describe_task(template, settings, plan),
-        *_describe_rewriting(run_config),
-        *details,
-    ]
+        lines = [_describe_columns(template, settings, plan)]
+    if check.private:
+        lines.append(_describe_private_data(template))
+    else:
+        lines.append(_describe_guard(template, settings.limits))
+        lines += _describe_trust(template)
+    lines += _describe_task(template, settings, plan)
+    lines += _describe_rewriting(run_config)
+    if not check.private:
+        lines += _describe_replies(template, settings)
     return [visible(line) for line in lines]
 
 
@@ -157,11 +153,14 @@ def describe_unbound(request: approvals.ApprovalRequest) -> list[str]:
 
 
 def _to_node_config(check: approvals.CheckSettings) -> dict[str, object]:
-    return {
+    node_config: dict[str, object] = {
         owner_settings.COLUMNS: json.dumps(check.columns.manifest() if check.columns else {}),
         owner_settings.MASKED: check.masked,
         owner_settings.PRIVATE: check.private,
-    } | ({} if check.minimum_persons is None else {owner_settings.MINIMUM_PERSONS: check.minimum_persons})
+    }
+    if check.minimum_persons is not None:
+        node_config[owner_settings.MINIMUM_PERSONS] = check.minimum_persons
+    return node_config
 
 
 def _read_run_config(files: Mapping[str, bytes], overrides: str) -> Mapping[str, Any]:
@@ -189,16 +188,29 @@ def _describe_columns(template: str, settings: table_settings.Settings, plan: pl
 
 
 def _describe_texts(run_config: Mapping[str, Any], settings: table_settings.Settings) -> str:
-    text, answer = (table_settings.name(str(run_config.get(key, ""))) for key in ("text", "answer"))
-    task = (
-        f"tunes a language model to write {answer}" if answer else f"predicts {settings.label or 'a label'}"
+    text = table_settings.name(str(run_config.get("text", "")))
+    answer = table_settings.name(str(run_config.get("answer", "")))
+    task = f"predicts {settings.label or 'a label'}"
+    if answer:
+        task = f"tunes a language model to write {answer}"
+    needed = [name for name in (text, answer, settings.label) if name]
+    return " ".join(
+        [f"It reads the texts in the column {text}, and {task}.", *_describe_denied(needed, settings.limits)]
     )
-    sentence = f"It reads the texts in the column {text}, and {task}."
-    if denied := [
-        name for name in (text, answer, settings.label) if name and not settings.limits.permits(name)
-    ]:
-        sentence += f" Your data set does not allow {_list(denied)}, so this edge will refuse."
-    return sentence
+
+
+def _describe_denied(needed: list[str], limits: Limits) -> list[str]:
+    """Return a sentence if the owner's lists forbid a column that the training needs."""
+    denied = [name for name in needed if not limits.permits(name)]
+    if not denied:
+        return []
+    return [f"Your data set does not allow {_list(denied)}, so this edge will refuse."]
+
+
+def _describe_private_data(template: str) -> str:
+    if template in _NOT_PRIVATE:
+        return f"Your data set is private. {_NOT_PRIVATE[template]} The training will have no result."
+    return "The gate's noise protects the persons, so the check applies no limit."
 
 
 def _find_minimum(template: str, limits: Limits) -> int:
@@ -235,16 +247,13 @@ def _describe_trust(template: str) -> list[str]:
 def _describe_task(template: str, settings: table_settings.Settings, plan: plans.Plan | None) -> list[str]:
     """Return what the training computes, and whether the owner's lists allow it."""
     if plan is not None:
-        lines, needed = _describe_plan(plan), [name for name in plan.columns if name != plans.SITE]
-    elif template in ("images", "text", "comparison", "study"):
+        needed = [name for name in plan.columns if name != plans.SITE]
+        return [*_describe_plan(plan), *_describe_denied(needed, settings.limits)]
+    if template in ("images", "text", "comparison", "study"):
         return []
-    elif settings.label:
-        lines, needed = [f"It predicts the column {settings.label}."], [settings.label]
-    else:
+    if not settings.label:
         return ["It predicts the last column, or one that the hub names."]
-    if denied := [name for name in needed if not settings.limits.permits(name)]:
-        lines.append(f"Your data set does not allow {_list(denied)}, so this edge will refuse.")
-    return lines
+    return [f"It predicts the column {settings.label}.", *_describe_denied([settings.label], settings.limits)]
 
 
 def _describe_plan(plan: plans.Plan) -> list[str]:

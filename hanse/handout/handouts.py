@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 import shutil
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +31,7 @@ from hanse.simulation.local import private, scenario
 
 DIRECTORY, OWNERS = "handout", "owners"
 
+_SHOWN_CHARACTERS = 80
 _KEPT_FIELDS = ("mountPath", "nodeConfig", "columns", "disclosure", "privacy", "labels")
 _NOTES = {
     "study": "under a release, the hub cannot compare the sites' units",
@@ -73,33 +74,29 @@ def write(
     plan, target = scenario.read(project), project / DIRECTORY
     if plan.app_directory is None or not plan.selected_edges:
         raise Refused(f"{project} needs an app in a directory, and an edge with the training's data set")
-    clusters = list(dict.fromkeys(clusters)) or [edge.name for edge in plan.selected_edges]
-    if wrong := [name for name in clusters if not meta.is_dns_label(name)]:
-        raise Refused(f"{wrong[0][:80]!r} is no name of a cluster; want 1 to 63 of a-z, 0-9 and -")
+    clusters = _choose_clusters(plan, clusters)
     if target.exists():
         raise Refused(f"{target} exists already; remove or rename it")
     run = _find_run(plan, [run] if run else records.readable(session))
-    packed, masks = bundle.pack(plan.app_directory), masks or plan.training.spec.masks_updates
-    app = app_reviews.of_archive(packed.data, packed.digest)
-    template = match.name if app and (match := known_templates.closest(app)) else ""
+    packed = bundle.pack(plan.app_directory)
+    template = _recognise_template(packed.data, packed.digest)
+    masks = masks or plan.training.spec.masks_updates
     if masks and template == "xgboost":
         raise Refused("masks cannot add up trees; leave them out, or use the template sklearn or torch")
 
     # 1. The training. Under a release, the edges do not name their classes and columns.
     training = _derive_training(plan, len(clusters), masks=masks, purpose=purpose)
     if template == "images":
-        classes = json.loads(load_file(run / "model.safetensors")["classes"].tobytes())
-        training["spec"]["app"].setdefault("runConfig", {})["classes"] = ",".join(classes)
+        training["spec"]["app"].setdefault("runConfig", {})["classes"] = ",".join(_read_classes(run))
     found_columns = run / "files" / private.FOUND_COLUMNS
     adds_columns = template in ("sklearn", "torch") and found_columns.exists()
-    paths = signature_files.of_app(plan.app_directory)
-    notes = signature_files.attach(training["spec"], [] if adds_columns else paths, packed.digest)
+    signatures = signature_files.of_app(plan.app_directory)
+    # A further file changes the app's digest, so its signatures would not hold.
+    notes = signature_files.attach(training["spec"], [] if adds_columns else signatures, packed.digest)
 
     # 2. The rule and the data sets.
     columns = _derive_columns(plan, template, [found_columns, plan.app_directory / private.COLUMNS])
-    growth = 1.0
-    if plans.SITE in columns.get("allow", ()):  # each edge adds a row and a column to a model's matrix
-        growth = max(len(clusters) / len(plan.selected_edges), 1) ** 2
+    growth = _estimate_growth(plan, columns, len(clusters))
     rule = owner_rules.derive(plan, run, is_study=template == "study", growth=growth)
     if masks:
         rule.setdefault("privacy", {})["secureAggregation"] = {"knownMembers": len(clusters)}
@@ -112,22 +109,67 @@ def write(
 
     # 3. The files.
     (target / OWNERS).mkdir(parents=True)
-    (target / "app").mkdir()
-    bundle.unpack(packed.data, target / "app")
-    for name, file in bundle.declared_files(plan.app_directory).items():  # such as a local base model
-        (target / "app" / name).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copyfile(file, target / "app" / name)
+    _copy_app(plan.app_directory, packed.data, target / "app")
     if adds_columns:
-        (target / "app" / private.COLUMNS).write_bytes(found_columns.read_bytes())
-        signing = "; sign that app again" if paths else ""
-        notes.append(
-            f"{target / 'app' / private.COLUMNS} has the simulation's classes, categories and scales, which "
-            f"all owners can read{signing}"
+        columns_file = target / "app" / private.COLUMNS
+        columns_file.write_bytes(found_columns.read_bytes())
+        note = (
+            f"{columns_file} has the simulation's classes, categories and scales, which all owners can read"
         )
+        notes.append(f"{note}; sign that app again" if signatures else note)
     (target / "training.yaml").write_text(yaml_text.dump([training]), "utf-8")
     for name, text in texts.items():
         (target / OWNERS / f"{name}.yaml").write_text(text, "utf-8")
-    if not masks and (outcomes.card(run).get("protection") or {}).get("masks"):
+
+    for note in (*notes, *_list_differences(run, template, target, masks=masks)):
+        session.note(note)
+    return by_cluster
+
+
+def _choose_clusters(plan: scenario.Scenario, named: Sequence[str]) -> list[str]:
+    """Return each name once, or those of the simulated edges. Raises: Refused."""
+    clusters = list(dict.fromkeys(named)) or [edge.name for edge in plan.selected_edges]
+    for name in clusters:
+        if not meta.is_dns_label(name):
+            shown = name[:_SHOWN_CHARACTERS]
+            raise Refused(f"{shown!r} is no name of a cluster; want 1 to 63 of a-z, 0-9 and -")
+    return clusters
+
+
+def _recognise_template(archive: bytes, digest: str) -> str:
+    """Return the name of the template that is closest to an app; empty if none is close."""
+    app = app_reviews.of_archive(archive, digest)
+    match = known_templates.closest(app) if app else None
+    return match.name if match else ""
+
+
+def _read_classes(run: Path) -> list[str]:
+    """The template `images` stores the names of its classes as JSON in an array."""
+    classes: list[str] = json.loads(load_file(run / "model.safetensors")["classes"].tobytes())
+    return classes
+
+
+def _estimate_growth(plan: scenario.Scenario, columns: Mapping[str, Any], cluster_count: int) -> float:
+    """Return by which factor a study's sums are larger on the real edges than in the simulation."""
+    if plans.SITE not in columns.get("allow", ()):
+        return 1.0
+    # Each edge adds a row and a column to the matrix of a model with that term.
+    return max(cluster_count / len(plan.selected_edges), 1) ** 2
+
+
+def _copy_app(source: Path, archive: bytes, target: Path) -> None:
+    target.mkdir()
+    bundle.unpack(archive, target)
+    for name, file in bundle.declared_files(source).items():  # such as a local base model
+        (target / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(file, target / name)
+
+
+def _list_differences(run: Path, template: str, target: Path, *, masks: bool) -> list[str]:
+    """Return a note for each way in which the training on real edges differs from the simulation."""
+    notes = []
+    simulated_protection = outcomes.card(run).get("protection") or {}
+    if simulated_protection.get("masks") and not masks:
         notes.append(
             "the simulation had secure aggregation, and these files do not demand it, so an edge with few "
             f"persons may refuse; to demand it, remove {target} and add --masks"
@@ -136,9 +178,7 @@ def write(
         notes.append(_MASKED_STUDY)
     if template in _NOTES:
         notes.append(_NOTES[template])
-    for note in notes:
-        session.note(note)
-    return by_cluster
+    return notes
 
 
 def _find_run(plan: scenario.Scenario, runs: Sequence[Path]) -> Path:
@@ -187,7 +227,10 @@ def _derive_columns(plan: scenario.Scenario, template: str, files: Sequence[Path
     else:
         return {}
     person = Settings.of(run_config, {}).person
-    return {"allow": sorted({*names} - {person})} | ({"person": person} if person else {})
+    columns: dict[str, Any] = {"allow": sorted({*names} - {person})}
+    if person:
+        columns["person"] = person
+    return columns
 
 
 def _propose(
@@ -198,9 +241,11 @@ def _propose(
     simulated = next(item.spec for item in edge.datasets if item.spec.name == plan.training.spec.dataset)
     spec = {key: value for key, value in simulated.manifest(defaults=False).items() if key in _KEPT_FIELDS}
     spec.get("privacy", {}).pop("replyTime", None)  # the time of a reply would show the number of rows
-    place, node_config = clusters.index(cluster), spec.get("nodeConfig", {})
-    places = {"split-seed": place, scenario.PARTITION_ID: place, scenario.NUM_PARTITIONS: len(clusters)}
-    node_config |= {key: value for key, value in places.items() if key in node_config}
+    # These keys have numbered the simulated edges. Where they are set, they now number the real ones.
+    place = clusters.index(cluster)
+    numbering = {"split-seed": place, scenario.PARTITION_ID: place, scenario.NUM_PARTITIONS: len(clusters)}
+    for key in numbering.keys() & spec.get("nodeConfig", {}).keys():
+        spec["nodeConfig"][key] = numbering[key]
     return proposals.Proposal(plan.training.name, spec, rule)
 
 

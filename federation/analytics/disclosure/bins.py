@@ -46,23 +46,39 @@ def cover(
     if members is None:
         filled = {place: rows for place, rows in enumerate(counts) if rows}
         members = {place: [(place, row) for row in range(min(filled[place], minimum))] for place in filled}
-    runs = join(members, minimum) or ([(min(members), max(members))] if members else [])
-    groups: list[Group] = []
-    following = next((place for place in range(apart) if counts[place]), apart)
+    runs = join(members, minimum)
+    if members and not runs:
+        runs = [(min(members), max(members))]
+    following = next((place for place in range(apart) if counts[place]), apart)  # the first bin in no group
     empty = [(place, place, 0) for place in range(following)]
+
+    # Empty bins join a neighbour with several bins, whose ends would otherwise show single values.
+    groups: list[Group] = []
     for first, last in runs:
-        if first > following:  # empty bins between two groups
-            if first == last and (not groups or groups[-1][0] == groups[-1][1] or not groups[-1][2]):
-                groups.append((following, first - 1, 0))
-            elif groups and groups[-1][0] != groups[-1][1]:
-                groups[-1] = (groups[-1][0], first - 1, groups[-1][2])
-            else:
+        if first > following:
+            if _ends_with_several_bins(groups):
+                _extend_last(groups, first - 1)
+            elif first < last:
                 first = following
+            else:
+                groups.append((following, first - 1, 0))
         groups.append((first, last, sum(counts[first : last + 1])))
         following = last + 1
     if following < len(counts):
-        if groups and groups[-1][0] != groups[-1][1]:
-            groups[-1] = (groups[-1][0], len(counts) - 1, groups[-1][2])
+        if _ends_with_several_bins(groups):
+            _extend_last(groups, len(counts) - 1)
         else:
             groups.append((following, len(counts) - 1, 0))
     return empty + groups
+
+
+def _ends_with_several_bins(groups: Sequence[Group]) -> bool:
+    if not groups:
+        return False
+    first, last, _ = groups[-1]
+    return first < last
+
+
+def _extend_last(groups: list[Group], last: int) -> None:
+    first, _, rows = groups[-1]
+    groups[-1] = (first, last, rows)

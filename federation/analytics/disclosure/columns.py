@@ -25,15 +25,19 @@ _CLEAR_NAME: Final = re.compile(
     rf"((patient|person|proband)(en)?|pat|subject|subj|participant|customer|employee|user|record){_NUMBER}"
     r"|usubjid|mrn|ssn|nhs[\W_]?(no|number)|pseudonym|(last|sur|family|full|nach)[\W_]?name"
 )
+"""Surely a person's, such as `patient_id` or `surname`."""
 _PATIENT_NAME: Final = re.compile(
     rf"((patient|proband)(en)?|pat|subject|subj|participant){_NUMBER}|usubjid|mrn"
 )
+"""Surely a patient's, such as `subj_no`."""
 _STAFF_NAME: Final = re.compile(rf"(user|employee){_NUMBER}")
 _VAGUE_NAME: Final = re.compile(r"patient(in)?|person|subject|participant|(p|study[\W_]?)?id|name")
+"""Perhaps a person's, such as `subject` or `id`."""
 _OTHER_ID_NAME: Final = re.compile(
     rf"(.*[\W_])?(id|uid|uuid|mrn)|(case|passenger|row)({_NUMBER})?|subj|record|customer|user"
     r"|index|unnamed: 0|column 1"
 )
+"""The id of something else, such as `visit_id` or the `index` that pandas writes."""
 _AGE_NAME: Final = re.compile(r"(.*[\W_])?(age|alter|dob|birth.*|geburt.*)([\W_].*)?")
 
 
@@ -106,9 +110,8 @@ def _guess_person(originals: Mapping[str, cells.Column], limits: Limits, *, must
         if must_repeat and value_count == (~column.is_gap).sum():
             continue
         # Whatever its name, a text that repeats and always has the same age is a person.
-        if may_be_person(name) or (
-            2 * value_count <= len(column) and any(_determines(column, age) for age in ages)
-        ):
+        repeats_often = 2 * value_count <= len(column)
+        if may_be_person(name) or (repeats_often and any(_determines(column, age) for age in ages)):
             is_second_choice = "name" in name or not may_be_person(name)  # two persons can share a name
             guesses.append((value_count, is_second_choice, name))
     return min(guesses)[-1] if guesses else ""
@@ -118,10 +121,15 @@ def _determines(column: cells.Column, other: cells.Column, share: float = UNIQUE
     """Whether this share of a column's repeated values go with only one value of another column."""
     if len(column) != len(other):
         return False
-    places, (texts, other_places) = column.categories()[1], other.categories()
-    pairs = np.unique(places.astype(np.int64) * len(texts) + other_places)
+    _, places = column.categories()
+    other_texts, other_places = other.categories()
     is_repeated = np.bincount(places) > 1
-    return bool(is_repeated.any() and np.mean(np.bincount(pairs // len(texts))[is_repeated] == 1) >= share)
+    if not is_repeated.any():
+        return False
+    # One number stands for each pair of a value of this column and one of the other.
+    pairs = np.unique(places.astype(np.int64) * len(other_texts) + other_places)
+    has_one_partner = np.bincount(pairs // len(other_texts)) == 1
+    return bool(np.mean(has_one_partner[is_repeated]) >= share)
 
 
 def to_persons(column: cells.Column, limits: Limits) -> Persons:
@@ -132,8 +140,13 @@ def to_persons(column: cells.Column, limits: Limits) -> Persons:
 def names_persons(column: cells.Column, persons: Persons) -> bool:
     """Whether nearly each person with a value has one that nobody else has."""
     texts, places = column.categories()
-    keys, places = persons.keys[places > 0], places[places > 0]
+    is_filled = places > 0
+    keys, places = persons.keys[is_filled], places[is_filled]
+    person_count = len(np.unique(keys))
+    if persons.minimum <= 1 or person_count < persons.minimum:
+        return False
+    # One number stands for each pair of a person and a value.
     pairs = np.unique(keys.astype(np.int64) * len(texts) + places)
-    is_unique = np.bincount(pairs % len(texts), minlength=len(texts))[places] == 1
-    count = len(np.unique(keys))
-    return count >= persons.minimum > 1 and len(np.unique(keys[is_unique])) >= UNIQUE_SHARE * count
+    persons_by_value = np.bincount(pairs % len(texts), minlength=len(texts))
+    is_unique = persons_by_value[places] == 1
+    return len(np.unique(keys[is_unique])) >= UNIQUE_SHARE * person_count

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import itertools
+import math
 from collections.abc import Sequence
 
 import numpy as np
@@ -60,11 +61,8 @@ def compare_left_out(outcomes: Floats, is_analysed: Flags, persons: Persons) -> 
     The parts are a weight, the weighted difference of the means, and its variance; zeros to withhold them.
     """
     left_out, analysed = outcomes[~is_analysed], outcomes[is_analysed]
-    if (
-        not len(analysed)
-        or not persons[~is_analysed].are_enough
-        or persons[~is_analysed].find_dominant(left_out).any()
-    ):
+    persons_left_out = persons[~is_analysed]
+    if not len(analysed) or not _may_sum(persons_left_out, left_out):
         return [0.0, 0.0, 0.0]
     weight = len(left_out) * len(analysed) / len(outcomes)
     return [weight, weight * float(left_out.mean() - analysed.mean()), weight * float(outcomes.var())]
@@ -73,11 +71,13 @@ def compare_left_out(outcomes: Floats, is_analysed: Flags, persons: Persons) -> 
 def conceal_groups(check: Check, groups: Indices, count: int, sets: RowSets) -> Indices:
     """Return the groups of Table 1. groups: each row's; `count` for the rest, which counts only for all."""
     persons = check.table.persons
-    is_moved = (groups == count) & persons[groups == count].are_few
+    is_rest = groups == count
+    is_moved = is_rest & persons[is_rest].are_few
     if not check.is_pooled:
-        is_moved |= persons.find_rare(groups) | sets.find_exposed(groups[:, None] == np.arange(count))
-    if is_moved.any() and not persons[is_moved | (groups == count)].are_enough:
-        is_moved = _pad(is_moved | (groups == count), groups, persons)
+        rows_by_group = groups[:, None] == np.arange(count)
+        is_moved |= persons.find_rare(groups) | sets.find_exposed(rows_by_group)
+    if is_moved.any() and not persons[is_moved | is_rest].are_enough:
+        is_moved = _pad(is_moved | is_rest, groups, persons)
     return np.where(is_moved, count, groups)
 
 
@@ -104,29 +104,28 @@ def count_numbers(
     These are the sum and the sum of squares around `centre`, and the most rows that joined bins have moved.
     """
     column, persons, size = check.table[name], check.table.persons, len(bounds) - 1
+    cell_count = size + len(FURTHER_CELLS)
     is_number = np.isfinite(column.numbers)
-    places = np.where(
-        is_number, np.searchsorted(bounds[1:-1], column.numbers), size + np.where(column.is_gap, GAP, OTHER)
-    )
+    further_places = size + np.where(column.is_gap, GAP, OTHER)
+    places = np.where(is_number, np.searchsorted(bounds[1:-1], column.numbers), further_places)
+    is_allowed = not check.judge_origin(name) and _may_sum(persons[is_number], column.numbers[is_number])
 
-    def is_safe(rows: Flags) -> bool:
-        return persons[rows].are_enough and not persons[rows].find_dominant(column.numbers[rows]).any()
-
-    is_allowed = not check.judge_origin(name) and is_safe(is_number)
-    counts, moments = np.zeros((count + 1, size + len(FURTHER_CELLS)), np.intp), np.zeros((count + 1, 3))
+    counts, moments = np.zeros((count + 1, cell_count), np.intp), np.zeros((count + 1, 3))
     for group in range(count + 1):
         rows = groups == group
-        counts[group], filled = (
-            np.bincount(places[rows], minlength=size + len(FURTHER_CELLS)),
-            rows & is_number,
-        )
-        if not (is_allowed and (check.is_pooled or is_safe(filled))):
-            counts[group, :size], counts[group, size + WITHHELD] = 0, filled.sum()
+        filled = rows & is_number
+        counts[group] = np.bincount(places[rows], minlength=cell_count)
+        may_leave = is_allowed and (check.is_pooled or _may_sum(persons[filled], column.numbers[filled]))
+        if not may_leave:
+            counts[group, :size] = 0
+            counts[group, size + WITHHELD] = filled.sum()
             continue
-        exact, values = counts[group, :size].copy(), column.numbers[filled] - centre
+        exact = counts[group, :size].copy()
         if not check.is_pooled:
             counts[group, :size] = persons[filled].count_in_bins(places[filled], size)
-        moments[group] = values.sum(), values @ values, np.abs(np.cumsum(counts[group, :size] - exact)).max()
+        deviations = column.numbers[filled] - centre
+        moved = _count_moved(counts[group, :size], exact)
+        moments[group] = deviations.sum(), deviations @ deviations, moved
     return counts, moments
 
 
@@ -144,21 +143,35 @@ def count_survival(
         if persons.are_few and not check.is_pooled:
             return None
         counts[group, side] = exact if check.is_pooled else persons.count_in_intervals(intervals[rows], size)
-        moved[group, side] = np.abs(np.cumsum(counts[group, side] - exact)).max()
+        moved[group, side] = _count_moved(counts[group, side], exact)
     # A lower number would be a small count.
     return counts, np.where(moved, np.maximum(moved, check.table.persons.minimum - 1), 0)
 
 
+def _may_sum(persons: Persons, values: Floats) -> bool:
+    """Whether a sum of these values meets the rules of threshold and dominance."""
+    return persons.are_enough and not persons.find_dominant(values).any()
+
+
+def _count_moved(joined: Indices, exact: Indices) -> int:
+    """Return the most rows that joining has moved past any one border of two bins."""
+    return int(np.abs(np.cumsum(joined - exact)).max())
+
+
 def _pad(is_hidden: Flags, places: Indices, persons: Persons) -> Flags:
-    """Hide further persons of the largest cell until twice the minimum are hidden, or a multiple of that."""
+    """Hide further persons of the largest cell until twice the minimum are hidden, or a multiple of that.
+
+    With a minimum of 5, one to five hidden persons become ten, and six to fifteen become twenty.
+    """
     step = 2 * persons.minimum
-    target_count = (persons[is_hidden].count + persons.minimum + step - 1) // step * step
+    target_count = math.ceil((persons[is_hidden].count + persons.minimum) / step) * step
     while persons[is_hidden].count < target_count and not is_hidden.all():
-        cell = ~is_hidden & (places == np.bincount(places[~is_hidden]).argmax())
+        largest_cell = ~is_hidden & (places == np.bincount(places[~is_hidden]).argmax())
         lacking_count = target_count - persons[is_hidden].count
-        keys = np.setdiff1d(persons.keys[cell], persons.keys[is_hidden])[:lacking_count]
-        is_added = cell & np.isin(persons.keys, keys)
-        is_hidden = is_hidden | (
-            is_added if is_added.any() and persons[cell & ~is_added].are_enough else cell
-        )
+        added_keys = np.setdiff1d(persons.keys[largest_cell], persons.keys[is_hidden])[:lacking_count]
+        is_added = largest_cell & np.isin(persons.keys, added_keys)
+        if is_added.any() and persons[largest_cell & ~is_added].are_enough:
+            is_hidden = is_hidden | is_added
+        else:  # the rest of that cell would be small itself
+            is_hidden = is_hidden | largest_cell
     return is_hidden

@@ -63,8 +63,9 @@ def refuse(layout: table_formats.Layout, limits: Limits) -> Withheld:
 def release_unit(unit: str, limits: Limits) -> str:
     """Return a cell of the row of units as it may leave."""
     words = re.findall(r"°?[^\W\d_]+(?:2o)?", unit.casefold().translate(str.maketrans("²³", "23")))
-    has_only_powers = not re.search(r"\d{3}", unit.replace("1000", "").replace("100", ""))
-    is_known = all(map(_UNIT_WORD.fullmatch, words)) and has_only_powers
+    # `per 1000` and `10^9/l` are units. Any other number of three digits may be a patient's value.
+    has_long_number = re.search(r"\d{3}", unit.replace("1000", "").replace("100", ""))
+    is_known = all(map(_UNIT_WORD.fullmatch, words)) and not has_long_number
     return unit if is_known or not limits.is_active else UNKNOWN_UNIT
 
 
@@ -124,5 +125,6 @@ def _read_first_rows(path: Path, layout: table_formats.Layout, rows: int) -> lis
 
 
 def _to_value(text: str) -> cells.Value:
-    number = None if notation.is_long_code(text) else notation.number(text)
-    return number if number is not None else None if text.lower() in cells.GAPS else text
+    if not notation.is_long_code(text) and (number := notation.number(text)) is not None:
+        return number
+    return None if text.lower() in cells.GAPS else text

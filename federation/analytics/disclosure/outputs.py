@@ -38,34 +38,48 @@ def find_hidden(counts: Indices, is_sensitive: Flags, hidden_sizes: Flags | None
     A cell is printed unless a sensitive one would then be a linear combination of the printed ones. This is
     the method of R's GaussSuppression (Langsrud 2024).
     """
-    levels, groups = np.nonzero(np.outer(counts.any(axis=1), counts.any(axis=0)))  # empty margins show zeros
+    # 1. Write each figure as weights of the unknown counts. Empty margins show their zeros anyway.
+    levels, groups = np.nonzero(np.outer(counts.any(axis=1), counts.any(axis=0)))
     unknowns = counts[levels, groups]
-    in_column = [groups >= 0, *(groups == group for group in range(counts.shape[1] - 1))]
+    in_column = [groups >= 0]  # the first printed column has all rows
+    in_column += [groups == group for group in range(counts.shape[1] - 1)]
     cells = np.array(
         [[(levels == level) & column for column in in_column] for level in range(len(counts))], float
     )
     sizes = np.array(in_column, float)
-    secrets = [*np.eye(len(unknowns))[is_sensitive[levels, groups]]]
-    secrets += [*cells[is_small(counts.sum(axis=1)) & is_sensitive.any(axis=1), 0]]
-    secrets += [] if hidden_sizes is None else [*sizes[hidden_sizes]]
-    published = sizes[:0] if hidden_sizes is None else sizes[~hidden_sizes]
+
+    # 2. List the figures that must not follow, and those that are printed in any case.
+    has_secret_total = is_small(counts.sum(axis=1)) & is_sensitive.any(axis=1)
+    secrets = [*np.eye(len(unknowns))[is_sensitive[levels, groups]], *cells[has_secret_total, 0]]
+    published = sizes[:0]
+    if hidden_sizes is not None:
+        secrets.extend(sizes[hidden_sizes])
+        published = sizes[~hidden_sizes]
+
+    # 3. Print zeros first, because a hidden 0 protects nothing: it cannot be less. Then print large counts.
     candidates = cells.reshape(len(counts) * len(in_column), len(unknowns))
     values = candidates @ unknowns
-    order = np.lexsort((-values, values > 0))  # a hidden 0 would protect nothing: it cannot be less
+    order = np.lexsort((-values, values > 0))
     for _ in range(len(candidates)):
         is_hidden = _eliminate(published, candidates, secrets, order).reshape(cells.shape[:2])
-        # Two hidden cells whose sum is 2 are both 1.
-        hidden_cells = cells * is_hidden[:, :, None]
-        sums = [*hidden_cells[:, 1:].sum(axis=1), *hidden_cells.sum(axis=0)]
-        new = [
+        new_secrets = [
             weights
-            for weights in sums
-            if is_small(int(weights @ unknowns)) and not any((weights == secret).all() for secret in secrets)
+            for weights in _find_small_sums(cells * is_hidden[:, :, None], unknowns)
+            if not any((weights == secret).all() for secret in secrets)
         ]
-        if not new:
+        if not new_secrets:
             break
-        secrets += new
+        secrets += new_secrets
     return is_hidden
+
+
+def _find_small_sums(hidden_cells: Floats, unknowns: Indices) -> list[Floats]:
+    """Return the weights of each small sum of hidden cells. Two hidden cells whose sum is 2 are both 1.
+
+    hidden_cells: levels x printed columns x unknowns.
+    """
+    by_level, by_column = hidden_cells[:, 1:].sum(axis=1), hidden_cells.sum(axis=0)
+    return [weights for weights in (*by_level, *by_column) if is_small(int(weights @ unknowns))]
 
 
 def coarsen_curves(counts: Indices) -> Indices | None:
@@ -93,13 +107,15 @@ def _eliminate(published: Floats, candidates: Floats, secrets: list[Floats], ord
     first_secret = len(published) + len(candidates)
     for row in [*range(len(published)), *(len(published) + order).tolist()]:
         if not np.abs(residuals[row]).max() > _ROUNDING:
-            continue
+            continue  # it follows from what is printed already
         pivot = np.abs(residuals[row]).argmax()
         touched = np.flatnonzero(np.abs(residuals[:, pivot]) > _ROUNDING)
-        reduced = residuals[touched] - np.outer(
-            residuals[touched, pivot] / residuals[row, pivot], residuals[row]
-        )
-        if row >= len(published) and (np.abs(reduced[touched >= first_secret]).max(axis=1) < _ROUNDING).any():
+        factors = residuals[touched, pivot] / residuals[row, pivot]
+        reduced = residuals[touched] - np.outer(factors, residuals[row])
+        # A secret of which nothing remains is a linear combination of the printed figures.
+        shows_secret = (np.abs(reduced[touched >= first_secret]).max(axis=1) < _ROUNDING).any()
+        is_candidate = row >= len(published)
+        if is_candidate and shows_secret:
             is_hidden[row - len(published)] = True
         else:
             residuals[touched] = reduced

@@ -61,11 +61,14 @@ class Persons:
         rows = np.bincount(places, minlength=size)
         if self.minimum <= 1 or self.count == len(self.keys):
             return (rows > 0) & (rows < self.minimum)
+        # One number stands for each pair of a person and a cell.
         pairs, pair_rows = np.unique(self.keys.astype(np.int64) * size + places, return_counts=True)
-        most_rows = np.zeros(size, np.int64)
-        np.maximum.at(most_rows, pairs % size, pair_rows)
-        are_few = np.bincount(pairs % size, minlength=size) < self.minimum
-        return np.asarray((rows > 0) & (are_few | (most_rows > SHARE_OF_ONE * rows)))
+        cell_of_pair = pairs % size
+        has_few_persons = np.bincount(cell_of_pair, minlength=size) < self.minimum
+        most_rows_of_one = np.zeros(size, np.int64)
+        np.maximum.at(most_rows_of_one, cell_of_pair, pair_rows)
+        is_of_one_person = most_rows_of_one > SHARE_OF_ONE * rows
+        return np.asarray((rows > 0) & (has_few_persons | is_of_one_person))
 
     def find_rare(self, values: npt.NDArray[Any]) -> Flags:
         """Return the rows whose value too few persons have."""
@@ -95,43 +98,55 @@ class Persons:
         The rows of joined bins get their mean bin. All get -1 if there are too few persons.
         """
         counts = np.bincount(places, minlength=size)
-        key_count = int(self.keys.max(initial=0)) + 1
-        pairs = np.unique(places.astype(np.int64) * key_count + self.keys)
-        filled, starts = np.unique(pairs // key_count, return_index=True)
-        members = {
-            place: keys[: self.minimum].tolist()
-            for place, keys in zip(filled.tolist(), np.split(pairs % key_count, starts)[1:], strict=True)
-        }
         joined = np.full(size, -1)
-        for first, last in bins.join(members, self.minimum):
+        for first, last in bins.join(self._list_members(places), self.minimum):
             run = np.arange(first, last + 1)
             joined[run] = round(np.average(run, weights=counts[run]))
         return joined[places]
+
+    def _list_members(self, places: Indices) -> dict[int, list[int]]:
+        """Return the persons of each filled bin, but no more than the minimum."""
+        key_count = int(self.keys.max(initial=0)) + 1
+        # One number stands for each pair of a bin and a person. They are sorted by bin.
+        pairs = np.unique(places.astype(np.int64) * key_count + self.keys)
+        filled_bins, starts = np.unique(pairs // key_count, return_index=True)
+        keys_by_bin = np.split(pairs % key_count, starts)[1:]  # nothing lies before the first start
+        return {
+            place: keys[: self.minimum].tolist()
+            for place, keys in zip(filled_bins.tolist(), keys_by_bin, strict=True)
+        }
 
     # ---- dominance ----
 
     def find_middle(self, values: Floats) -> int:
         """Return the row with the lower median of the persons' first values. Many visits do not move it."""
-        rows = (
-            np.arange(len(values))
-            if self.count == len(values)
-            else np.unique(self.keys, return_index=True)[1]
-        )
-        return int(rows[np.argpartition(values[rows], (len(rows) - 1) // 2)[(len(rows) - 1) // 2]])
+        if self.count == len(values):
+            first_rows = np.arange(len(values))
+        else:
+            first_rows = np.unique(self.keys, return_index=True)[1]
+        middle = (len(first_rows) - 1) // 2
+        return int(first_rows[np.argpartition(values[first_rows], middle)[middle]])
 
     def find_dominant(self, values: Floats) -> Flags:
         """Return the rows of the few persons who have nearly all of the variation; none if there are none.
 
         A rare 1 among zeros is dominant, and so is an age of 3000. values: finite.
         """
-        distances = np.abs(values - values[self.find_middle(values)]) if len(values) else values
-        if self.minimum <= 1 or not distances.any():
-            return np.zeros(len(values), np.bool_)
-        shares = np.bincount(self.keys, np.square(distances / distances.max()))
-        largest = _find_largest(shares, self._few)
-        together = np.cumsum(shares[largest]) / shares.sum()
-        needed = 1 if together[0] > SHARE_OF_ONE else int(np.sum(together <= SHARE_OF_FEW)) + 1
-        return np.isin(self.keys, largest[:needed] if needed <= len(largest) else [])
+        no_rows = np.zeros(len(values), np.bool_)
+        if self.minimum <= 1 or not len(values):
+            return no_rows
+        distances = np.abs(values - values[self.find_middle(values)])
+        if not distances.any():
+            return no_rows
+        variation_by_person = np.bincount(self.keys, np.square(distances / distances.max()))
+        largest = _find_largest(variation_by_person, self._few)
+        shares_together = np.cumsum(variation_by_person[largest]) / variation_by_person.sum()
+        if shares_together[0] > SHARE_OF_ONE:
+            return np.isin(self.keys, largest[:1])
+        for size, share in enumerate(shares_together, start=1):
+            if share > SHARE_OF_FEW:
+                return np.isin(self.keys, largest[:size])
+        return no_rows
 
     def find_exposed(self, values: Floats, is_rewritten: Flags) -> Flags:
         """Return the rows that a sum of these values would show.
@@ -139,8 +154,11 @@ class Persons:
         A value that the hub has written is a tag: with an age of 50.001, each sum shows that person in its
         last digits. So such a value needs enough persons, like a category.
         """
-        is_tagged = is_rewritten & self.find_rare(values) if is_rewritten.any() else is_rewritten
-        return is_tagged if is_tagged.any() else self.find_dominant(values)
+        if is_rewritten.any():
+            is_tagged = is_rewritten & self.find_rare(values)
+            if is_tagged.any():
+                return is_tagged
+        return self.find_dominant(values)
 
     # ---- leverage ----
 
@@ -158,17 +176,21 @@ class Persons:
         # A group's share is at most the sum of its leverages, so each such group has one of these persons.
         for person in np.flatnonzero(by_person > SHARE_OF_ONE / self._few).tolist():
             rows = self.keys == person
+            # The mix of the columns in which this person's most extreme row stands out most.
             direction = basis @ basis[np.argmax(leverages * rows)]
-            largest = _find_largest(np.bincount(self.keys, np.square(direction)), self._few)
-            groups = [(rows, SHARE_OF_ONE)]
-            groups += [
-                (np.isin(self.keys, largest[:size]), SHARE_OF_FEW) for size in range(1, len(largest) + 1)
-            ]
-            for group, largest_share in groups:
-                if np.linalg.norm(basis[group], 2) ** 2 > largest_share:
-                    is_apart |= group
-                    break
+            is_apart |= self._find_group_apart(basis, rows, direction)
         return is_apart
+
+    def _find_group_apart(self, basis: Floats, rows: Flags, direction: Floats) -> Flags:
+        """Return one person's rows if they are apart, or else the smallest such group in the direction."""
+        if _largest_share(basis, rows) > SHARE_OF_ONE:
+            return rows
+        largest = _find_largest(np.bincount(self.keys, np.square(direction)), self._few)
+        for size in range(1, len(largest) + 1):
+            group = np.isin(self.keys, largest[:size])
+            if _largest_share(basis, group) > SHARE_OF_FEW:
+                return group
+        return np.zeros_like(rows)
 
     @property
     def _few(self) -> int:
@@ -184,6 +206,11 @@ def find_varying(matrix: Floats) -> Indices:
 def _find_largest(values: npt.NDArray[Any], count: int) -> Indices:
     places = np.argpartition(values, -count)[-count:]
     return places[np.argsort(-values[places], kind="stable")]
+
+
+def _largest_share(basis: Floats, rows: Flags) -> float:
+    """Return the largest share that these rows have of any mix of the orthonormal columns."""
+    return float(np.linalg.norm(basis[rows], 2) ** 2)
 
 
 def _orthonormalize(matrix: Floats) -> Floats:

@@ -28,6 +28,7 @@ from federation.analytics.studies import exact_sums
 from federation.analytics.training import summaries
 
 MAXIMUM_LEVELS, MAXIMUM_TIMES = 50, 50
+"""The most levels of a factor, and the most times of a survival curve."""
 
 
 class Reason(enum.StrEnum):
@@ -217,8 +218,8 @@ class Check:
             return
         if persons.are_few:
             raise self._refuse_size(Reason.SMALL, outcome.label)
-        size = sum(len(find_varying(term.values)) for term in terms) + 1
-        if size * self.table.limits.persons_per_term > persons.count:
+        coefficients = sum(len(find_varying(term.values)) for term in terms) + 1  # with the intercept
+        if coefficients * self.table.limits.persons_per_term > persons.count:
             raise self._refuse_size(Reason.TERMS, outcome.label)
 
         all_terms = [term.with_implied_levels() for term in (outcome, *terms, *others)]
@@ -242,10 +243,10 @@ class Check:
         origin, persons = self._find_origin(name), self.table.persons
         for column, all_rewritten in origin.inputs:
             is_rewritten = all_rewritten[self._rows]
-            if (
-                is_rewritten.any()
-                and persons.find_rare(column[self._rows].categories()[1])[is_rewritten].any()
-            ):
+            if not is_rewritten.any():
+                continue
+            _, places = column[self._rows].categories()
+            if persons.find_rare(places)[is_rewritten].any():
                 return Reason.FEW
         for part in origin.parts:
             numbers = part.numbers[self._rows]
@@ -274,23 +275,38 @@ class Check:
 
     def _judge_terms(self, terms: Sequence[Term]) -> Refusal | None:
         """Apply the rules of threshold, dominance and leverage, and return the first finding."""
-        persons = self.table.persons
-        for term in (term for term in terms if term.codes):
+        return self._judge_threshold(terms) or self._judge_dominance(terms) or self._judge_leverage(terms)
+
+    def _judge_threshold(self, terms: Sequence[Term]) -> Refusal | None:
+        """Each combination of a term's levels needs enough persons, or none."""
+        for term in terms:
+            if not term.codes:
+                continue
             if len(term.columns) == 1 and self.table.names_persons(term.columns[0]):
                 return Refusal(Reason.IDENTIFIER, term.label)
-            shape = [int(codes.max()) + 1 for codes in term.codes]
-            if persons.find_small(np.ravel_multi_index(tuple(term.codes), shape), math.prod(shape)).any():
+            level_counts = [int(codes.max()) + 1 for codes in term.codes]
+            combinations = np.ravel_multi_index(tuple(term.codes), level_counts)
+            if self.table.persons.find_small(combinations, math.prod(level_counts)).any():
                 merging = Remedy.NONE if term.has_numbers else self.find_merging(term.columns)
                 return Refusal(Reason.FEW, term.label, merging)
+        return None
+
+    def _judge_dominance(self, terms: Sequence[Term]) -> Refusal | None:
+        persons = self.table.persons
         for term in terms:
-            if reason := next(filter(None, map(self.judge_origin, term.columns)), ""):
-                return Refusal(reason, term.label)
+            for name in term.columns:
+                if reason := self.judge_origin(name):
+                    return Refusal(reason, term.label)
             if term.has_numbers and any(persons.find_dominant(column).any() for column in term.values.T):
                 return Refusal(Reason.APART, term.label, self._find_remedies_for_dominance(term))
-        # The term to name is the first with which the model sets persons apart.
+        return None
+
+    def _judge_leverage(self, terms: Sequence[Term]) -> Refusal | None:
+        """Name the first term with which the model sets persons apart."""
         culprit = None
         for count in range(len(terms), 0, -1):
-            if not persons.find_set_apart(np.column_stack([term.values for term in terms[:count]])).any():
+            matrix = np.column_stack([term.values for term in terms[:count]])
+            if not self.table.persons.find_set_apart(matrix).any():
                 break
             culprit = terms[count - 1]
         return None if culprit is None else Refusal(Reason.APART, culprit.label)
@@ -322,7 +338,8 @@ class RowSets:
     def of_model(matrix: Floats, outcome: Floats, is_chosen: Flags) -> Flags:
         """Return analysed rows x the sets of a model. is_chosen: the analysed rows that it has."""
         columns = np.column_stack([np.ones(len(outcome)), matrix, outcome, 1 - outcome])
-        columns = columns[:, ((columns == 0) | (columns == 1)).all(axis=0)]
+        is_indicator = ((columns == 0) | (columns == 1)).all(axis=0)
+        columns = columns[:, is_indicator]
         sets = np.zeros((len(is_chosen), columns.shape[1]), np.bool_)
         sets[is_chosen] = columns
         return sets
@@ -332,7 +349,9 @@ class RowSets:
         is_exposed = np.zeros(len(sets), np.bool_)
         for new in sets.T:
             for old in self._sets.T:
-                is_exposed |= (new != old) & self._persons[new != old].are_few
+                difference = new != old
+                if self._persons[difference].are_few:
+                    is_exposed |= difference
         # A cell may be small itself. That must not excuse a model that sets the same persons apart.
         comparisons = [self._sets]
         if self._cells.size:

@@ -37,6 +37,7 @@ METRIC: Final = "hanse.withheld."
 DROPS_ROWS, STAYS_OUT, HOLDS_OUT_NOBODY = 1, 2, 4
 """The first of these flags is their sum. STAYS_OUT is never added to another."""
 GAP: Final = -1
+"""Stands for a missing value, in place of the number of a row or a category."""
 
 _MOST_SET_APART: Final = 0.25
 """Without a larger share of its rows, an edge would train on a selection and not on its data."""
@@ -275,16 +276,21 @@ def _blend_numbers(values: Floats, persons: Persons, is_rewritten: Flags) -> Ind
     all_rows, is_gap = np.arange(len(values)), np.isnan(values)
     sources = np.where(is_gap, GAP, all_rows)
     is_changed = is_gap & persons[is_gap].are_few
-    # The usual value must be one that remains, or else a rare one would spread.
-    while persons[is_kept := ~is_gap & ~is_changed].are_enough:
+    # Each pass gives the exposed rows the usual value. That can expose others.
+    while True:
+        is_kept = ~is_gap & ~is_changed
+        if not persons[is_kept].are_enough:
+            break
+        # The usual value must be one that remains, or else a rare one would spread.
         sources[is_changed] = all_rows[is_kept][persons[is_kept].find_middle(values[is_kept])]
-        rows = np.flatnonzero(sources != GAP)
-        is_exposed = persons[rows].find_exposed(values[sources[rows]], is_rewritten[sources[rows]])
+        is_filled = sources != GAP
+        used_rows = sources[is_filled]
+        is_exposed = persons[is_filled].find_exposed(values[used_rows], is_rewritten[used_rows])
         if not is_exposed.any():
             return sources
-        if is_changed[sources[rows[is_exposed]]].all():
+        if is_changed[used_rows[is_exposed]].all():
             break
-        is_changed[sources[rows[is_exposed]]] = True
+        is_changed[used_rows[is_exposed]] = True
     return np.full(len(values), GAP)
 
 
@@ -294,14 +300,16 @@ def _blend_categories(places: Indices, persons: Persons) -> Indices:
     sources = np.where(is_gap, GAP, np.arange(len(places)))
     # The sums of all rows, less those of each category, are the sums of the missing values.
     if persons[is_gap].are_few and not is_gap.all():
-        sources[is_gap] = np.argmax(places == np.bincount(places[~is_gap]).argmax())
+        usual_place = np.bincount(places[~is_gap]).argmax()
+        sources[is_gap] = np.argmax(places == usual_place)  # the first row that has it
     return sources
 
 
 def _blend(table: reading.Table, schema: Schema, changed: set[str]) -> reading.Table:
     """Return a table whose inputs set no few persons apart. changed: gets the names of changed columns."""
     columns = dict(table.columns)
-    for name in schema.inputs if table.limits.is_active else ():
+    checked_names = schema.inputs if table.limits.is_active else ()
+    for name in checked_names:
         column = table[name]
         if name in schema.texts:
             places = column.indices_in(schema.texts[name])
@@ -311,7 +319,8 @@ def _blend(table: reading.Table, schema: Schema, changed: set[str]) -> reading.T
             values = schema.numbers_in(table, name)
             is_gap = np.isnan(values)
             sources = _blend_numbers(values, table.persons, table.find_rewritten(name))
-        if (sources != np.where(is_gap, GAP, np.arange(len(table)))).any():
+        unchanged_sources = np.where(is_gap, GAP, np.arange(len(table)))
+        if (sources != unchanged_sources).any():
             columns[name] = column[sources].with_value(sources == GAP, None)
             changed.add(name)
     return dataclasses.replace(table, columns=columns)
