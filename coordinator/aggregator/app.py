@@ -416,7 +416,7 @@ class Aggregator:
             return None
         why = "The ServerApp returned, but no cluster has done its work: each reply was an error, or missing"
         if self._progress.app_failures():
-            step = f"correct the ClientApp, then {again}"
+            step = f"{failures.CORRECT_THE_CLIENT_APP}, then {again}"
             return self._ended(reasons.TrainingReason.CLIENT_APP_FAILED, f"{why}; {step}")
         step = f"follow the steps in the clusters' entries, then {again}"
         return self._ended(reasons.TrainingReason.QUORUM_LOST, f"{why}; {step}")

@@ -30,6 +30,9 @@ ERROR_CHARACTERS = 400
 NOT_EXACT = "A client restarted without a part of its state, so the model may differ from an unbroken run's."
 """A script's client sends this as its only line of log, and the training's last message repeats it."""
 
+CORRECT_THE_CLIENT_APP = "correct the ClientApp"
+"""The next step after ClientAppFailed. A simulation replaces it if it knows that a file is missing."""
+
 MISSING_REPLIES = frozenset(
     {
         reasons.TrainingReason.CLIENT_APP_FAILED,

@@ -49,6 +49,10 @@ class NotFound(KubernetesError):
     """The object or its kind does not exist."""
 
 
+class UnknownKind(NotFound):
+    """The API server has no such path, because the kind is not installed."""
+
+
 class Conflict(KubernetesError):
     """The object has changed since it was read, or another field manager owns a field. Read it again."""
 
@@ -67,6 +71,15 @@ class Forbidden(KubernetesError):
 
 class Invalid(KubernetesError):
     """The API server rejects the object. The message is the server's."""
+
+
+class UndeclaredFields(Invalid):
+    """The object has fields that the definition of its kind lacks, as that of an older hub does."""
+
+    @property
+    def fields(self) -> frozenset[str]:
+        """Their paths, such as `spec.purpose`."""
+        return frozenset(cause.field for cause in self.causes)
 
 
 class Unreachable(KubernetesError):
@@ -111,6 +124,9 @@ _DENIED = re.compile(
 """Messages of a cluster's admission policies, which have status 400 or 422 unless the policy sets another
 one.
 """
+# The server tells these two faults from others only in its message.
+_UNDECLARED = re.compile(r"\.?(\S*): (field not declared in schema)")
+_UNKNOWN_PATH = re.compile("page not found|could not find the requested resource")
 
 
 def from_answer(status: int, body: bytes, action: str) -> KubernetesError:
@@ -140,8 +156,10 @@ def from_status(answer: Mapping[str, Any], action: str, text: str = "") -> Kuber
         for cause in ((answer.get("details") or {}).get("causes") or ())
     )
     kind = _BY_REASON.get(reason) or _BY_STATUS.get(status)
-    if status == 500 and "field not declared in schema" in message:
-        kind = Invalid  # the error of server-side apply for an unknown field
+    if status == 500 and (undeclared := _UNDECLARED.findall(message)):  # as server-side apply answers
+        kind, causes = UndeclaredFields, tuple(Cause(field, fault) for field, fault in undeclared)
+    if kind is NotFound and _UNKNOWN_PATH.search(message):
+        kind = UnknownKind
     if kind is Conflict and (answer.get("details") or {}).get("kind") == "resourcequotas":
         kind = Unreachable  # two requests used one quota at the same time, and this one was not carried out
     if kind is Invalid and _DENIED.search(message):

@@ -73,7 +73,7 @@ async def _gpus(edge: Installation) -> Findings:
         yield findings.ok(f"no node offers {interface.GPU}")
         return
     if problem := (await probes.gpu_trial(edge))["problem"]:
-        fault, _, next_step = problem.partition("; ")
+        fault, next_step = findings.split_problem(problem)
         yield findings.warning(f"{fault}, so clients with a GPU fail", next_step)
     yield findings.ok("NVIDIA's driver finds a GPU in a trial pod")
 

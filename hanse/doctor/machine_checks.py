@@ -46,7 +46,7 @@ def _running(edge: _Edge) -> agent_status.AgentStatus:
 def _hub(edge: _Edge) -> Iterator[Finding]:
     current, address = _running(edge), edge.machine.config.enrollment_address
     if time.time() - current.copy_seen_at < _COPY_SHOWN_SECONDS:
-        fault, _, next_step = hub_link.HAS_COPY.partition("; ")
+        fault, next_step = findings.split_problem(hub_link.HAS_COPY)
         yield findings.warning(fault, next_step)
     if current.is_connected:
         yield ok(f"the agent is connected to {address}")
@@ -77,7 +77,7 @@ def _gpus(edge: _Edge) -> Iterator[Finding]:
     if abilities.gpus and abilities.sandbox_problem:
         raise findings.NotChecked("no sandbox starts")
     if abilities.gpu_problem:
-        fault, _, next_step = abilities.gpu_problem.partition("; ")
+        fault, next_step = findings.split_problem(abilities.gpu_problem)
         yield warning(f"{fault}, so trainings with a GPU are refused", next_step)
     yield ok("NVIDIA's driver finds them in a sandbox" if abilities.gpus else "there is no /dev/nvidia0")
 
@@ -90,7 +90,7 @@ def _limits(edge: _Edge) -> Iterator[Finding]:
 
 def _disk(edge: _Edge) -> Iterator[Finding]:
     if problem := disk.problem(edge.machine.at):
-        fault, _, next_step = problem.partition("; ")
+        fault, next_step = findings.split_problem(problem)
         yield failed(f"{fault}, so no client runs", next_step)
     yield ok(f"{edge.machine.at.state} has free space")
 

@@ -174,10 +174,10 @@ async def create(
     token, record = tokens.create(random_bytes, expires_at=expires_at, cluster=cluster, approves=approves)
     address = hub or await external_address(api, namespace, session.note)
     ca_hash = (await ca_state.keyring(api, namespace)).pin
-    try:  # report errors here that the edge would report later
-        edge_manifests.Invitation(address, token.text, ca_hash, cluster or "any")
-    except edge_manifests.InvalidInvitation as error:
-        raise Refused(str(error).replace("--name", "--cluster")) from error
+    # Report errors here that the edge would report later.
+    if cluster:
+        edge_manifests.check_cluster_name(cluster, "--cluster")
+    edge_manifests.Invitation(address, token.text, ca_hash, cluster or "any")
     deployment = await kube_api.absent_is_none(api.get("Deployment", kube_api.COORDINATOR, namespace))
     await api.create(token_secrets.secret_of(record, namespace, ca_hash))
     if cluster and await _is_connected(api, cluster):

@@ -161,12 +161,13 @@ async def _apply(session: Session, manifest: client.Object, *, dry_run: bool = F
     try:
         await apply_as_user(session, manifest, dry_run=dry_run)
     except errors.KubernetesError as error:
-        if "spec.app.packages: field not declared" in str(error):
+        undeclared = error.fields if isinstance(error, errors.UndeclaredFields) else frozenset()
+        if "spec.app.packages" in undeclared:
             raise Refused(
                 "the app brings packages or files, and this hub is too old to deliver them; ask its operator "
                 "to upgrade Hanse"
             ) from error
-        if "spec.purpose: field not declared" in str(error):
+        if "spec.purpose" in undeclared:
             raise Refused(
                 "this hub is too old for spec.purpose; leave it out, or ask its operator to upgrade Hanse"
             ) from error

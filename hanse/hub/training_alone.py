@@ -151,9 +151,7 @@ async def _train(session: Session, run: Record, trainer: str, place: str) -> Non
     if local_training is None:
         try:
             await submission.apply_as_user(session, manifest_of(run, trainer))
-        except errors.KubernetesError as error:
-            if "trainOnly" not in str(error):
-                raise
+        except errors.UndeclaredFields as error:
             raise Refused("this hub is too old for --compare; ask its operator to upgrade Hanse") from error
     session.note(f"training {trainer} alone as {name} ({place})")
     await _steer(session, name, trainer, model_matrix.clusters_of(run))

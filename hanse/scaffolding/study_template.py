@@ -11,7 +11,6 @@ from federation.analytics import settings
 from federation.analytics.formula_language import formulas
 from federation.analytics.studies import plans
 from federation.api import sentences, training
-from federation.apps.errors import NoResult
 from hanse.session.errors import Refused
 
 FAMILIES = formulas.FAMILIES
@@ -65,8 +64,8 @@ class Question:
             plan = plans.parse(
                 {key.replace("_", "-"): text for key, text in dataclasses.asdict(self).items()}
             )
-        except NoResult as error:
-            raise Refused(str(error).removesuffix(" in training.yaml")) from None
+        except plans.UnusableSetting as error:
+            raise Refused(f"{error.fault}; correct it") from None
         columns = [*map(settings.name, header), plans.SITE]
         for name in (name for name in plan.columns if name not in columns):
             nearest = difflib.get_close_matches(name, columns, 1)

@@ -25,7 +25,7 @@ def sentence(error: errors.KubernetesError) -> str:
     text = " ".join(str(error).split())
     if isinstance(error, errors.Unreachable):
         return f"{text}; check the address with `kubectl cluster-info`, or choose another --context"
-    if isinstance(error, errors.NotFound) and _lacks_kind(error):
+    if isinstance(error, errors.UnknownKind):
         return (
             f"this cluster knows no {_kind_of(text)} of {meta.GROUP}; choose the hub with --context, or "
             "install Hanse there, beginning with `kubectl apply --server-side -k manifests/hub/setup`"
@@ -39,13 +39,6 @@ def sentence(error: errors.KubernetesError) -> str:
     return text
 
 
-def _lacks_kind(error: errors.NotFound) -> bool:
-    """Whether the API path is unknown, because the kind is not installed. Otherwise only the object is
-    missing.
-    """
-    return "page not found" in str(error) or "could not find the requested resource" in str(error)
-
-
 def _kind_of(text: str) -> str:
     match = re.match(r"\w+ (\w+)", text)
     return match[1] if match else "such resource"
@@ -55,9 +48,9 @@ async def absent_is_none(answer: Awaitable[_T]) -> _T | None:
     """Await a get request. Return None if the object does not exist; a missing kind is still an error."""
     try:
         return await answer
-    except errors.NotFound as error:
-        if _lacks_kind(error):
-            raise
+    except errors.UnknownKind:
+        raise
+    except errors.NotFound:
         return None
 
 

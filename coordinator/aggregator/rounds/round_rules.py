@@ -13,7 +13,7 @@ from fractions import Fraction
 from typing import Any
 
 from coordinator.aggregator.rounds import sentences
-from federation.api import reasons, training
+from federation.api import failures, reasons, training
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -128,7 +128,7 @@ class Violation:
 
 
 _REMEDIES = {
-    reasons.TrainingReason.CLIENT_APP_FAILED: "correct the ClientApp",
+    reasons.TrainingReason.CLIENT_APP_FAILED: failures.CORRECT_THE_CLIENT_APP,
     reasons.TrainingReason.DEADLINE_EXCEEDED: "raise spec.round.deadlineSeconds",
     reasons.TrainingReason.QUORUM_LOST: (
         "check these clusters, or lower spec.clusters.minimum or spec.round.minimumFraction"

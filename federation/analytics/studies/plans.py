@@ -40,6 +40,14 @@ _MODEL: Final = re.compile(
 )
 
 
+class UnusableSetting(NoResult):
+    """A setting of the plan is faulty. fault: the sentence without its next step."""
+
+    def __init__(self, fault: str) -> None:
+        super().__init__(f"{fault}; correct it in training.yaml")
+        self.fault = fault
+
+
 @dataclasses.dataclass(frozen=True)
 class Model:
     """Describes one named model of a plan.
@@ -115,7 +123,7 @@ class Plan:
 
 
 def parse(config: Mapping[str, object]) -> Plan:
-    """Read a run config, or raise NoResult with the setting at fault."""
+    """Read a run config, or raise UnusableSetting."""
 
     def read_entries(key: str) -> list[str]:
         pattern, most = (_LABEL, MAXIMUM_VARIABLES) if key == "labels" else (_ENTRY, MAXIMUM_ENTRIES)
@@ -155,7 +163,7 @@ def _blaming(setting: str) -> Iterator[None]:
     try:
         yield
     except ValueError as error:
-        raise NoResult(f"{setting} cannot be used: {error}; correct it in training.yaml") from None
+        raise UnusableSetting(f"{setting} cannot be used: {error}") from None
 
 
 def _split(entry: str, sign: str, example: str) -> tuple[str, str]:

@@ -25,6 +25,10 @@ from hanse.session.session import Session
 
 _UNKNOWN = "not recorded"
 _Section = Iterator[ET.Element]
+_WITHOUT_RELEASE = "send anything"
+"""The log of a gate that states no content shows only by these words that its rule had no release."""
+_MAXIMUM_DIGITS = 19
+"""Of a 64-bit count."""
 
 
 @dataclasses.dataclass
@@ -45,13 +49,13 @@ class Sent:
         self.all_bytes += event.size_bytes or 0
         # Without a release, the app itself answers a message of this type. Earlier gates state no content.
         has_release = "content_bytes" in event.details or (
-            allowance and "send anything" not in allowance.message
+            allowance and _WITHOUT_RELEASE not in allowance.message
         )
         if event.message_type == mask_messages.MESSAGE_TYPE and has_release and not event.filters:
             return
         stated = event.details.get("content_bytes", "")
         self.content_bytes += (
-            int(stated) if stated.isdecimal() and len(stated) < 20 else event.size_bytes or 0
+            int(stated) if stated.isdecimal() and len(stated) <= _MAXIMUM_DIGITS else event.size_bytes or 0
         )
         self.replies += 1
         plain = "arrays" if event.message_type.startswith("train") else "metrics"

@@ -18,6 +18,8 @@ from hanse.session.session import Session
 
 _PROGRAM = "edge_agent.gate.key_replacement"
 _CONFIGURATION = "/var/lib/hanse-gate/config.json"
+_PROGRAM_MISSING = "No module named"
+"""Python says this in the image of an older gate. Its exit code is the same as for any other error."""
 
 
 class Purpose(enum.StrEnum):
@@ -56,7 +58,7 @@ async def _in_pod(session: Session, namespace: str, purposes: Collection[Purpose
     try:
         answer: dict[str, str] = json.loads(b"".join([block async for block in output]))
     except errors.CommandFailed as error:
-        if "No module named" not in str(error):
+        if _PROGRAM_MISSING not in str(error):
             raise
         raise Refused(
             "this gate's release cannot replace its keys; run `hanse join --apply` first"

@@ -128,11 +128,7 @@ class Invitation:
                 "--token: not a join token, or not all of it; want hanse_ID.SECRET, as `hanse token create` "
                 "printed it"
             )
-        if not meta.is_dns_label(self.cluster):
-            raise InvalidInvitation(
-                f"--name {self.cluster[:80]!r}: want 1 to 63 of a-z, 0-9 and -, beginning and ending with a "
-                "letter or digit"
-            )
+        check_cluster_name(self.cluster, "--name")
         if self.storage_class and self.client_state is ClientState.POD:
             raise InvalidInvitation(
                 f"--storage-class {self.storage_class[:80]}: with --client-state pod there are no claims; "
@@ -150,6 +146,15 @@ class Invitation:
                 meta.LABEL_VALUE_PATTERN, value
             ):
                 raise InvalidInvitation(f"--label {key}={value}: not a label as Kubernetes has them")
+
+
+def check_cluster_name(name: str, option: str) -> None:
+    """Raise InvalidInvitation unless a cluster can have this name. option: where the user has typed it."""
+    if not meta.is_dns_label(name):
+        raise InvalidInvitation(
+            f"{option} {name[:80]!r}: want 1 to 63 of a-z, 0-9 and -, beginning and ending with a letter or "
+            "digit"
+        )
 
 
 def address(hub: str) -> tuple[str, int]:
