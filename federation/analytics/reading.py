@@ -19,6 +19,9 @@ from federation.analytics.disclosure.persons import Persons
 from federation.analytics.reader import cells, dates_and_units, files, notation, table_files, table_formats
 
 _SAMPLED_TEXTS: Final = 2000
+_SCANNED_TEXTS = 50 * _SAMPLED_TEXTS
+"""The sample is spread over so many texts from the beginning of a column."""
+_UNIT_CHARACTERS = 30
 
 
 @dataclasses.dataclass
@@ -347,7 +350,7 @@ def columns_of(
 
 def _spelling_of(column: cells.Column, layout: table_formats.Layout) -> dates_and_units.Spelling | None:
     """Return what the file shows about cells such as 01/02/2024 and `1,250 g`; None for other columns."""
-    texts = sorted(set(column.texts[: 50 * _SAMPLED_TEXTS]))
+    texts = sorted(set(column.texts[:_SCANNED_TEXTS]))
     if not dates_and_units.are_measures(texts[:: len(texts) // _SAMPLED_TEXTS + 1]):
         return None
     spelling = dates_and_units.Spelling(layout.separator)
@@ -357,7 +360,11 @@ def _spelling_of(column: cells.Column, layout: table_formats.Layout) -> dates_an
 
 def _units(signs: set[str], stated: str, limits: Limits) -> set[str]:
     stated = stated.strip("[]() ")
-    return signs if stated.lower() in notation.NOT_MEASURED else {headers.release_unit(stated[:30], limits)}
+    return (
+        signs
+        if stated.lower() in notation.NOT_MEASURED
+        else {headers.release_unit(stated[:_UNIT_CHARACTERS], limits)}
+    )
 
 
 def _replaced(column: cells.Column, name: str, settings: table_settings.Settings) -> cells.Column:

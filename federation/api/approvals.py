@@ -48,6 +48,7 @@ _AGENT = Change.BY_AGENT
 _CUT = " ... cut, sha256:"
 _Text = Annotated[str, Field(max_length=MAXIMUM_TEXT_CHARACTERS)]
 _Sentences = Annotated[tuple[_Text, ...], Field(max_length=MOST_SENTENCES)]
+_DIGEST_CHARACTERS = 64  # SHA-256 in hexadecimal
 
 
 class Use(StrEnum):
@@ -214,7 +215,7 @@ def bounded(text: str, characters: int = MAXIMUM_TEXT_CHARACTERS) -> str:
 
 
 def is_cut(text: str) -> bool:
-    return text[:-64].endswith(_CUT)
+    return text[:-_DIGEST_CHARACTERS].endswith(_CUT)
 
 
 def app_part_name(digest: str, number: int) -> str:

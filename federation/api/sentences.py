@@ -60,7 +60,8 @@ def number(value: float | None) -> str:
     size = abs(value)
     if size >= 1e6 or 0 < size < 1e-3:
         return f"{value:.2e}"
-    decimals = 5 if 0 < size < 0.01 else 3 if size < 10 else 2 if size < 100 else 1 if size < 1000 else 0
+    whole_digits = len(str(int(size)))
+    decimals = 5 if 0 < size < 0.01 else max(4 - whole_digits, 0)  # usually four digits in all
     return f"{value or 0:.{decimals}f}"
 
 

@@ -45,7 +45,7 @@ def exceeds(data: bytes, message: Any, maximum_fields: int, maximum_numbers: int
                     if numbers > maximum_numbers:
                         return True
                 at += length
-            elif kind in (1, 5):
+            elif kind in (1, 5):  # protobuf's wire types for numbers of 64 and of 32 bits
                 at += 8 if kind == 1 else 4
             else:
                 break  # a group, which no message here has; protobuf rejects it

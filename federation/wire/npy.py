@@ -103,6 +103,7 @@ def read_header(prefix: bytes) -> Header:
 def _read(header: bytes) -> Header:
     if header[:8] not in (b"\x93NUMPY\x01\x00", b"\x93NUMPY\x02\x00"):
         raise ValueError("it does not begin as a .npy file does")
+    # The header's length follows the first 8 bytes. It takes 2 bytes in version 1, and 4 in version 2.
     start = 10 if header[6] == 1 else 12
     length = int.from_bytes(header[8:start], "little")
     if start + length != len(header):

@@ -84,7 +84,7 @@ def unseal(body: bytes, passphrase: str) -> Archive:
 def unpack(packed: bytes) -> Archive:
     """Read the decrypted content. Raises: Refused."""
     limit_bytes = min(MAXIMUM_BYTES, _SPARE_BYTES + _MAXIMUM_RATIO * len(packed))
-    decompressor = zlib.decompressobj(31)
+    decompressor = zlib.decompressobj(16 + zlib.MAX_WBITS)  # adding 16 selects the format of gzip
     try:
         text = decompressor.decompress(packed, limit_bytes)
         if not decompressor.eof:

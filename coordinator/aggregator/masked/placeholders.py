@@ -27,6 +27,9 @@ WIDEST_SPREAD = 16
 
 _WHOLE_OFFSET = 2**15
 """Offsets of integers are up to twice this. Those of 100 members still add up exactly in float32."""
+_OFFSET_BITS = 7
+_LEAST_SUM = 2.0**-10
+"""A smaller sum gets offsets of this size, so that those of 0 do not vanish."""
 
 
 @dataclasses.dataclass(frozen=True, eq=False)
@@ -71,8 +74,9 @@ class Joint:
         signs = generator.choice([-1, 1], total.shape)
         if total.dtype.kind != "f":
             return np.asarray(signs * generator.integers(_WHOLE_OFFSET, 2 * _WHOLE_OFFSET, total.shape))
-        _, exponents = np.frexp(np.maximum(np.abs(total), 2.0**-10))
-        offsets = np.ldexp(signs * generator.integers(64, 128, total.shape), exponents - 7)
+        _, exponents = np.frexp(np.maximum(np.abs(total), _LEAST_SUM))
+        mantissas = generator.integers(2 ** (_OFFSET_BITS - 1), 2**_OFFSET_BITS, total.shape)
+        offsets = np.ldexp(signs * mantissas, exponents - _OFFSET_BITS)
         return np.asarray(offsets, total.dtype)
 
 

@@ -30,8 +30,11 @@ GAPS: Final = notation.NOT_MEASURED - {"none"}
 def category(value: Value) -> str:
     """Return the same text for Yes and yes, for 1, 01 and 1.0, and for both ways to encode ü."""
     if isinstance(value, float | int):
-        is_long = 1e15 <= abs(value) < notation.LONG_CODE
-        return "" if math.isnan(value) else f"{value:.0f}" if is_long else f"{value + 0.0:.15g}"
+        if math.isnan(value):
+            return ""
+        if notation.LONG_NUMBER <= abs(value) < notation.LONG_CODE:
+            return f"{value:.0f}"
+        return f"{value + 0.0:.{notation.SHOWN_DIGITS}g}"  # adding 0.0 turns -0 into 0
     text = unicodedata.normalize("NFC", (value or "").strip().casefold())
     return (text.lstrip("0") or "0") if text.isdecimal() else text
 

@@ -27,6 +27,10 @@ _WITH_POINT: Final = re.compile(
 )
 _SWAPPED: Final = str.maketrans(".,", ",.")
 _ONES: Final = str.maketrans("23456789", "11111111")
+SHOWN_DIGITS: Final = 15
+"""A spreadsheet shows so many digits of a number, and a float keeps that many of any number."""
+LONG_NUMBER: Final = 10.0**SHOWN_DIGITS
+"""From here to LONG_CODE, a float still holds each whole number, and all its digits are written."""
 
 
 def name(text: str) -> str:
@@ -41,7 +45,7 @@ def key(text: str) -> str:
 
 def is_long_code(text: str) -> bool:
     """Whether a whole number has too many digits for a float, as an id or a code of SNOMED CT may."""
-    return len(text) > 15 and text.isascii() and text.isdecimal() and float(text) >= LONG_CODE
+    return len(text) > SHOWN_DIGITS and text.isascii() and text.isdecimal() and float(text) >= LONG_CODE
 
 
 def readings(text: str) -> tuple[float | None, float | None]:

@@ -28,6 +28,8 @@ _MAXIMUM_SUMMARY_ROWS: Final = 4
 _BOOLEANS: Final = {"true": 1.0, "false": 0.0}
 
 Columns = Iterable[Iterable[str]]
+_HALF_A_DIGIT = 0.51
+"""The most by which rounding changes a number, in units of its last digit, with room for a float's error."""
 
 
 def numbers(
@@ -262,4 +264,4 @@ def _is_summary(path: Path, how: Layout, row: Sequence[str], end_line: int) -> b
 
 def _is_rounded(exact: float, rounded: float) -> bool:
     decimals = len(f"{rounded:.6f}".rstrip("0").partition(".")[2])
-    return math.isclose(exact, rounded, abs_tol=0.51 / 10**decimals)
+    return math.isclose(exact, rounded, abs_tol=_HALF_A_DIGIT / 10**decimals)

@@ -34,6 +34,8 @@ _WORKBOOK_MARKS: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 
 Row = tuple[int, list[str]]
 """The number of a row's last line in the file, and its values."""
+_COMPARED_ROWS: Final = 50
+"""So many rows show whether a row has units, and whether columns are aligned by blanks."""
 
 
 class Unreadable(ValueError):
@@ -109,7 +111,7 @@ def _with_header(start: Layout, header: Sequence[str], sample: Sequence[Row], in
     left_out = list(start.left_out)
     if any(not values[0].lower().startswith(("sep=", "```")) for _, values in sample[:index]):
         left_out.append(f"the header is in row {line}, and what is above it is not used")
-    if len(below) > 1 and _has_units(below[0][1], [values for _, values in below[1:51]]):
+    if len(below) > 1 and _has_units(below[0][1], [values for _, values in below[1 : 1 + _COMPARED_ROWS]]):
         line, units = below[0]
         start = dataclasses.replace(start, units=tuple(units))
         left_out.append(f"row {line} is taken for units, and is not used")
@@ -326,7 +328,7 @@ def _cell_text(cell: object) -> str:
     """Return a cell as a CSV file has it. A spreadsheet shows 15 digits, and stores 3 as 3.0."""
     if isinstance(cell, bool):
         return str(cell).lower()
-    if isinstance(cell, float) and 1e15 <= abs(cell) < notation.LONG_CODE:
+    if isinstance(cell, float) and notation.LONG_NUMBER <= abs(cell) < notation.LONG_CODE:
         return f"{cell:.0f}"
     return f"{cell:.15g}" if isinstance(cell, float) else str(cell).strip()
 
@@ -421,7 +423,9 @@ def _header_with(columns: Sequence[str], parsed: dict[str, list[Row]]) -> tuple[
             if most == len(names):
                 return best
             matches = len(names.intersection(notation.name(value).casefold() for value in values))
-            if matches > most and (separator != BLANKS or _is_aligned(sample[index : index + 50])):
+            if matches > most and (
+                separator != BLANKS or _is_aligned(sample[index : index + _COMPARED_ROWS])
+            ):
                 best, most = (separator, index), matches
     return best
 

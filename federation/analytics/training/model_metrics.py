@@ -27,6 +27,12 @@ _BOUNDS: Final = _FINEST_LOGIT * np.sinh(np.linspace(-6.5, 6.5, BINS + 1))
 
 Metrics = dict[str, Any]
 Integers = npt.NDArray[np.integer[Any]]
+_LEAST_PROBABILITY: Final = 1e-12
+"""A sure and wrong prediction then has a loss of about 28, and not an infinite one."""
+_ABOVE_ZERO: Final = 1e-300
+"""Keeps a logarithm finite, and the order of all other scores."""
+_LEAST_SHARE: Final = 1e-4
+"""Of a class. An empty class would have an infinite logit."""
 
 
 def measure(
@@ -69,7 +75,7 @@ def of_classes(
     persons = np.arange(len(targets)) if persons is None else persons
     return {
         "accuracy": int(confusion.trace()) / rows,
-        "loss": float(-np.log(of_targets.clip(1e-12)).sum() / rows),
+        "loss": float(-np.log(of_targets.clip(_LEAST_PROBABILITY)).sum() / rows),
         **dict(zip(_cell_names(classes), confusion.ravel().tolist(), strict=True)),
         **_sums(hits(probabilities), None if reference is None else hits(reference), persons),
     }
@@ -134,7 +140,7 @@ def histograms(probabilities: Floats, targets: Integers, schema: Schema) -> Inte
 
 def bin_scores(probabilities: Floats, schema: Schema) -> Indices:
     """Return the bin of each row's score in `histograms`."""
-    chances = probabilities.astype(np.float64).clip(1e-300)
+    chances = probabilities.astype(np.float64).clip(_ABOVE_ZERO)
     logits = np.log(chances[:, 1]) - np.log(chances[:, 0]) - _usual_logit(schema)
     return np.asarray(np.searchsorted(_BOUNDS[1:-1], logits))
 
@@ -158,7 +164,7 @@ def of_histograms(counts: Integers, schema: Schema, positive: int) -> Metrics:
 
 
 def _usual_logit(schema: Schema) -> float:
-    first, second = (max(share, 1e-4) for share in schema.shares or (1, 1))
+    first, second = (max(share, _LEAST_SHARE) for share in schema.shares or (1, 1))
     return math.log(second / first)
 
 

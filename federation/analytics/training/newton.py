@@ -24,6 +24,10 @@ _LAST_GRADIENT, _LAST_STEP = 1e-6, 1e-9
 _ROUNDING: Final = 1e-5
 """Masks round each edge's loss, by much less than this."""
 _REMEMBERED_STEPS: Final = 30
+_RELATIVE_ROUNDING: Final = 1e-12
+"""A loss that has grown by a smaller share has not grown: its sum over many rows is no more exact."""
+_LEAST_CURVATURE: Final = 1e-9
+"""A constant column has none, and a step divides by it."""
 
 
 @dataclasses.dataclass
@@ -43,14 +47,16 @@ class Search:
 
     def step(self, loss: float, gradient: Floats, curvature: Floats) -> None:
         """Take the sums at `point`, and move it. curvature: a matrix, or its diagonal."""
-        if self._start is not None and not loss <= self._loss + _ROUNDING + 1e-12 * abs(self._loss):
+        if self._start is not None and not loss <= self._loss + _ROUNDING + _RELATIVE_ROUNDING * abs(
+            self._loss
+        ):
             self.point, self.is_converged = (self._start + self.point) / 2, False
             return
         if curvature.ndim == 2:
             move = -_solved(curvature, gradient)
             self.is_converged = bool(np.abs(move).max() < _LAST_NEWTON_STEP)
         else:
-            move = -self._estimated(gradient, np.maximum(curvature, 1e-9))
+            move = -self._estimated(gradient, np.maximum(curvature, _LEAST_CURVATURE))
             self.is_converged = bool(
                 np.abs(gradient).max() < _LAST_GRADIENT or np.abs(move).max() < _LAST_STEP
             )

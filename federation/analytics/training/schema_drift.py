@@ -21,6 +21,8 @@ _LEAST_ROWS: Final = 20
 _NAMED: Final = 3
 _MAP_THEM: Final = "If some mean the same, map them with values in training.yaml."
 _CURRENCIES: Final = {"€": "eur", "£": "gbp", "$": "usd"}
+CONSTANT_SPREAD: Final = 1e-12
+"""A column whose spread is a smaller share of its mean is constant, apart from rounding."""
 
 
 def by_value(values: Mapping[Any, str]) -> str:
@@ -130,7 +132,7 @@ def about_numbers(name: str, parts: Mapping[str, ColumnSummary]) -> list[str]:
 
 def _far_off(moments: Mapping[str, Moments]) -> list[str]:
     """Compare each edge with the one in the middle. A constant column is a property of its edge."""
-    varying = {edge: part for edge, part in moments.items() if part.spread > 1e-12 * abs(part.mean)}
+    varying = {edge: part for edge, part in moments.items() if part.spread > CONSTANT_SPREAD * abs(part.mean)}
     if len(varying) < 2:
         return []
     middle = statistics.median_low(part.spread for part in varying.values())

@@ -28,6 +28,8 @@ _CERTAIN_COINCIDENCES: Final = 7
 
 _Parts = Mapping[str, ColumnSummary]
 """A column's summaries by the name of their edge."""
+_UNIQUE_SHARE: Final = 0.95
+"""An id repeats if it has fewer different values than this share of its cells. A few duplicates are slips."""
 
 
 @dataclasses.dataclass
@@ -180,7 +182,7 @@ def is_id(name: str, all_parts: Iterable[ColumnSummary]) -> bool:
 
 
 def is_repeated(parts: Collection[ColumnSummary]) -> bool:
-    return sum(part.values for part in parts) < 0.95 * sum(part.filled for part in parts)
+    return sum(part.values for part in parts) < _UNIQUE_SHARE * sum(part.filled for part in parts)
 
 
 def about_repeated_id(name: str) -> str:
@@ -219,4 +221,5 @@ def _unit(parts: _Parts) -> str:
 def _scale(parts: Iterable[Moments | None]) -> tuple[float, float]:
     """Return mean and spread. A constant column has the spread 1."""
     pooled = schema_drift.pooled(filter(None, parts))
-    return pooled.mean, pooled.spread if pooled.spread > 1e-12 * abs(pooled.mean) else 1.0
+    varies = pooled.spread > schema_drift.CONSTANT_SPREAD * abs(pooled.mean)
+    return pooled.mean, pooled.spread if varies else 1.0

@@ -93,7 +93,7 @@ def document(reference: str, digest: str, components: Iterable[Component], creat
         "dataLicense": "CC0-1.0",
         "SPDXID": "SPDXRef-DOCUMENT",
         "name": reference,
-        "documentNamespace": f"https://spdx.org/spdxdocs/{name}-{digest[7:]}",
+        "documentNamespace": f"https://spdx.org/spdxdocs/{name}-{digest.removeprefix('sha256:')}",
         "creationInfo": {"created": created, "creators": ["Tool: hanse-lab-images"]},
         "packages": packages,
         "relationships": relations,

@@ -33,6 +33,8 @@ _SENTENCES = {
     ),
 }
 """What the user reads for each event in the log of a pool."""
+_FILES_PER_GATED_EDGE = 6
+"""The open files that an edge with a gate needs. An edge without one needs a single file."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -53,8 +55,11 @@ class Layout:
     @property
     def open_files(self) -> int:
         """The most that one process needs: the coordinator, the fork server, or a pool with its gates."""
-        of_pools = [sum(1 if edge.name in self.direct else 6 for edge in pool) for pool in self.pools]
-        return _OTHER_OPEN_FILES + max([self.pooled + 6 * len(self.separate), *of_pools])
+        of_pools = [
+            sum(1 if edge.name in self.direct else _FILES_PER_GATED_EDGE for edge in pool)
+            for pool in self.pools
+        ]
+        return _OTHER_OPEN_FILES + max([self.pooled + _FILES_PER_GATED_EDGE * len(self.separate), *of_pools])
 
     def notes(self) -> Iterator[str]:
         if self.pools:

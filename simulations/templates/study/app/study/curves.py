@@ -16,9 +16,11 @@ from .rounds import Sums
 
 _LEAST_REMAINING = 20
 """With fewer patients at risk, one event moves a curve by more than 5 points, and no bound is useful."""
-_Z = float(special.ndtri(0.975))
+_Z = float(special.ndtri(fitting.UPPER_QUANTILE))
 _HALF = 0.5 + 1e-9
 """A product of shares that is exactly one half can be a little above it as a float."""
+_RANK_TOLERANCE = 1e-10
+"""The groups' excess events add up to 0. So one direction of their variance has only rounding."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -162,10 +164,9 @@ def describe(findings: Findings, curves: Curves) -> str:
     if len(curves.groups) > 1:
         excess, *rows = findings.description.curves["log-rank"]
         variance = np.array(rows)
-        statistic = excess @ np.linalg.pinv(variance, rcond=1e-10) @ excess
-        p = fitting.to_chi_squared_p(
-            statistic, max(np.linalg.matrix_rank(variance, 1e-10 * variance.max()), 1)
-        )
+        statistic = excess @ np.linalg.pinv(variance, rcond=_RANK_TOLERANCE) @ excess
+        degrees = max(np.linalg.matrix_rank(variance, _RANK_TOLERANCE * variance.max()), 1)
+        p = fitting.to_chi_squared_p(statistic, degrees)
         note += (
             f" Log-rank test on the exact times, stratified by site: chi-squared {statistic:.2f}, p "
             f"{format_p(p)}."

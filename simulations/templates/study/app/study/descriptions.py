@@ -23,6 +23,8 @@ _FIRST_BOUNDS = np.sinh(np.linspace(-4, 4, BINS + 1)) / 4
 """In standard deviations from the mean. They reach about 7, and are finest near the mean."""
 _FURTHER_CELLS = 3
 """Other values, missing values and withheld persons follow the levels or bins."""
+_ABOVE_ZERO = 1e-9
+"""Replaces an empty bin or a time of 0 where a sum must rise, or a logarithm is taken."""
 
 
 @dataclasses.dataclass
@@ -110,7 +112,7 @@ def _refine(variable: Variable) -> Floats:
     """Keep every second bound, and divide the rows evenly with the others."""
     if variable.levels is not None or not (counts := variable.counts[:, :BINS].sum(axis=0)).any():
         return variable.bounds
-    below = np.append(0, np.cumsum(counts + 1e-9))
+    below = np.append(0, np.cumsum(counts + _ABOVE_ZERO))
     even = np.interp((np.arange(BINS // 2) + 0.5) / (BINS // 2) * below[-1], below, variable.bounds)
     return np.sort(np.append(variable.bounds[::2], even))
 
@@ -143,7 +145,9 @@ def _choose_times(time: Variable) -> list[float]:
         return [float(f"{time.bounds[-1] * step / _EQUAL_STEPS:.3g}") for step in range(1, _EQUAL_STEPS + 1)]
     others = studies.MAXIMUM_TIMES - _EQUAL_STEPS
     _, quantiles = time.find_quantiles(counts, np.arange(1, others + 1) / others * rows)
-    unit = 10.0 ** math.floor(math.log10(width := max(quantiles[-1], 1e-9) / _EQUAL_STEPS))
+    # The step is the next round number, such as 2, 5 or 10.
+    width = max(quantiles[-1], _ABOVE_ZERO) / _EQUAL_STEPS
+    unit = 10.0 ** math.floor(math.log10(width))
     step = next(unit * factor for factor in (1, 2, 5, 10) if unit * factor >= width)
     equal = {float(f"{step * number:.6g}") for number in range(1, math.ceil(quantiles[-1] / step) + 1)}
     end = max(equal, default=1)

@@ -33,6 +33,16 @@ _CONSTANT_SPREAD = 1e-7
 Sums = Mapping[str, Any]
 Question = tuple[list[Any], list[float], float | None]
 """The scales, the coefficients, and in the last question the scale of the times."""
+UPPER_QUANTILE = 0.975
+"""Of a two-sided 95 % interval."""
+ABOVE_ZERO = 1e-300
+"""Replaces a divisor of 0, and changes no other."""
+_NO_CURVATURE = 1e-12
+"""For each row. A scaled column with less does not vary."""
+_UNDETERMINED = 1e-6
+"""A column is determined if a smaller share of it lies in the directions that the rows do not determine."""
+_LEAST_WEIGHT, _NAMED_TERMS = 1e-4, 5
+"""An error names the first few terms that have at least this weight in a collinear one."""
 
 
 @dataclasses.dataclass
@@ -55,30 +65,26 @@ class Fit:
 
     def test_jointly(self, places: Sequence[int]) -> tuple[float, float]:
         """Return Wald's statistic that these coefficients are 0, and its p. With Student's t, it is F."""
-        scores, errors = self.estimates[places] / self.errors[places], self.errors[places]
-        statistic = float(
-            scores
-            @ np.linalg.pinv(self.covariance[np.ix_(places, places)] / np.outer(errors, errors))
-            @ scores
-        )
+        errors, count = self.errors[places], len(places)
+        scores = self.estimates[places] / errors
+        correlations = self.covariance[np.ix_(places, places)] / np.outer(errors, errors)
+        statistic = float(scores @ np.linalg.pinv(correlations) @ scores)
         if np.isinf(self.degrees):
-            return statistic, to_chi_squared_p(statistic, len(places))
-        return statistic / len(places), float(
-            special.fdtrc(len(places), self.degrees, statistic / len(places))
-        )
+            return statistic, to_chi_squared_p(statistic, count)
+        return statistic / count, float(special.fdtrc(count, self.degrees, statistic / count))
 
     @functools.cached_property
     def hazard_tests(self) -> list[tuple[float, float]]:
         """Of a Cox model: chi-squared and p for each coefficient's trend in time, and last for all."""
         trend, (mixed, squared) = self.last_sums["trend"], self.last_sums["trends"]
         variance = squared - mixed @ np.linalg.solve(self.last_sums["curvature"], mixed)
-        tests = [(statistic, 1) for statistic in trend**2 / np.maximum(np.diag(variance), 1e-300)]
+        tests = [(statistic, 1) for statistic in trend**2 / np.maximum(np.diag(variance), ABOVE_ZERO)]
         tests.append((trend @ np.linalg.pinv(variance) @ trend, len(trend)))
         return [(statistic, to_chi_squared_p(statistic, degrees)) for statistic, degrees in tests]
 
     @property
     def limits(self) -> tuple[Floats, Floats]:
-        margin = special.stdtrit(self.degrees, 0.975) * self.errors
+        margin = special.stdtrit(self.degrees, UPPER_QUANTILE) * self.errors
         return self.estimates - margin, self.estimates + margin
 
     @property
@@ -98,9 +104,8 @@ def mean_and_spread(moments: Floats, rows: int) -> tuple[Floats, Floats]:
     """
     means, squares = np.transpose(moments) / rows
     spreads = np.sqrt(np.maximum(squares - means**2, 0))
-    return means, np.where(
-        spreads > _CONSTANT_SPREAD * np.abs(means), spreads, np.where(means, np.abs(means), 1)
-    )
+    fallbacks = np.where(means, np.abs(means), 1)
+    return means, np.where(spreads > _CONSTANT_SPREAD * np.abs(means), spreads, fallbacks)
 
 
 def fit(
@@ -160,7 +165,7 @@ def _blame_moving_terms(names: Sequence[str], move: Floats, cause: str) -> NoRes
     """Return an error that names the terms with at least a third of the longest step."""
     if len(names) > 1:
         move = np.where(np.array(names) == INTERCEPT, 0, move)
-    terms = ", ".join(np.array(names)[move > move.max() / 3][:5])
+    terms = ", ".join(np.array(names)[move > move.max() / 3][:_NAMED_TERMS])
     return NoResult(f"{terms} {cause}; merge levels, or leave it out")
 
 
@@ -205,20 +210,20 @@ def _choose_columns(family: str, matrix: Floats) -> tuple[list[int], Flags]:
             places.append(place)
             rest -= np.outer(rest[place], rest[place]) / rest[place, place]
     projection = np.linalg.pinv(products, _ROUNDING, hermitian=True) @ products
-    return places, np.isclose(np.diag(projection), 1, rtol=0, atol=1e-6)
+    return places, np.isclose(np.diag(projection), 1, rtol=0, atol=_UNDETERMINED)
 
 
 def _check_rank(matrix: Floats, names: Sequence[str], rows: int, family: str) -> None:
     """Take the earlier columns out of each one. Raises: NoResult if nothing is left of it."""
     rest = matrix.copy()
     for place, name in enumerate(names):
-        if matrix[place, place] < 1e-12 * rows:
+        if matrix[place, place] < _NO_CURVATURE * rows:
             where = "or no site has this level"
             if family == "cox":
                 where = "within a site, and each site has its own baseline hazard"
             raise NoResult(f"{name} does not vary {where}; merge levels, or leave it out")
         if rest[place, place] < _ROUNDING * matrix[place, place]:
             weights = np.abs(np.linalg.solve(matrix[:place, :place], matrix[:place, place]))
-            others = ", ".join(np.array(names[:place])[weights > 1e-4][:5])
+            others = ", ".join(np.array(names[:place])[weights > _LEAST_WEIGHT][:_NAMED_TERMS])
             raise NoResult(f"{name} follows from {others} (they are collinear); leave one of them out")
         rest -= np.outer(rest[place], rest[place]) / rest[place, place]

@@ -17,6 +17,7 @@ FILE = "study.docx"
 _MAXIMUM_ROWS, _MAXIMUM_COLUMNS = 200, 7
 _LONGEST_NUMBER, _MARGINS = 22, 9
 """In characters: an estimate with its interval, and the room that Word leaves around a cell's text."""
+_PAGE_MARGIN, _SMALL_FONT = shared.Inches(0.9), shared.Pt(8.5)
 
 
 class Manuscript:
@@ -31,7 +32,7 @@ class Manuscript:
         self._document = docx.Document()
         self._document.core_properties.author = self._document.core_properties.comments = ""
         for section in self._document.sections:
-            section.left_margin = section.right_margin = shared.Inches(0.9)
+            section.left_margin = section.right_margin = _PAGE_MARGIN
         self._document.add_heading(_clean(title), 1)
 
     def add_paragraph(self, text: str) -> None:
@@ -57,7 +58,7 @@ class Manuscript:
             column.width = shared.Inches(figures.WIDTH * width / sum(widths))
         for row in shown:
             for cell, text in zip(table.add_row().cells, row, strict=True):
-                cell.paragraphs[0].add_run(_clean(text)).font.size = shared.Pt(8.5)
+                cell.paragraphs[0].add_run(_clean(text)).font.size = _SMALL_FONT
                 cell.paragraphs[0].paragraph_format.keep_with_next = True  # a table stays on one page
         self._add_note(f"{note} {file} has further rows." if len(rows) > _MAXIMUM_ROWS + 1 else note)
 
@@ -82,7 +83,7 @@ class Manuscript:
         heading.add_run(_clean(title))
 
     def _add_note(self, note: str) -> None:
-        self._document.add_paragraph().add_run(_clean(note)).font.size = shared.Pt(8.5)
+        self._document.add_paragraph().add_run(_clean(note)).font.size = _SMALL_FONT
 
 
 def _clean(text: str) -> str:

@@ -8,6 +8,11 @@ from federation.tables.cells import Floats
 
 from . import fitting
 
+_NEGLIGIBLE_RATIO = 1e4
+"""A variance between the sites that is so many times smaller than each site's changes no printed digit."""
+_GRIDS, _FIRST_POINTS, _FINER_POINTS = 6, 200, 41
+"""Each grid spans two steps of the one before, so it is 20 times as fine."""
+
 
 @dataclasses.dataclass(frozen=True)
 class Pooled:
@@ -33,7 +38,7 @@ def pool(estimates: Floats, errors: Floats) -> Pooled:
         fixed,
         _average(estimates, errors**2 + between),
         between,
-        max(1 - degrees / max(q, 1e-300), 0),
+        max(1 - degrees / max(q, fitting.ABOVE_ZERO), 0),
         fitting.to_chi_squared_p(q, degrees),
     )
 
@@ -50,13 +55,10 @@ def _estimate_between(estimates: Floats, variances: Floats) -> float:
         residuals = estimates - np.average(estimates, weights=weights)
         return float(np.log(weights.sum()) - np.log(weights).sum() + weights @ residuals**2)
 
-    grid = np.append(
-        0, np.geomspace(variances.min() / 1e4, 2 * np.ptp(estimates) ** 2 + variances.max(), 200)
-    )
-    for _ in range(6):  # each grid is 20 times as fine as the one before
+    least, most = variances.min() / _NEGLIGIBLE_RATIO, 2 * np.ptp(estimates) ** 2 + variances.max()
+    grid = np.append(0, np.geomspace(least, most, _FIRST_POINTS))
+    for _ in range(_GRIDS):
         best = int(np.argmin([to_loss(candidate) for candidate in grid]))
-        between, grid = (
-            float(grid[best]),
-            np.linspace(grid[max(best - 1, 0)], grid[min(best + 1, len(grid) - 1)], 41),
-        )
+        between = float(grid[best])
+        grid = np.linspace(grid[max(best - 1, 0)], grid[min(best + 1, len(grid) - 1)], _FINER_POINTS)
     return between

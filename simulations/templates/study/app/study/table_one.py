@@ -18,6 +18,8 @@ AT_LEAST, PARTIAL = "at least ", "partial: "
 """Begin a count, and a mean or median, that lack persons whom a site has withheld."""
 _FURTHER_CELLS = ("other", "missing", WITHHELD)
 _QUARTILES = np.array([0.5, 0.25, 0.75])
+_ROUNDING = 1e-9
+"""A smaller difference is an error of floats."""
 
 
 def to_rows(findings: Findings) -> Iterator[list[str]]:
@@ -220,7 +222,7 @@ def _find_quartiles(variable: Variable, counts: Floats, moments: Floats) -> tupl
 
 def _round_up(value: float) -> float:
     unit = 10.0 ** np.floor(np.log10(value))
-    return float(np.ceil(value / unit - 1e-9) * unit)
+    return float(np.ceil(value / unit - _ROUNDING) * unit)
 
 
 def _standardize(variable: Variable) -> float:
@@ -235,17 +237,14 @@ def _standardize(variable: Variable) -> float:
         else:
             means.append(shares := counts[1:] / max(counts.sum(), 1))
             covariances.append(np.diag(shares) - np.outer(shares, shares))
-    return float(
-        np.mean(
-            [
-                _measure_distance(means[a] - means[b], (covariances[a] + covariances[b]) / 2)
-                for a, b in itertools.combinations(range(len(means)), 2)
-            ]
-        )
-    )
+    distances = [
+        _measure_distance(means[first] - means[second], (covariances[first] + covariances[second]) / 2)
+        for first, second in itertools.combinations(range(len(means)), 2)
+    ]
+    return float(np.mean(distances))
 
 
 def _measure_distance(difference: Floats, covariance: Floats) -> float:
     inverse = np.linalg.pinv(covariance, hermitian=True)
-    is_separated = not np.allclose(covariance @ inverse @ difference, difference, atol=1e-9)
+    is_separated = not np.allclose(covariance @ inverse @ difference, difference, atol=_ROUNDING)
     return np.inf if is_separated else float(np.sqrt(difference @ inverse @ difference))
