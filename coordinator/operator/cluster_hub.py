@@ -232,7 +232,7 @@ class Replica:
             new_launcher=functools.partial(
                 pod_launcher.PodLauncher, kubernetes=kubernetes, api=api, images=self._images
             ),
-            terms=agents.AssignmentSettings(self._router is not None, kubernetes.client_image),
+            assignment_settings=agents.AssignmentSettings(self._router is not None, kubernetes.client_image),
             feed=lambda controller: informer.Informer(
                 api, controller.observe, services.observe, kubeconfig=kubernetes.kubeconfig
             ).run(),

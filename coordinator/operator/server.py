@@ -94,7 +94,7 @@ class Parts:
     """The parts of a hub.
 
     keyring: the CAs at the start. The store has their Secret.
-    terms: settings that apply to all assignments.
+    assignment_settings: they apply to all assignments.
     feed: reports each change of a resource to the controller; None to let it watch the store.
     on_routes: called with the aggregators' addresses by server name at each change, and whether the list is
         complete.
@@ -108,7 +108,7 @@ class Parts:
     apps: app_store.Apps
     new_launcher: NewLauncher
     histories: round_histories.HistoryStorage
-    terms: agents.AssignmentSettings = agents.ONE_ADDRESS_EACH
+    assignment_settings: agents.AssignmentSettings = agents.ONE_ADDRESS_EACH
     feed: Feed | None = None
     on_routes: Callable[[Mapping[str, str], bool], None] = lambda routes, is_complete: None
     fetches: index_fetches.IndexFetches | None = None
@@ -194,7 +194,7 @@ class Coordinator:
             self.tokens,
             self.authority,
             cluster_store,
-            lambda: "" if parts.terms.same_address else self.control_address,
+            lambda: "" if parts.assignment_settings.same_address else self.control_address,
             _utc_now,
             self.aggregators.find,
         )
@@ -208,7 +208,7 @@ class Coordinator:
             now=time.time,
             heartbeat_interval_seconds=settings.heartbeat_interval_seconds,
             link_grace_seconds=settings.link_grace_seconds,
-            terms=parts.terms,
+            assignment_settings=parts.assignment_settings,
         )
         self.histories = round_histories.Histories(parts.histories)
         self._progress = aggregators.Progress(self.aggregators, self._logged, self.histories, self.authority)

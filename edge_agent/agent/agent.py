@@ -122,10 +122,10 @@ class Agent:
             agent_version=agent_version,
             processor=settings.backend.processor,
             rng=settings.rng,
-            on_assignments=self._assigned,
+            on_assignments=self._on_assignments,
             reports=self._lifecycle.reports,
             hub_address=settings.hub_address,
-            on_connection=self._connected,
+            on_connection=self._on_connected,
             explain=settings.explain,
             leaving=settings.leaving,
             follower=settings.follower,
@@ -156,7 +156,7 @@ class Agent:
                     self.link.run(),
                     self._supervisor.run(),
                     self._watch_runtime(),
-                    self._work(),
+                    self._run_loop(),
                     self._decision_log.run(),
                 )
         except ExceptionGroup as group:
@@ -173,11 +173,11 @@ class Agent:
         if existing.assignment.evaluates is not None:
             self._evaluations[uid] = existing.assignment
         self._credentials.take_over(existing.assignment)
-        decided = self._decided(existing.assignment)
+        decided = self._decide_or_refuse(existing.assignment)
         is_filtered = not isinstance(decided, decision.Allowed) or decided.release is not None
         self._enqueue(events.ClientFound(existing.assignment, is_filtered, existing.setup))
 
-    async def _work(self) -> None:
+    async def _run_loop(self) -> None:
         loop = asyncio.get_running_loop()
         poll_at = loop.time()
         while True:
@@ -190,7 +190,7 @@ class Agent:
             if loop.time() >= poll_at:
                 await self._poll()
                 poll_at = loop.time() + self._backend.poll_seconds
-            self._advance(loop.time())
+            self._advance_lifecycle(loop.time())
 
     async def _update_offers(self) -> None:
         declared = await self._backend.declared()
@@ -225,7 +225,7 @@ class Agent:
         """Return what waits for the owner, by the name of the policy that asks."""
         waiting: dict[str, list[approvals.ApprovalRequest]] = {}
         for assignment in self._lifecycle.assignments():
-            decided, offer = self._decided(assignment), self._offer(assignment.dataset)
+            decided, offer = self._decide_or_refuse(assignment), self._offer(assignment.dataset)
             if not isinstance(decided, decision.Waiting) or decided.terms is None or offer is None:
                 continue
             available = 0.0
@@ -260,12 +260,12 @@ class Agent:
                 waiting.setdefault(decided.policy, []).append(request)
         return waiting
 
-    def _advance(self, now: float) -> None:
+    def _advance_lifecycle(self, now: float) -> None:
         happened = tuple(self._events)
         self._events.clear()
         to_do = self._lifecycle.handle(now, *happened)
         decisions = {
-            assignment.uid: self._decided(assignment) for assignment in self._lifecycle.assignments()
+            assignment.uid: self._decide_or_refuse(assignment) for assignment in self._lifecycle.assignments()
         }
         if self._backend.has_audit_log:
             self._decision_log.record(
@@ -318,7 +318,7 @@ class Agent:
         except OSError as error:  # the next poll tries again
             _log.warning("routes not published", error=str(error))
 
-    def _decided(self, assignment: assignments.Assignment) -> decision.Decision:
+    def _decide_or_refuse(self, assignment: assignments.Assignment) -> decision.Decision:
         try:
             return self._decide(assignment)
         except Exception as error:  # an invalid assignment must not end the agent
@@ -373,12 +373,12 @@ class Agent:
     def _offer(self, dataset: str) -> offers.Offer | None:
         return next((offer for offer in self._declared.offers if offer.name == dataset), None)
 
-    def _assigned(self, hub: str, assigned: tuple[assignments.Assignment, ...]) -> None:
+    def _on_assignments(self, hub: str, assigned: tuple[assignments.Assignment, ...]) -> None:
         failpoints.reach("agent.assigned")
         self._hub = hub
         self._enqueue(events.AssignmentsReceived(assigned))
 
-    def _connected(self, connected: bool) -> None:
+    def _on_connected(self, connected: bool) -> None:
         if connected:
             self._enqueue(events.SessionOpened())
         self._settings.on_connection(connected)
@@ -403,16 +403,16 @@ class Agent:
                 )
                 self.link.report(instruction)
             case instructions.FetchBundle():
-                self._tasks.create_task(self._serialised(instruction.digest, self._fetch, instruction))
+                self._tasks.create_task(self._serialised(instruction.digest, self._fetch_app, instruction))
             case instructions.RequestCertificate():
                 self._tasks.create_task(
-                    self._serialised(instruction.uid, self._certify, instruction.assignment)
+                    self._serialised(instruction.uid, self._request_certificate, instruction.assignment)
                 )
             case instructions.StartClient():
-                self._tasks.create_task(self._serialised(instruction.uid, self._start, instruction))
+                self._tasks.create_task(self._serialised(instruction.uid, self._start_client, instruction))
             case instructions.StopClient():
                 self._unwanted.add(instruction.uid)
-                self._tasks.create_task(self._serialised(instruction.uid, self._stop, instruction))
+                self._tasks.create_task(self._serialised(instruction.uid, self._stop_client, instruction))
             case instructions.Discard():
                 self._tasks.create_task(self._serialised(instruction.uid, self._discard, instruction))
 
@@ -428,37 +428,39 @@ class Agent:
         async with self._locks.setdefault(of, asyncio.Lock()):
             await work(*arguments)
 
-    async def _fetch(self, order: instructions.FetchBundle) -> None:
+    async def _fetch_app(self, instruction: instructions.FetchBundle) -> None:
         try:
-            await app_downloads.fetch(self._settings.channel, order.digest, self._backend.bundle_store)
+            await app_downloads.fetch(self._settings.channel, instruction.digest, self._backend.bundle_store)
         except app_downloads.BundleNotFetched as error:
             self._enqueue(
-                events.BundleNotFetched(order.uid, order.digest, error.reason, error.message, error.may_retry)
+                events.BundleNotFetched(
+                    instruction.uid, instruction.digest, error.reason, error.message, error.may_retry
+                )
             )
         else:
-            self._enqueue(events.BundleFetched(order.uid, order.digest))
+            self._enqueue(events.BundleFetched(instruction.uid, instruction.digest))
 
-    async def _certify(self, assignment: assignments.Assignment) -> None:
+    async def _request_certificate(self, assignment: assignments.Assignment) -> None:
         outcome = await self._credentials.request(assignment)
         failpoints.reach("agent.client-certified")
         self._enqueue(outcome)
 
-    async def _start(self, order: instructions.StartClient) -> None:
-        self._starting.add(order.uid)
+    async def _start_client(self, instruction: instructions.StartClient) -> None:
+        self._starting.add(instruction.uid)
         try:
-            await self._start_with_retries(order)
+            await self._start_with_retries(instruction)
         finally:
-            self._starting.discard(order.uid)
+            self._starting.discard(instruction.uid)
 
-    async def _start_with_retries(self, order: instructions.StartClient) -> None:
+    async def _start_with_retries(self, instruction: instructions.StartClient) -> None:
         """Retry the start while the edge refuses or does not answer, until the assignment is withdrawn."""
         begun, reported_reason = asyncio.get_running_loop().time(), ""
         for tries in itertools.count(1):
             try:
-                return await self._start_now(order)
+                return await self._create_workload(instruction)
             except (*_TEMPORARY_ERRORS, app_downloads.BundleNotFetched) as error:
                 # This is not the client's fault, so it does not count as a restart.
-                _log.warning("client waits to be started", uid=order.uid, error=str(error))
+                _log.warning("client waits to be started", uid=instruction.uid, error=str(error))
                 reason, service = _unavailable_service(error)
                 if (
                     reason != reported_reason
@@ -466,51 +468,55 @@ class Agent:
                 ):
                     reported_reason = reason
                     why = f"{service} does not let the client start, which is tried again: {error}"
-                    self._enqueue(events.ClientWaiting(order.uid, reason, why))
+                    self._enqueue(events.ClientWaiting(instruction.uid, reason, why))
                 await asyncio.sleep(min(RETRY_SECONDS * tries, LONGEST_DELAY_SECONDS))
-                if order.uid in self._unwanted:  # no client was started, so there is none to stop
-                    self._cannot_start(order, error)
+                if instruction.uid in self._unwanted:  # no client was started, so there is none to stop
+                    self._cannot_start(instruction, error)
                     return
 
-    async def _start_now(self, order: instructions.StartClient) -> None:
-        name = client_workloads.name_of(order.uid, order.assignment.name)
+    async def _create_workload(self, instruction: instructions.StartClient) -> None:
+        name = client_workloads.name_of(instruction.uid, instruction.assignment.name)
         try:
-            offer = self._offer(order.assignment.dataset)
-            if offer is None or (offer.protection is None) != (order.decision.privacy is None):
-                raise offers.DatasetUnavailable(f"data set {order.assignment.dataset} is no longer offered")
-            offer = _as_given(offer, order.decision)
-            await self._ensure_app(order.assignment)
-            await self._ensure_environment(order.assignment)
-            workload = await self._backend.workload(self._hub, order.assignment, order.decision, offer)
-            self._uid_of[name] = order.uid
-            if order.assignment.evaluates is not None:
-                self._evaluations[order.uid] = order.assignment
+            offer = self._offer(instruction.assignment.dataset)
+            if offer is None or (offer.protection is None) != (instruction.decision.privacy is None):
+                raise offers.DatasetUnavailable(
+                    f"data set {instruction.assignment.dataset} is no longer offered"
+                )
+            offer = _as_given(offer, instruction.decision)
+            await self._ensure_app(instruction.assignment)
+            await self._ensure_environment(instruction.assignment)
+            workload = await self._backend.workload(
+                self._hub, instruction.assignment, instruction.decision, offer
+            )
+            self._uid_of[name] = instruction.uid
+            if instruction.assignment.evaluates is not None:
+                self._evaluations[instruction.uid] = instruction.assignment
             self._backend.follow_log(name)
             failpoints.reach("agent.client-starts")
-            await self._supervisor.start(workload, order.assignment, offer)
+            await self._supervisor.start(workload, instruction.assignment, offer)
             failpoints.reach("agent.client-started")
         except interface.WorkloadExists:
             # The client belongs to this assignment. Another agent of this cluster, which is about to end,
             # started it.
-            _log.info("client runs already", uid=order.uid, name=name)
+            _log.info("client runs already", uid=instruction.uid, name=name)
         except interface.WorkloadImpossible as error:
-            self._cannot_start(order, error)
+            self._cannot_start(instruction, error)
         except _TEMPORARY_ERRORS:
             raise
         except app_downloads.BundleNotFetched as error:
             if error.may_retry:
                 raise
-            self._not_started(order.uid, error.reason, error.message)
+            self._not_started(instruction.uid, error.reason, error.message)
         except backends.NoEnvironment as error:
-            self._not_started(order.uid, reasons.ClusterReason.APP_NOT_LOADABLE, str(error))
+            self._not_started(instruction.uid, reasons.ClusterReason.APP_NOT_LOADABLE, str(error))
         except offers.DatasetUnavailable as error:
-            self._not_started(order.uid, reasons.ClusterReason.DATASET_UNAVAILABLE, str(error))
+            self._not_started(instruction.uid, reasons.ClusterReason.DATASET_UNAVAILABLE, str(error))
         except (interface.RuntimeFailure, pydantic.ValidationError, OSError) as error:
-            self._cannot_start(order, error)
+            self._cannot_start(instruction, error)
 
-    def _cannot_start(self, order: instructions.StartClient, error: Exception) -> None:
+    def _cannot_start(self, instruction: instructions.StartClient, error: Exception) -> None:
         detail = f"the client could not be started: {error}"
-        self._not_started(order.uid, reasons.ClusterReason.CLIENT_START_FAILED, detail)
+        self._not_started(instruction.uid, reasons.ClusterReason.CLIENT_START_FAILED, detail)
 
     def _not_started(self, uid: str, reason: reasons.ClusterReason, detail: str) -> None:
         _log.warning("client not started", uid=uid, detail=detail)
@@ -537,7 +543,7 @@ class Agent:
             raise backends.NoEnvironment("the client was stopped before its packages were there")
 
         def hub_wheels() -> tuple[str, ...] | None:
-            decided = self._decided(assignment)
+            decided = self._decide_or_refuse(assignment)
             return decided.hub_wheels if isinstance(decided, decision.Allowed) else ()
 
         providing = self._backend.provide_environment(assignment, report, hub_wheels)
@@ -547,18 +553,18 @@ class Agent:
             await tasks.together(providing, until_unwanted())
             self._enqueue(events.PackagesReady(uid))
 
-    async def _stop(self, order: instructions.StopClient) -> None:
-        self._unwanted.discard(order.uid)
-        for name in [name for name, uid in self._uid_of.items() if uid == order.uid]:
+    async def _stop_client(self, instruction: instructions.StopClient) -> None:
+        self._unwanted.discard(instruction.uid)
+        for name in [name for name, uid in self._uid_of.items() if uid == instruction.uid]:
             await self._supervisor.stop(name, self._settings.stop_grace_seconds)
 
-    async def _discard(self, order: instructions.Discard) -> None:
-        self._credentials.end(order.uid)
-        self._evaluations.pop(order.uid, None)
-        name = client_workloads.name_of(order.uid, order.assignment.name)
+    async def _discard(self, instruction: instructions.Discard) -> None:
+        self._credentials.end(instruction.uid)
+        self._evaluations.pop(instruction.uid, None)
+        name = client_workloads.name_of(instruction.uid, instruction.assignment.name)
         self._uid_of.pop(name, None)
         await asyncio.to_thread(self._backend.gate.discard, name)
-        await self._backend.discard(order.assignment)
+        await self._backend.discard(instruction.assignment)
         failpoints.reach("agent.client-forgotten")
 
     async def _watch_runtime(self) -> None:
@@ -581,9 +587,9 @@ class Agent:
                 # The app had no part in these words, so a release need not conceal them.
                 self._not_started(uid, reasons.ClusterReason.GPU_NOT_USABLE, event.message)
             else:
-                await self._ended(uid, event)
+                await self._on_client_exited(uid, event)
 
-    async def _ended(self, uid: str, event: interface.Exited) -> None:
+    async def _on_client_exited(self, uid: str, event: interface.Exited) -> None:
         how = (
             f"ended with exit code {event.exit_code}"
             if event.signal is None

@@ -331,7 +331,7 @@ class Link:
             self._reports.setdefault(report.uid, report)
         self._has_pending.set()
         await tasks.together(
-            self._listen(call, welcome.hub),
+            self._receive_from_hub(call, welcome.hub),
             self._send_all(call, of_hub),
             self._send_leaving(call),
             self._send_bundles(call),
@@ -339,7 +339,7 @@ class Link:
             self._send_heartbeats(call, welcome.heartbeat_interval_seconds),
         )
 
-    async def _listen(self, call: grpc.aio.StreamStreamCall, hub: str) -> None:
+    async def _receive_from_hub(self, call: grpc.aio.StreamStreamCall, hub: str) -> None:
         while True:
             message = await _read(call)
             kind = message.WhichOneof("body")

@@ -84,7 +84,7 @@ class Scene:
         )
         parts = dataclasses.replace(
             local_hub.gather(settings, runtime=self.runtime),
-            terms=agents.AssignmentSettings(same_address=True, client_image="hanse/client"),
+            assignment_settings=agents.AssignmentSettings(same_address=True, client_image="hanse/client"),
             on_routes=self.door.set_routes,
         )
         self.hub = hub.Coordinator(settings, parts=parts)

@@ -102,3 +102,12 @@ def test_the_commands_in_the_code_are_found():
 @pytest.mark.parametrize("name", NAMED_BY_COMMANDS_OF_OTHER_RELEASES + NAMED_BY_APPS_AND_STORED_MODELS)
 def test_the_name_can_be_imported(name):
     assert pkgutil.resolve_name(name)
+
+
+def test_the_architecture_names_files_and_functions_that_exist():
+    page = (ROOT / "docs/contribute/architecture.md").read_text()
+    paths = re.findall(rf"`((?:{'|'.join(PACKAGES)})/[\w/.]+)`", page)
+    assert [path for path in paths if not any(ROOT.glob(f"{path}*"))] == []
+    steps = re.findall(r"^\| [^|]+ \| `([\w/]+\.py)` \| `(\w+)` \|$", page, re.MULTILINE)
+    assert steps
+    assert [step for step in steps if f"def {step[1]}(" not in (ROOT / step[0]).read_text()] == []

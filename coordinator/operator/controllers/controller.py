@@ -188,7 +188,7 @@ class Controller:
             trackers=self._exports,
             fetches=fetches,
         )
-        self._completed = ttl_controller.TtlController(
+        self._ttl_controller = ttl_controller.TtlController(
             store, self._trainings, self._workloads, now, finished_kept, on_change=self.observe
         )
         self.models_in_use = models_in_use.ModelsInUse(self._notify_training, self.notify)
@@ -333,17 +333,21 @@ class Controller:
         if any(outcome.hold for outcome in self._outcomes.values()):
             return self._due_trainings.next_at()
         failpoints.reach("coordinator.edges-assigned")
+        self._send_assignments()
+        self._agents.release()
+        self._workloads.sweep(self._live)
+        again_at = await self._ttl_controller.delete_surplus(self._finished)
+        await self._write_cluster_statuses(moment)
+        return snapshot.earliest(again_at, self._due_trainings.next_at(), self._due_clusters.next_at())
+
+    def _send_assignments(self) -> None:
+        """Give each cluster whose assignments have changed its complete list."""
         for cluster in sorted(self._unsent):
             assigned = self._assigned[cluster].values()
             self._agents.assign(
                 cluster, sorted(assigned, key=lambda assignment: (assignment.namespace, assignment.name))
             )
         self._unsent.clear()
-        self._agents.release()
-        self._workloads.sweep(self._live)
-        again_at = await self._completed.delete_surplus(self._finished)
-        await self._write_cluster_statuses(moment)
-        return snapshot.earliest(again_at, self._due_trainings.next_at(), self._due_clusters.next_at())
 
     async def _reconcile_each(self, uids: Collection[str], *, may_defer: bool) -> None:
         for uid in sorted(self._keys.keys() & uids, key=lambda uid: stores.list_order(self._keys[uid])):
@@ -434,11 +438,11 @@ class Controller:
         """Plan one training and apply the plan, except the assignments. Return None if it was deleted
         meanwhile, or deferred.
         """
-        if (before := await self._completed.recall(self._trainings[key])) is not None:
+        if (before := await self._ttl_controller.recall(self._trainings[key])) is not None:
             await self._write_status(key, self._trainings[key], before)
         if key not in self._trainings:
             return None
-        snap = await self._gather(self._trainings[key])
+        snap = await self._gather_snapshot(self._trainings[key])
         if not self._exists(key, snap.training.uid):
             return None
         plan = desired.plan(snap)
@@ -484,9 +488,9 @@ class Controller:
         if seconds is not None and plan.stage is not desired.Stage.ENDED:
             return _Outcome(training, plan, recheck_at=now + seconds)
         if runs.is_due(training):
-            await self._completed.train_again(key, training)
+            await self._ttl_controller.train_again(key, training)
             return None
-        expires_at = await self._completed.expire(key, training)
+        expires_at = await self._ttl_controller.expire(key, training)
         reconnect_deadline = self._workloads.reconnect_deadline(training)
         return _Outcome(
             training,
@@ -512,7 +516,7 @@ class Controller:
         if training.has_ended:
             self._finished.add(key)
 
-    async def _gather(self, resource: stores.Object) -> snapshot.Snapshot:
+    async def _gather_snapshot(self, resource: stores.Object) -> snapshot.Snapshot:
         bare_training = snapshot.training_of(resource, _UNKNOWN)
         await self._workloads.take_over(bare_training, over=bare_training.has_ended)
         started = self._workloads.find(bare_training.uid) is not None
@@ -578,7 +582,7 @@ class Controller:
         resource = self._trainings.get(key)
         if resource is None or resource["metadata"]["uid"] != snap.training.uid:
             return True  # deleted meanwhile
-        await self._completed.keep(resource, rendered)
+        await self._ttl_controller.keep(resource, rendered)
         if not await self._write_status(key, resource, rendered):
             return False  # the newer state arrives soon
         if _has_transition(before, rendered):
@@ -651,7 +655,7 @@ class Controller:
         key, uid = stores.key_of(resource), resource["metadata"]["uid"]
         self._deleted[key.namespace, key.name] = self._now() + self._certificate_seconds
         if not is_restored:
-            self._completed.deleted(resource)
+            self._ttl_controller.deleted(resource)
         self._apps.forget(uid)
         self._exports.forget(uid)
         self._queues.submit(uid, None)

@@ -139,7 +139,7 @@ class Control(pb_grpc.ControlServicer):
         now: Callable[[], float],
         heartbeat_interval_seconds: float = 10.0,
         link_grace_seconds: float = 300.0,
-        terms: AssignmentSettings = ONE_ADDRESS_EACH,
+        assignment_settings: AssignmentSettings = ONE_ADDRESS_EACH,
     ) -> None:
         """`on_log(uid, source, lines)` receives clients' logs; `now` returns Unix
         seconds.
@@ -154,7 +154,7 @@ class Control(pb_grpc.ControlServicer):
         self._heartbeat_seconds = heartbeat_interval_seconds
         self._link_grace_seconds = link_grace_seconds
         self._sessions: dict[str, _Session] = {}
-        self._terms = terms
+        self._assignment_settings = assignment_settings
         self._admission = admission.Admission(random.SystemRandom())
 
     async def Session(self, requests: AsyncIterator[pb.AgentMessage], context: Any) -> None:
@@ -217,8 +217,10 @@ class Control(pb_grpc.ControlServicer):
             )
             await context.write(pb.HubMessage(welcome=welcome))
             await tasks.together(
-                self._read(session, requests),
-                self._write(session, context, hello.bundle_sha256, reads_variants=Ability.EDITIONS in able),
+                self._receive_from_agent(session, requests),
+                self._send_to_agent(
+                    session, context, hello.bundle_sha256, reads_variants=Ability.EDITIONS in able
+                ),
                 links.until_closed(link.ending),
             )
         except links.SilentError as error:
@@ -337,7 +339,7 @@ class Control(pb_grpc.ControlServicer):
         service.check_membership(resource, identity, interceptors.peer(context))
         return resource
 
-    async def _read(self, session: _Session, requests: AsyncIterator[pb.AgentMessage]) -> None:
+    async def _receive_from_agent(self, session: _Session, requests: AsyncIterator[pb.AgentMessage]) -> None:
         name = session.link.name
         deadline = MISSED_HEARTBEATS * self._heartbeat_seconds
         written_at = self._now()
@@ -382,7 +384,7 @@ class Control(pb_grpc.ControlServicer):
                 case _:  # a second hello, or a message of a newer agent
                     raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="unexpected message in a session")
 
-    async def _write(
+    async def _send_to_agent(
         self, session: _Session, context: Any, told_bundle: str, *, reads_variants: bool
     ) -> None:
         link, knows_duplicate = session.link, False
@@ -402,7 +404,9 @@ class Control(pb_grpc.ControlServicer):
             if told_bundle not in ("", current_bundle := self._issuer.keyring.bundle_sha256):
                 told_bundle = current_bundle
                 await context.write(pb.HubMessage(bundle=pb.TrustBundle(sha256=told_bundle)))
-            if knows_duplicate != session.has_duplicate and (knows_duplicate := session.has_duplicate):
+            is_new_duplicate = session.has_duplicate and not knows_duplicate
+            knows_duplicate = session.has_duplicate
+            if is_new_duplicate:
                 await context.write(pb.HubMessage(duplicate=pb.DuplicateRefused()))
             models = self._registry.served(link.name)
             if models is not None and models != served:
@@ -413,7 +417,7 @@ class Control(pb_grpc.ControlServicer):
             if assigned != sent:
                 sent = assigned
                 assigned = assigned if reads_variants else tuple(map(_without_variants, assigned))
-                await context.write(pb.HubMessage(assignments=_to_wire(assigned, self._terms)))
+                await context.write(pb.HubMessage(assignments=_to_wire(assigned, self._assignment_settings)))
 
     async def _opened(
         self, name: str, hello: pb.AgentHello, version: int, caller: certificates.Summary | None = None
@@ -525,13 +529,13 @@ def _without_variants(assignment: assignments.Assignment) -> assignments.Assignm
     return dataclasses.replace(assignment, packages=packages and (packages.without_variants or packages))
 
 
-def _to_wire(assigned: Sequence[assignments.Assignment], terms: AssignmentSettings) -> pb.Assignments:
+def _to_wire(assigned: Sequence[assignments.Assignment], settings: AssignmentSettings) -> pb.Assignments:
     """Return the complete list of a cluster's assignments."""
     return pb.Assignments(
         assignments=[
             assignments.to_wire(
-                dataclasses.replace(assignment, image=assignment.image or terms.client_image),
-                same_address=terms.same_address,
+                dataclasses.replace(assignment, image=assignment.image or settings.client_image),
+                same_address=settings.same_address,
             )
             for assignment in assigned
         ]

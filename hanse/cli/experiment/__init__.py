@@ -1,1 +1,1 @@
-"""Many runs: `records` reads them, `selection` filters them, and `sweeps` makes them from a `grid`."""
+"""The commands for many runs. `hanse.results` reads and selects them."""
