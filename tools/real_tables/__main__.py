@@ -104,4 +104,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    with commands.one_fork_server():
+        sys.exit(main())
