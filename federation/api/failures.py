@@ -47,6 +47,9 @@ _MAXIMUM_ERRORS = 4
 
 _FRAME = re.compile(r'^  File "([^"\n]+)", line (\d{1,9}), in (.+)(?:\n    (.*))?', re.MULTILINE)
 _LOCATED = re.compile(r"([^:]+\.py:\d+): (.*)")
+_EXCEPTION = re.compile(r"\b(?=(\w*Error)\b(?:: ([^\n]*))?)")
+"""It looks ahead, because one exception's text may quote another."""
+
 _ERROR_CODE = re.compile(r"^error \d+: (?=<class |the ClientApp )")
 """Hanse's own codes add nothing to their texts. A code that an app has chosen stays."""
 
@@ -80,6 +83,14 @@ class Frame:
         """Return the frame as Python prints it."""
         head = f'  File "{self.file}", line {self.line}, in {self.function}'
         return [head, f"    {self.code}"] if self.code else [head]
+
+
+@dataclasses.dataclass(frozen=True)
+class Raised:
+    """An exception of another process. A status keeps the name of its type and its text, and no attribute."""
+
+    type_name: str
+    text: str
 
 
 @dataclasses.dataclass
@@ -122,6 +133,11 @@ def app_frames(traceback: str) -> list[Frame]:
         Frame(file, int(line), function, code) for file, line, function, code in _FRAME.findall(traceback)
     )
     return [frame for frame in frames if frame.is_of_app]
+
+
+def exceptions_in(text: str) -> list[Raised]:
+    """Return the exceptions that a message names. The code in its traceback does not count."""
+    return [Raised(*match) for match in _EXCEPTION.findall(without_frames(text))]
 
 
 def message(error: str, traceback: Sequence[str] = ()) -> str:

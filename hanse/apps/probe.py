@@ -36,6 +36,7 @@ class ImportFailure:
     module: the module at fault: the app's innermost one in the traceback, otherwise that of the reference.
     reason: one line: the exception, or what else happened.
     missing: the module that was not found; empty for other errors.
+    incomplete: the module that lacks a name which the app imports from it; empty for other errors.
     place: the app's innermost line in the traceback, as FILE:LINE within the app; empty if there is none.
     """
 
@@ -45,6 +46,7 @@ class ImportFailure:
     missing: str = ""
     imported: bool = False  # it can be imported but has the wrong type
     place: str = ""
+    incomplete: str = ""
 
     def __str__(self) -> str:
         return f"{self.reference} {'is not usable' if self.imported else 'does not import'}: {self.reason}"
@@ -178,9 +180,8 @@ def main(arguments: Sequence[str]) -> int:
             _write(answer, {**_failure(reference, reason), **_at_fault(error, pathlib.Path(directory))})
             return 1
         except BaseException as error:  # a user's module may raise anything
-            missing = (error.name or "") if isinstance(error, ModuleNotFoundError) else ""
             at_fault = _at_fault(error, pathlib.Path(directory))
-            _write(answer, {**_failure(reference, _one_line(error)), "missing": missing, **at_fault})
+            _write(answer, {**_failure(reference, _one_line(error)), **_name_import(error), **at_fault})
             return 1
     _write(answer, {"loaded": len(references)})
     return 0
@@ -197,6 +198,13 @@ def _is_a(value: object, kind: str) -> bool:
 
 def _failure(reference: str, reason: str) -> dict[str, str]:
     return {"reference": reference, "module": reference.partition(":")[0], "reason": reason}
+
+
+def _name_import(error: BaseException) -> dict[str, str]:
+    """Return `missing` or `incomplete` for an import that has failed; empty for other errors."""
+    if not isinstance(error, ImportError) or not error.name:
+        return {}
+    return {"missing" if isinstance(error, ModuleNotFoundError) else "incomplete": error.name}
 
 
 def _at_fault(error: BaseException, directory: pathlib.Path) -> dict[str, str]:

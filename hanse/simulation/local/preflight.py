@@ -14,7 +14,6 @@ import dataclasses
 import errno
 import importlib.metadata
 import os
-import re
 import shutil
 import socket
 import tempfile
@@ -313,7 +312,7 @@ def _unlocked(directory: Path) -> str:
 
 def _hint(directory: Path | None, failure: probe.ImportFailure) -> str:
     missing = failure.missing
-    if missing.startswith("flwr.") or re.search(r"cannot import name '\w+' from 'flwr\b", failure.reason):
+    if missing.startswith("flwr.") or failure.incomplete.partition(".")[0] == "flwr":
         version = importlib.metadata.version("flwr")
         uses = removed_api.find(sources.read(directory)) if directory else []
         advice = next((f" ({use})" for use in uses if use.startswith(f"{failure.place}:")), "")

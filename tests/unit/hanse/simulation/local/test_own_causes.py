@@ -15,20 +15,24 @@ from tests.unit.hanse.apps.test_adoption import CLIENT, SERVER, create
         ("OSError: cannot open weights/first.bin", "weights/first.bin exists but is not packed"),
         ("FileNotFoundError: data/rows.csv", "each edge's data set at `data`"),
         ("FileNotFoundError: logs/run.txt", "directories in [tool.hanse.scripts]"),
-        ("the client's script did not start: ModuleNotFoundError: No module named 'ox'", "package with ox"),
-        ("the client's script did not start: ModuleNotFoundError: No module named 'ox'", "hanse app lock"),
+        ("no client: ModuleNotFoundError: No module named 'ox'", "package with ox"),
+        ("no client: ModuleNotFoundError: No module named 'ox'", "hanse app lock"),
         (
-            "the client's script did not start: ModuleNotFoundError: No module named 'kit'",
+            "no client: ModuleNotFoundError: No module named 'kit'",
             "PYTHONPATH=tools ",
         ),
         ("ValueError: numpy.dtype size changed, may indicate binary incompatibility", 'add "numpy<2"'),
+        ("OSError: Cannot save file into a non-existent directory: 'out'", "its empty directories"),
         ("KeyError: 'age'", None),
+        ("KeyError: 'the column does not exist'", None),
+        ('KeyError: 1\n  File "client.py", line 1, in f\n    with suppress(FileNotFoundError): a[1]', None),
     ],
 )
 def test_an_error_at_an_edge_gets_hanses_part_in_it(tmp_path: Path, error: str, words: str | None) -> None:
     client = f"open('data/rows.csv')\n{CLIENT}"
     files = {"server.py": SERVER, "client.py": client, "weights/first.bin": "", "tools/kit.py": ""}
     _, plan, _ = create(tmp_path, dict(files))
-    failed = {"name": "north", "state": "Failed", "reason": "ClientAppFailed", "message": error}
+    reason = "AppNotLoadable" if error.startswith("no client") else "ClientAppFailed"
+    failed = {"name": "north", "state": "Failed", "reason": reason, "message": error}
     advice = own_causes.find(plan, outcome(clusters=[failed]))
     assert words in advice if words else not advice
