@@ -98,8 +98,13 @@ def _fetch_wheels(
         if not (lacking := [p for p in packages if names & {wheel.name for wheel in p.wheels}]):
             continue
         of_python = dataclasses.replace(source, python=edition.python)
+        pins = [f"{package.name}=={package.version}" for package in lacking]
         if edition.is_for_cpus:
-            resolved = of_python.find(machine, [f"{package.name}=={package.version}" for package in lacking])
+            resolved = of_python.find(machine, pins)
+        elif not source.needs.has_sources and not built:  # the index is asked only about what is missing
+            others = [package.name for package in packages if package not in lacking]
+            pinned = [(package.name, package.version) for package in lacking]
+            resolved = of_python.resolve(machine, pinned=pinned, without=others, also=pins, is_alone=True)
         else:
             pinned = [(package.name, package.version) for package in packages]
             also = [f"{name}=={version}" for name, version in pinned if without and name not in without]

@@ -185,4 +185,5 @@ def _remove_environment(use: Path) -> None:
 
 
 def _size(path: Path) -> int:
-    return sum(Path(parent, name).lstat().st_size for parent, _, names in os.walk(path) for name in names)
+    # An environment with torch has tens of thousands of files, and a Path for each is slow.
+    return sum(os.lstat(f"{parent}/{name}").st_size for parent, _, names in os.walk(path) for name in names)

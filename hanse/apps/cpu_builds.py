@@ -25,6 +25,11 @@ _IMPORT_WITHOUT = ("xgboost", "jax", "tensorflow", "triton", "pytorch-triton")
 """They import without the libraries for GPUs, or only a GPU makes torch import them."""
 
 
+def may_change(package: str) -> bool:
+    """Whether `replace` may remove this package, or take another build of it."""
+    return package.startswith((*_FOR_GPUS, "xgboost")) or package in _TORCH
+
+
 def replace(source: resolver.Resolver, machine: str, wheels: list[resolver.Wheel]) -> list[resolver.Wheel]:
     """Return the wheels for a machine without a GPU. Raises: Failed."""
     versions = {wheel.package: wheel.version for wheel in wheels}

@@ -159,7 +159,7 @@ def _write(
 ) -> locks.Lock:
     """Resolve what has changed, and write the lock.
 
-    renews: ask the indexes even if only declared files have changed.
+    renews: ask the indexes about all packages, also about those that have not changed.
     """
     try:
         files = tuple(_files(app))
@@ -174,7 +174,10 @@ def _write(
             of_datasets = tuple(file for file in earlier.files if file not in earlier.declared_files)
             lock = dataclasses.replace(earlier, files=files + of_datasets)
         else:
-            first, *variants = platform_variants.resolve(session, resolver.Resolver(app, asked), earlier)
+            source, editions = resolver.Resolver(app, asked), None
+            if earlier is not None and not renews:
+                editions = platform_variants.extend(session, source, earlier)
+            first, *variants = editions or platform_variants.resolve(session, source, earlier)
             if taken := [
                 d.name for d in asked.datasets if any(f.name.startswith(f"{d.name}/") for f in files)
             ]:

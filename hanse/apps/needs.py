@@ -73,6 +73,19 @@ class Needs:
             described += [[dataclasses.astuple(dataset) for dataset in self.datasets], self.cpu_index]
         return hashlib.sha256(json.dumps(described, sort_keys=True, default=str).encode()).hexdigest()
 
+    @property
+    def has_sources(self) -> bool:
+        """Whether the app says where a package comes from. Only a resolution of the whole app obeys that."""
+        return bool(self.uv.get("sources")) or any(needed.url for needed in self.requirements)
+
+    def added_since(self, lock: locks.Lock) -> tuple[Requirement, ...]:
+        """Return the dependencies on packages that a lock lacks; none if anything else has changed too."""
+        locked = {package.name for package in lock.every_package}
+        before = tuple(needed for needed in self.requirements if needed.name in locked)
+        if dataclasses.replace(self, requirements=before).digest != lock.inputs:
+            return ()
+        return tuple(needed for needed in self.requirements if needed.name not in locked)
+
     def absent(self, present: Mapping[str, str], markers: Mapping[str, str] | None = None) -> list[str]:
         """Return the names of the dependencies that are not present.
 

@@ -65,6 +65,55 @@ def resolve(session: Session, source: resolver.Resolver, earlier: locks.Lock | N
     ]
 
 
+def extend(session: Session, source: resolver.Resolver, earlier: locks.Lock) -> list[locks.Edition] | None:
+    """Return the editions of a lock with the dependencies that were added since; None if `resolve` is needed.
+
+    uv is asked only about the added packages. For an app with torch, `resolve` asks about all in 24 runs.
+
+    Raises: Failed.
+    """
+    added = source.needs.added_since(earlier)
+    if not added or not earlier.packages or source.needs.has_sources:
+        return None
+    resolutions = _for_each_python(session, dataclasses.replace(source, only=tuple(map(str, added))), earlier)
+    needed = {resolution.source.python: resolution.chosen for resolution in resolutions}
+    additions = {}
+    for python in earlier.pythons:
+        edition = earlier.edition(python, has_gpu=True)
+        if (new_wheels := _select_new(edition, needed.get(python, {}))) is None:
+            return None
+        additions[python] = new_wheels
+    described = _described(session, source, list(additions.values()), earlier)
+    first = _Resolution(dataclasses.replace(source, python=earlier.python), additions[earlier.python])
+    for note in _about_versions(first, earlier):
+        session.note(note)
+    editions = []
+    for edition in earlier.editions:
+        packages = [*edition.packages, *_merged(additions[edition.python], described)]
+        packages.sort(key=lambda package: (package.name, package.version))
+        editions.append(dataclasses.replace(edition, packages=tuple(packages)))
+    return editions
+
+
+def _select_new(
+    edition: locks.Edition, needed: Mapping[str, Sequence[resolver.Wheel]]
+) -> dict[str, list[resolver.Wheel]] | None:
+    """Return the needed wheels that an edition lacks, by processor; None if its own packages would change."""
+    names, new_wheels = {package.name for package in edition.packages}, {}
+    for machine in edition.machines:
+        if machine not in needed or any(cpu_builds.may_change(wheel.package) for wheel in needed[machine]):
+            return None
+        locked = {
+            package.name: package.version for package in edition.packages if machine in package.machines
+        }
+        wanted = {wheel.package: wheel.version for wheel in needed[machine]}
+        has_moved = any(locked.get(name) != wanted[name] for name in names & wanted.keys())
+        if has_moved or resolver.find_undeclared_limits(locked | wanted):
+            return None
+        new_wheels[machine] = [wheel for wheel in needed[machine] if wheel.package not in names]
+    return new_wheels
+
+
 def _choose_for_cpus(resolution: _Resolution) -> dict[str, list[resolver.Wheel]]:
     return {
         machine: cpu_builds.replace(resolution.source, machine, wheels)

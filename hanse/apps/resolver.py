@@ -108,6 +108,7 @@ class Resolver:
 
     on_source: if given, `resolve` adds each package without a wheel to `from_source`, and tells it here.
     python: that of the images for which it resolves.
+    only: if given, `resolve` takes these requirements in place of the app's dependencies.
     """
 
     app: Path
@@ -115,6 +116,7 @@ class Resolver:
     from_source: set[str] = dataclasses.field(default_factory=set)
     on_source: Callable[[str], None] | None = None
     python: str = contents.IMAGE_PYTHON
+    only: tuple[str, ...] = ()
 
     @functools.cached_property
     def uv(self) -> Mapping[str, Any]:
@@ -147,7 +149,9 @@ class Resolver:
         ranges = [f"{needed.name}{needed.specifier}" for _, needed in stock_images.ranges()]
         excluded = [*locks.NEVER_LOCKED, needs.FLOWER_NIGHTLY, *without]
         wanted, options = list(also), self._target(machine)
-        if not is_alone:
+        if self.only and not is_alone:
+            wanted += self.only
+        elif not is_alone:
             wanted += map(str, self.needs.of_extras)
             options = (config.PROJECT_FILE, *options)
 
@@ -158,7 +162,7 @@ class Resolver:
 
         versions = list(preferred)
         wheels = choose(pins or ranges)
-        if not pins and (undeclared := _find_undeclared_limits(wheels)):
+        if not pins and (undeclared := find_undeclared_limits({w.package: w.version for w in wheels})):
             wheels = choose([*ranges, *undeclared])
         return wheels
 
@@ -283,9 +287,9 @@ _NOT_BUILT = re.compile(r"Failed to (?:download and )?build `([\w.-]+)")
 _BUILD_IT = "build a wheel with `uv build --wheel`, and name its path in [tool.uv.sources]"
 
 
-def _find_undeclared_limits(wheels: Sequence[Wheel]) -> list[str]:
+def find_undeclared_limits(chosen: Mapping[str, str]) -> list[str]:
     """Return constraints for chosen versions that do not import together, although their metadata fit."""
-    versions = {wheel.package: Version(wheel.version) for wheel in wheels}
+    versions = {name: Version(version) for name, version in chosen.items()}
     has_numpy_1 = "numpy" in versions and versions["numpy"].major == 1
     if has_numpy_1 and "pyarrow" in versions and versions["pyarrow"].major >= _FIRST_PYARROW_FOR_NUMPY_2:
         return [f"pyarrow<{_FIRST_PYARROW_FOR_NUMPY_2}"]

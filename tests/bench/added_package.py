@@ -55,10 +55,11 @@ def measure(run: parts.Run) -> None:
     large, measured, steps = _QUICK if run.quick else _LARGE, {}, {}
     with run.step("Hanse") as place:
         os.environ["XDG_CACHE_HOME"] = str(place / "cache")  # each part has its own process
+        os.environ[locking.AUTOMATIC] = "1"
 
         def prepare() -> None:
             began = time.monotonic()
-            locking.write(Session(), place / "app")
+            locking.ensure(Session(), place / "app", locking.Place("here", {}))  # as each run does
             locked = time.monotonic()
             with environments.of_app(Session(), place / "app"):
                 steps["Hanse's lock, for all Pythons and processors"] = locked - began

@@ -25,7 +25,7 @@ class Index:
 
     speaks_json: its pages have the form of PEP 691.
     moved_to: the address of another index, to which it redirects downloads.
-    logins: the header Authorization of each request.
+    logins: the header Authorization of each request. pages: the packages whose page was asked for.
     """
 
     address: str = ""
@@ -36,6 +36,7 @@ class Index:
     speaks_json: bool = False
     moved_to: str = ""
     logins: list[str | None] = dataclasses.field(default_factory=list)
+    pages: set[str] = dataclasses.field(default_factory=set)
 
     def add(self, *arguments: Any, **options: Any) -> None:
         """Add a wheel: see `wheels.wheel`."""
@@ -80,6 +81,8 @@ def running(tls: ssl.SSLContext | None = None) -> Iterator[Index]:
 
         def _headers(self) -> bytes:
             _, kind, name, *_ = urllib.parse.urlsplit(self.path).path.split("/")  # as a proxy, it gets URLs
+            if kind == "simple":
+                index.pages.add(name)
             links = [
                 f'<a href="/files/{file}#sha256={hashlib.sha256(content).hexdigest()}">{file}</a>'
                 for file, content in index.files.items()

@@ -99,6 +99,43 @@ def test_the_command_writes_a_lock_that_names_no_index(tmp_path: Path, index: pa
     assert "have changed since it was locked" in hanse("--check").stderr
 
 
+def test_the_index_is_asked_only_about_an_added_package(
+    tmp_path: Path, session: Session, index: package_index.Index
+) -> None:
+    index.add("plots")
+    locking.ensure(session, app := write_app(tmp_path, "survival"), IMAGES)
+    with environments.of_app(session, app):
+        index.pages.clear()
+    locking.ensure(session, write_app(tmp_path, "survival", "plots"), IMAGES)
+    with environments.of_app(session, app) as directory:
+        assert installed_in(directory).keys() == {"curves", "plots", "survival"}
+    assert index.pages == {"plots"}
+
+
+@pytest.mark.parametrize(
+    "dependencies",
+    [
+        pytest.param(("survival", "numpy<2", "plots"), id="it shares a locked package"),
+        pytest.param(("survival", "numpy<2", "modern"), id="it moves a locked package"),
+        pytest.param(("survival", "numpy<2", "pyarrow"), id="it has an undeclared limit"),
+        pytest.param(("numpy<2", "plots"), id="another has gone"),
+    ],
+)
+def test_an_added_package_gives_the_lock_of_a_whole_resolution(
+    tmp_path: Path, session: Session, index: package_index.Index, dependencies: tuple[str, ...]
+) -> None:
+    for name, version in (("numpy", "1.26.4"), ("pyarrow", "25.0.1"), ("pyarrow", "26.0.0")):
+        index.add(name, version)
+    index.add("plots", requires=["curves"])
+    index.add("modern", requires=["curves>=2"])
+    app = write_app(tmp_path, "survival", "numpy<2")
+    locking.write(session, app)
+    index.add("curves", "2.0")
+    whole = shutil.copytree(write_app(tmp_path, *dependencies), tmp_path / "whole")
+    locking.ensure(session, app, IMAGES)
+    assert locking.check(app) == locking.write(session, whole)
+
+
 def test_versions_stay_until_an_upgrade(tmp_path: Path, session: Session, index: package_index.Index) -> None:
     app = write_app(tmp_path, "curves")
     locking.write(session, app)
