@@ -3,8 +3,9 @@
     arrays = pretrained.to_arrays(model)     # what travels: an adapter, or the whole model
     pretrained.load_arrays(model, arrays)
     pretrained.save(model, tokenizer)        # in the ServerApp, before the first round
+    pretrained.save_timm(model, arrays, classes)    # in its place, for a model of timm
 
-After `save`, the directory of a run loads with `from_pretrained` and `pipeline`. The weights there are always
+After that, the directory of a run loads with `from_pretrained` and `pipeline`. The weights there are always
 the run's own model.safetensors, so they are those of the round that `spec.model.keep` has chosen.
 
 Hanse itself needs none of these libraries. Each function imports what it uses.
@@ -16,7 +17,7 @@ import copy
 import importlib
 import json
 import logging
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -26,6 +27,7 @@ from federation.apps import lock as locks
 from federation.apps import pretrained_files, written_files
 
 BASE_WEIGHTS: Final = "base_model.safetensors"
+WEIGHTS_INDEX: Final = "model.safetensors.index.json"
 MAXIMUM_BASE_BYTES: Final = written_files.MAXIMUM_BYTES - 64 * 2**20
 """A hub stores a limited size of files with a model, and the tokenizer needs a part of it."""
 
@@ -100,8 +102,7 @@ def save(model: Any, *processors: Any) -> None:
         processor.save_pretrained(directory)
     network = model.get_base_model() if _has_adapter(model) else model
     name = str(network.name_or_path)
-    lock = locks.of_directory(Path.cwd())
-    commit = lock.commits.get(name) if lock else None
+    commit = _find_commit(name)
     configuration = {"base_model_name_or_path": name, "base_model_revision": commit}
     if network.can_generate():
         network.generation_config.save_pretrained(directory)
@@ -119,20 +120,61 @@ def save(model: Any, *processors: Any) -> None:
     if network.can_generate() and commit is not None:
         return
     base = copy.deepcopy(model).unload()
-    tensors = {key: tensor.contiguous() for key, tensor in _list_tensors(base).items()}
-    if sum(tensor.nbytes for tensor in tensors.values()) > MAXIMUM_BASE_BYTES:
+    if not _save_base_weights(_list_tensors(base), directory):
         _log.warning("%s is too large to be stored with its adapter; load the result with PeftModel", name)
         return
-    importlib.import_module("safetensors.torch").save_file(
-        tensors, directory / BASE_WEIGHTS, {"format": "pt"}
-    )
     _save_configuration(base, directory, configuration | {"transformers_weights": BASE_WEIGHTS})
+
+
+def save_timm(model: Any, arrays: Mapping[str, Any], classes: Sequence[str]) -> None:
+    """Write all that transformers needs to load a classifier of timm. Call it where you would call `save`.
+
+    arrays: the first arrays of the training. They may be a part of the model, such as its last layer. The
+    other weights are stored as they are now, and an index says which of the two files has each.
+    """
+    directory = Path(pretrained_files.DIRECTORY)
+    directory.mkdir(exist_ok=True)
+    tensors, name = _list_tensors(model), model.pretrained_cfg.get("hf_hub_id")
+    if not _save_base_weights({key: tensors[key] for key in tensors if key not in arrays}, directory):
+        _log.warning("the base model is too large to be stored, so transformers cannot load the result")
+        return
+    files = {key: pretrained_files.MODEL if key in arrays else BASE_WEIGHTS for key in tensors}
+    _write_json(directory / WEIGHTS_INDEX, {"metadata": {}, "weight_map": files})
+    file = directory / "config.json"
+    importlib.import_module("timm.models._hub").save_config_for_hf(model, file)
+    configuration = json.loads(file.read_bytes()) | {
+        "label_names": list(classes),
+        "base_model_name_or_path": name,
+        "base_model_revision": _find_commit(name) if name else None,
+        "transformers_weights": WEIGHTS_INDEX,
+    }
+    # transformers passes this argument to timm itself, and fails if it is here too.
+    configuration.get("model_args", {}).pop("num_classes", None)
+    _write_json(file, configuration)
+
+
+def _find_commit(name: str) -> str | None:
+    lock = locks.of_directory(Path.cwd())
+    return lock.commits.get(name) if lock else None
+
+
+def _save_base_weights(tensors: Mapping[str, Any], directory: Path) -> bool:
+    """Return False, and write nothing, if they are too large for a hub."""
+    if sum(tensor.nbytes for tensor in tensors.values()) > MAXIMUM_BASE_BYTES:
+        return False
+    contiguous = {key: tensor.cpu().contiguous() for key, tensor in tensors.items()}
+    importlib.import_module("safetensors.torch").save_file(
+        contiguous, directory / BASE_WEIGHTS, {"format": "pt"}
+    )
+    return True
 
 
 def _save_configuration(network: Any, directory: Path, further: Mapping[str, Any]) -> None:
     configuration = json.loads(network.config.to_json_string())
     configuration |= {"architectures": [type(network).__name__], **further}
     configuration["dtype"] = str(network.dtype).removeprefix("torch.")
-    (directory / "config.json").write_text(
-        json.dumps(configuration, indent=2, sort_keys=True) + "\n", "utf-8"
-    )
+    _write_json(directory / "config.json", configuration)
+
+
+def _write_json(file: Path, content: Mapping[str, Any]) -> None:
+    file.write_text(json.dumps(content, indent=2, sort_keys=True) + "\n", "utf-8")

@@ -20,12 +20,13 @@ from typing import Final
 from federation.apps import written_files
 
 DIRECTORY: Final = "pretrained"
+MODEL: Final = "model.safetensors"
 
-_MODEL: Final = "model.safetensors"
 _ADAPTER_CONFIGURATION, _ADAPTER_MODEL = "adapter_config.json", "adapter_model.safetensors"
 _OF_A_MODEL: Final = re.compile(
     r"(\w+_)?config\.json|(tokenizer|vocab|merges|added_tokens|special_tokens_map|normalizer)\.(json|txt)"
     r"|\w[\w.]*\.model|bpe\.codes|chat_template\.(jinja|json)|base_model\.safetensors"
+    r"|model\.safetensors\.index\.json"
 )
 """The directory may be a user's own, so a hub cannot put a file of any name there."""
 
@@ -72,7 +73,7 @@ def _is_same(second_name: Path, file: Path) -> bool:
 
 
 def _list_links(results: Path) -> dict[Path, Path]:
-    source, model = results / written_files.DIRECTORY / DIRECTORY, results / _MODEL
+    source, model = results / written_files.DIRECTORY / DIRECTORY, results / MODEL
     if not source.is_dir() or not model.is_file():
         return {}
     files = (file for file in sorted(source.iterdir()) if file.is_file() and not file.is_symlink())

@@ -71,10 +71,10 @@ def configure(project: Path, **settings: object) -> None:
     file.write_text(re.sub(r"\n +tune: .*", lines, file.read_text()))
 
 
-def ask_pipeline(task: str, results: Path, **options: object) -> dict[str, Any]:
+def ask_pipeline(task: str, results: Path, text: str = QUESTION, **options: object) -> dict[str, Any]:
     """Without `site`, Python has the libraries, and lacks the path by which it finds Hanse."""
     assert importlib.util.find_spec("federation")
-    question = json.dumps([task, str(results), QUESTION, options])
+    question = json.dumps([task, str(results), text, options])
     command = [sys.executable, "-I", "-S", "-c", WITHOUT_HANSE, sysconfig.get_path("purelib"), question]
     return json.loads(subprocess.check_output(command, cwd=results.parent))
 

@@ -53,6 +53,7 @@ def train(message: Message, context: Context) -> Message:
     else:
         features = torch.cat([side.features for side in sides])
         arrays = head.train(head.unpack(received), features, targets, options.penalty, context.state)
+        arrays.update(head.select_plain_layer(received))
     metrics = MetricRecord({"num-examples": len(targets)})
     return Message(
         RecordDict({"arrays": labels.attach(arrays, classes), "metrics": metrics}), reply_to=message

@@ -6,6 +6,9 @@ The hub only averages. Each edge adds two things to what it sends:
 - How far its layer has been from the average in all earlier rounds. With this correction, the average
   converges to the layer of the pooled images, also if the edges have different classes. That is consensus
   ADMM (Boyd and others 2011, Distributed Optimization and Statistical Learning, section 7.1).
+
+Other programs do not know about the standardization. So the arrays also have the same function as a plain
+last layer, under the network's names for it. The hub computes it, and the edges return it unchanged.
 """
 
 from collections.abc import Mapping
@@ -29,9 +32,24 @@ Head = dict[str, torch.Tensor]
 _NAMES = ("layer", "mean", "square")
 
 
-def new(feature_count: int, class_count: int) -> ArrayRecord:
+def new(feature_count: int, class_count: int, plain_layer: Mapping[str, torch.Tensor]) -> ArrayRecord:
     shapes = ((class_count, feature_count + 1), feature_count, feature_count)
-    return _to_arrays({name: torch.zeros(shape) for name, shape in zip(_NAMES, shapes, strict=True)})
+    head = {name: torch.zeros(shape) for name, shape in zip(_NAMES, shapes, strict=True)}
+    return _to_arrays({**head, **plain_layer})
+
+
+def select_plain_layer(arrays: ArrayRecord) -> dict[str, Array]:
+    return {name: array for name, array in arrays.items() if name.endswith((".weight", ".bias"))}
+
+
+def update_plain_layer(arrays: ArrayRecord) -> None:
+    """Make the plain layer answer as the standardization and the trained layer do together."""
+    head = unpack(arrays)
+    weight = head["layer"][:, :-1] / _compute_deviation(head)
+    bias = head["layer"][:, -1] - weight @ head["mean"]
+    for name, array in select_plain_layer(arrays).items():
+        values = bias if name.endswith(".bias") else weight
+        arrays[name] = Array(values.reshape(array.shape).numpy())
 
 
 def unpack(arrays: Mapping[str, Any]) -> Head:
@@ -81,6 +99,10 @@ def probabilities(head: Head, features: torch.Tensor) -> Floats:
 
 def _standardize(features: torch.Tensor, moments: Head) -> torch.Tensor:
     """Return images x (features + 1). The last column is 1, for the bias."""
+    standardized = (features - moments["mean"]) / _compute_deviation(moments)
+    return torch.nn.functional.pad(standardized, (0, 1), value=1)
+
+
+def _compute_deviation(moments: Head) -> torch.Tensor:
     variance = (moments["square"] - moments["mean"].square()).clamp(min=0)
-    deviation = (variance + LEAST_VARIANCE * variance.mean() + np.finfo(np.float32).tiny).sqrt()
-    return torch.nn.functional.pad((features - moments["mean"]) / deviation, (0, 1), value=1)
+    return (variance + LEAST_VARIANCE * variance.mean() + np.finfo(np.float32).tiny).sqrt()

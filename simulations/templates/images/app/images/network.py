@@ -36,9 +36,29 @@ def load(base_model: str, class_count: int = 0) -> Any:
         ) from error
     if class_count:
         network.reset_classifier(class_count)
-        for parameter in network.get_classifier().parameters():
-            torch.nn.init.zeros_(parameter)  # a random layer would disturb the pretrained ones at first
+        for layer in _find_last_layers(network).values():
+            for parameter in layer.parameters():
+                torch.nn.init.zeros_(parameter)  # a random layer would disturb the pretrained ones at first
+    # The result's configuration tells transformers to prepare images as `_to_batch` does.
+    network.pretrained_cfg |= {"crop_pct": 1.0, "crop_mode": "squash", "interpolation": "bicubic"}
     return network.to(DEVICE).eval()
+
+
+def _find_last_layers(network: Any) -> dict[str, Any]:
+    """Return the last layer by its name. A distilled network has two, and averages their outputs."""
+    classifier = network.get_classifier()
+    layers = classifier if isinstance(classifier, tuple) else (classifier,)
+    return {name: module for name, module in network.named_modules() if module in layers}
+
+
+def list_last_layer(network: Any) -> dict[str, torch.Tensor]:
+    """Return the last layer's weight and bias by name; nothing if it is no plain linear layer."""
+    tensors = {}
+    for name, layer in _find_last_layers(network).items():
+        if not isinstance(layer, torch.nn.Linear | torch.nn.Conv2d) or layer.bias is None:
+            return {}
+        tensors |= {f"{name}.weight": layer.weight.detach().cpu(), f"{name}.bias": layer.bias.detach().cpu()}
+    return tensors
 
 
 def count_features(network: Any) -> int:

@@ -21,9 +21,9 @@ MAXIMUM_CLASSES = 50  # the metrics have a count for each pair of classes
 
 
 class Strategy(FedAvg):
-    def __init__(self, fraction: float) -> None:
+    def __init__(self, fraction: float, *, tunes_all: bool) -> None:
         super().__init__(min_train_nodes=1, min_evaluate_nodes=1, min_available_nodes=1)
-        self.fraction = fraction
+        self.fraction, self.tunes_all = fraction, tunes_all
 
     def configure_train(
         self, server_round: int, arrays: ArrayRecord, config: ConfigRecord, grid: Grid
@@ -37,6 +37,8 @@ class Strategy(FedAvg):
         arrays, metrics = super().aggregate_train(server_round, replies)
         if arrays is not None:
             arrays[labels.NAME] = self.sent[labels.NAME]  # text has no average
+            if not self.tunes_all:
+                head.update_plain_layer(arrays)
         return arrays, metrics
 
     def aggregate_evaluate(self, server_round: int, replies: Iterable[Message]) -> MetricRecord | None:
@@ -59,15 +61,26 @@ def main(grid: Grid, context: Context) -> None:
             "edges, or set classes in training.yaml"
         )
     Path("data-use.json").write_text(json.dumps(_data_use(classes, summaries), indent=1))
-    if options.tunes_all:
-        first_arrays = pretrained.to_arrays(network.load(options.base_model, len(classes)))
-    else:
-        first_arrays = head.new(network.count_features(network.load(options.base_model)), len(classes))
-    Strategy(options.validation_fraction).start(
+    Strategy(options.validation_fraction, tunes_all=options.tunes_all).start(
         grid=grid,
-        initial_arrays=labels.attach(first_arrays, classes),
+        initial_arrays=labels.attach(_prepare_model(options, classes), classes),
         num_rounds=int(context.run_config["num-server-rounds"]),
     )
+
+
+def _prepare_model(options: Options, classes: Sequence[str]) -> ArrayRecord:
+    """Return the first arrays, and write the files with which transformers loads the result."""
+    whole = network.load(options.base_model, len(classes))
+    plain_layer = network.list_last_layer(whole)
+    if options.tunes_all:
+        arrays = pretrained.to_arrays(whole)
+    else:
+        arrays = head.new(network.count_features(whole), len(classes), plain_layer)
+    if options.tunes_all or plain_layer:
+        pretrained.save_timm(whole, arrays, classes)
+    else:
+        print(f"{options.base_model} has no plain last layer, so only `hanse serve` can load the result")
+    return arrays
 
 
 def _ask_for_summaries(grid: Grid) -> dict[str, Any]:
