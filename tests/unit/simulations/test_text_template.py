@@ -138,3 +138,17 @@ def test_rows_without_a_text_or_a_listed_class_are_counted_and_a_rare_class_stay
 def test_a_column_that_the_owner_denies_is_not_read(divide: Callable[..., Any], tmp_path: Path) -> None:
     with pytest.raises(Withheld, match="does not let templates use reply"):
         divide(save(tmp_path / "a.csv", ROWS), {"deny": ["reply"]}, label="", answer="reply")
+
+
+@pytest.mark.parametrize(
+    ("batch_size", "edge_count", "share", "factor"),
+    [(8, 1, 8, 1), (36, 4, 9, 2), (8, 100, 2, 2), (1, 3, 1, 1)],
+)
+@pytest.mark.usefixtures("divide")  # it makes the app importable
+def test_edges_share_a_batch_and_one_edge_trains_as_it_is_told(
+    batch_size: int, edge_count: int, share: int, factor: int
+) -> None:
+    run_config = config.load(APP).defaults | {"answer": "reply", "batch-size": batch_size}
+    options = importlib.import_module("text.options").Options.parse(run_config)
+    shared = options.share_batch(edge_count)
+    assert (shared.batch_size, shared.learning_rate) == (share, factor * options.learning_rate)

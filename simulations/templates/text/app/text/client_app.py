@@ -37,7 +37,10 @@ def train(message: Message, context: Context) -> Message:
         nodes = json.loads(Path(str(context.node_config["pooled-nodes"])).read_bytes())
     examples = [example for node in nodes for example in _read(node, context).training]
     network = _receive(message, options)
-    loss = model.train(network, examples, options, int(str(message.content["config"]["server-round"])))
+    server_round, edge_count = (
+        int(str(message.content["config"][key])) for key in ("server-round", "edge-count")
+    )
+    loss = model.train(network, examples, options.share_batch(edge_count), server_round)
     metrics = MetricRecord({"num-examples": len(examples), "loss": loss})
     return Message(
         RecordDict({"arrays": pretrained.to_arrays(network), "metrics": metrics}), reply_to=message

@@ -149,7 +149,8 @@ def measure_answers(network: Any, examples: Sequence[tokens.Example], options: O
     """Return the mean loss of the answers' tokens, and their number."""
     network.eval()
     total, count = 0.0, 0
-    for batch in _make_batches(examples, options):
+    by_length = sorted(examples, key=lambda example: len(example.tokens))  # for less padding
+    for batch in _make_batches(by_length, options):
         counted = int((batch["labels"] != tokens.NO_LOSS).sum())
         total, count = total + _run(network, batch).loss.item() * counted, count + counted
     return total / max(count, 1), count

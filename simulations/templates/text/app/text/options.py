@@ -1,6 +1,7 @@
 """The run config, with its checks. pyproject.toml explains each key."""
 
 import dataclasses
+import math
 from collections.abc import Mapping
 from typing import Any, Self
 
@@ -10,6 +11,7 @@ from federation.tables import cells, settings
 MAXIMUM_CLASSES = 50  # the metrics have a count for each pair of classes
 LEARNING_RATES = {"lora": 1e-3, "all": 5e-5}
 FEWEST_TOKENS = 8  # special tokens, a text and an answer must fit
+SMALLEST_SHARE = 2  # of a batch; it also limits how far `share_batch` raises the learning rate
 
 
 @dataclasses.dataclass(frozen=True)
@@ -60,3 +62,15 @@ class Options:
             learning_rate=config["learning-rate"] or LEARNING_RATES[config["tune"]],
             seed=int(config["seed"]),
         )
+
+    def share_batch(self, edge_count: int) -> Self:
+        """Return the options of one of several edges that train at the same time.
+
+        An average does not add the edges' steps up. With whole batches, three edges would get only a third
+        as far as a training on their pooled texts. So they share each batch, as the GPUs of one machine do.
+        Adam divides by the gradient's noise, which a smaller batch raises by a square root. The average
+        removes that noise again, so the learning rate grows by the same root.
+        """
+        share = min(max(round(self.batch_size / edge_count), SMALLEST_SHARE), self.batch_size)
+        learning_rate = self.learning_rate * math.sqrt(self.batch_size / share)
+        return dataclasses.replace(self, batch_size=share, learning_rate=learning_rate)

@@ -26,6 +26,14 @@ class Strategy(FedAvg):
         self.edge_names: dict[int, str] = {}
         self.options, self.validation_fraction = options, validation_fraction
 
+    def configure_train(
+        self, server_round: int, arrays: ArrayRecord, config: ConfigRecord, grid: Grid
+    ) -> Iterable[Message]:
+        messages = list(super().configure_train(server_round, arrays, config, grid))
+        for message in messages:  # see `Options.share_batch`
+            message.content.config_records["config"]["edge-count"] = len(messages)
+        return messages
+
     def configure_evaluate(
         self, server_round: int, arrays: ArrayRecord, config: ConfigRecord, grid: Grid
     ) -> Iterable[Message]:
