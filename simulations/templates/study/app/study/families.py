@@ -63,16 +63,18 @@ def sums(family: str, rows: Rows, point: Floats, time_scale: float | None = None
         return _cox(rows.by_time, point, time_scale)
     scores, outcome = rows.matrix @ point + rows.offset, rows.outcome
     if family == "gaussian":
-        means, variances, losses = scores, np.ones((1, 1)), np.square(scores - outcome) / 2
+        means = scores
+        variances = np.ones((1, 1))
+        losses = np.square(scores - outcome) / 2
     elif family == "binomial":
         means = special.expit(scores)
-        variances, losses = (
-            (means * special.expit(-scores))[:, None],
-            np.logaddexp(0, scores) - outcome * scores,
-        )
+        variances = (means * special.expit(-scores))[:, None]
+        losses = np.logaddexp(0, scores) - outcome * scores
     else:
-        means = np.exp(scores.clip(max=_LARGEST_SCORE))
-        variances, losses = means[:, None], means - outcome * scores.clip(max=_LARGEST_SCORE)
+        scores = scores.clip(max=_LARGEST_SCORE)
+        means = np.exp(scores)
+        variances = means[:, None]
+        losses = means - outcome * scores
     result = {
         "loss": [losses.sum()],
         "gradient": (means - outcome) @ rows.matrix,
@@ -87,20 +89,20 @@ def sums(family: str, rows: Rows, point: Floats, time_scale: float | None = None
 
 def sum_log_rank(times: Floats, events: Flags, groups: Indices, count: int) -> Floats:
     """Return each group's events beyond the expected ones, and below that their covariance matrix."""
-    moments, places = np.unique(times, return_inverse=True)
-    leaving, failing = (
-        np.bincount(places * count + groups, weights, len(moments) * count).reshape(-1, count)
-        for weights in (None, events)
-    )
+    distinct_times, places = np.unique(times, return_inverse=True)
+    cells, cell_count = places * count + groups, len(distinct_times) * count
+
+    # These three are times x groups.
+    leaving = np.bincount(cells, minlength=cell_count).reshape(-1, count)
+    failing = np.bincount(cells, events, cell_count).reshape(-1, count)
     at_risk = np.cumsum(leaving[::-1], axis=0)[::-1]
+
     total, failures = at_risk.sum(axis=1), failing.sum(axis=1)
-    shares, weights = at_risk / total[:, None], failures * (total - failures) / np.maximum(total - 1, 1)
-    return np.vstack(
-        [
-            failing.sum(axis=0) - failures @ shares,
-            np.diag(weights @ shares) - shares.T @ (shares * weights[:, None]),
-        ]
-    )
+    shares = at_risk / total[:, None]
+    weights = failures * (total - failures) / np.maximum(total - 1, 1)  # of the hypergeometric variance
+    excess = failing.sum(axis=0) - failures @ shares
+    covariance = np.diag(weights @ shares) - shares.T @ (shares * weights[:, None])
+    return np.vstack([excess, covariance])
 
 
 def _products(gradients: Floats, persons: Indices) -> Floats:
@@ -116,20 +118,28 @@ def _cox(rows: Rows, point: Floats, time_scale: float | None) -> dict[str, Any]:
     """
     matrix, events, all_times = rows.matrix, np.flatnonzero(rows.outcome), np.asarray(rows.time)
     if not len(events):
-        return {"loss": [0.0], "gradient": 0 * point, "curvature": 0 * np.outer(point, point)}
+        return {
+            "loss": [0.0],
+            "gradient": np.zeros(len(point)),
+            "curvature": np.zeros((len(point), len(point))),
+        }
     scores = matrix @ point + rows.offset
     scores = (scores - scores.max()).clip(min=_SMALLEST_LOG_RISK)
     risks, times = np.exp(scores), all_times[events]
-    _, first, tie, tied = np.unique(times, return_index=True, return_inverse=True, return_counts=True)
-    shares = ((np.arange(len(events)) - first[tie]) / tied[tie])[:, None]
+    # A tie is all events at one time. `tie` has that of each event, and `shares` its k/d.
+    _, tie_starts, tie, tie_sizes = np.unique(
+        times, return_index=True, return_inverse=True, return_counts=True
+    )
+    shares = ((np.arange(len(events)) - tie_starts[tie]) / tie_sizes[tie])[:, None]
 
     def of_ties(values: Floats) -> Floats:
-        return np.add.reduceat(values, first)[tie]
+        """Return for each event the sum over its tie. values: one row for each event."""
+        return np.add.reduceat(values, tie_starts)[tie]
 
     def of_risk_sets(values: Floats) -> Floats:
-        return np.cumsum(values[::-1], axis=0)[::-1][np.searchsorted(all_times, times)] - shares * of_ties(
-            values[events]
-        )
+        """Return for each event the sum over its risk set. values: one row for each row of the site."""
+        from_each_row_on = np.cumsum(values[::-1], axis=0)[::-1]
+        return from_each_row_on[np.searchsorted(all_times, times)] - shares * of_ties(values[events])
 
     totals = of_risk_sets(risks[:, None])
     means = of_risk_sets(risks[:, None] * matrix) / totals
@@ -152,6 +162,6 @@ def _cox(rows: Rows, point: Floats, time_scale: float | None) -> dict[str, Any]:
         result |= {"trend": trend[:, 0] @ residuals, "trends": [information(trend), information(trend**2)]}
     if time_scale and rows.persons is not None:
         gradients = expected(means) - matrix * expected(ones)
-        gradients[events] += matrix[events] - of_ties(means) / tied[tie, None]
+        gradients[events] += matrix[events] - of_ties(means) / tie_sizes[tie, None]
         result["products"] = _products(gradients, rows.persons)
     return result

@@ -17,6 +17,9 @@ from . import refusals
 Sums = dict[str, Any]
 Result = TypeVar("Result")
 
+_NOT_COUNTED = -1
+_LISTED_SITES = 30
+
 
 @dataclasses.dataclass(frozen=True)
 class Request:
@@ -40,14 +43,15 @@ class Sites:
     """
 
     def __init__(self, grid: Grid, config: Mapping[str, Any], plan: plans.Plan) -> None:
-        self._grid, self._sums, self._plan = grid, exact_sums.Sites(grid, config["num-server-rounds"]), plan
-        self.agreed, self.rows = "", -1
+        self._grid, self._plan = grid, plan
+        self._sums = exact_sums.Sites(grid, config["num-server-rounds"])
+        self.agreed, self.rows = "", _NOT_COUNTED
         self.withholding = ["" for _ in plan.models]
-        self.left_out, names = settings.split_list(config["leave-out"]), sorted(self._sums.names.values())
+        self.left_out = settings.split_list(config["leave-out"])
+        names = sorted(self._sums.names.values())
         if not set(self.left_out) < set(names):
-            raise NoResult(
-                f"leave-out is {config['leave-out']}; name some of the sites {sentences.listed(names, 30)}"
-            )
+            choices = sentences.listed(names, _LISTED_SITES)
+            raise NoResult(f"leave-out is {config['leave-out']}; name some of the sites {choices}")
         self.names = [name for name in names if name not in self.left_out]
 
     @property
@@ -76,7 +80,7 @@ class Sites:
 
     def name_flagged(self, metric: str, place: int, count: int) -> str:
         """Return the sites whose metric has this bit. count: their number, which a release leaves."""
-        names = [name for name, metrics in self.metrics.items() if int(metrics.get(metric, 0)) >> place & 1]
+        names = [name for name, metrics in self.metrics.items() if int(metrics.get(metric, 0)) & (1 << place)]
         return sentences.listed(names) if len(names) == count else f"{count} of the sites"
 
     def ask_for_estimates(self, size: int) -> dict[str, Sums]:
@@ -110,7 +114,7 @@ class Sites:
         if total["refusals"].any():
             federation = refusals.Federation(self.metrics, self.left_out)
             raise NoResult(refusals.explain(total, self._plan, federation))
-        if self.rows not in (-1, total["rows"][0]):
+        if self.rows not in (_NOT_COUNTED, total["rows"][0]):
             raise NoResult("a site's rows have changed during the study; start it again")
         self.rows = total["rows"][0]
         for place, count in enumerate(total["withheld"].tolist()):

@@ -1,7 +1,7 @@
 """Runs at the hub: agrees on the levels, fits the models from the sites' sums, and writes the results."""
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from flwr.app import Context
@@ -9,10 +9,14 @@ from flwr.serverapp import Grid, ServerApp
 
 from federation.apps.errors import NoResult
 from federation.tables import disagreements, exact_sums, plans, records, settings, summaries
+from federation.tables.formulas import Factor, Formula
 
 from . import cautions, codings, descriptions, designs, fitting, levels, results, steps
 from .findings import Findings, FittedModel
 from .rounds import Request, Sites, Sums, Task
+
+_GROUP = ""
+"""In a question for levels, this stands for the column that divides Table 1."""
 
 app = ServerApp()
 
@@ -20,7 +24,9 @@ app = ServerApp()
 @app.main()
 def main(grid: Grid, context: Context) -> None:
     config: Mapping[str, Any] = context.run_config
-    plan, table_settings, warnings = plans.parse(config), settings.Settings.of(config, {}), list[str]()
+    plan = plans.parse(config)
+    table_settings = settings.Settings.of(config, {})
+    warnings: list[str] = []
     sites = Sites(grid, config, plan)
 
     # 1. What do the sites have?
@@ -29,45 +35,67 @@ def main(grid: Grid, context: Context) -> None:
     codings.check(sites, plan, kinds)
     cautions.check_rows(plan, kinds, sites)
 
-    # 2. Which levels are there? The empty name stands for the group.
-    leveled = [factor for factor, count in zip(plan.factors, kinds["texts"], strict=True) if count]
-    columns = [factor.column for factor in leveled]
-    by_column = levels.collect_texts(sites, "levels", [*columns, ""] if plan.group else columns, {})
-    if kinds["has-labels"]:
-        by_column = levels.order_by_codes(sites, by_column)
-    groups = by_column.pop("", [])
-    by_model: list[designs.Levels] = []
-    for formula in (model.formula for model in plan.models):
-        event = str(config["event"]) if formula.outcome == plan.main.outcome else ""
-        by_model.append(
-            {
-                factor.label: levels.put_in_order(formula, factor, by_column[factor.column], event, warnings)
-                for factor in formula.factors
-                if factor in leveled
-            }
-        )
+    # 2. Which levels are there?
+    categorical = [factor for factor, count in zip(plan.factors, kinds["texts"], strict=True) if count]
+    by_column, groups = _collect_levels(sites, plan, categorical, has_labels=bool(kinds["has-labels"]))
+    by_model = [
+        _order_levels(plan, model.formula, categorical, by_column, str(config["event"]), warnings)
+        for model in plan.models
+    ]
     sites.agreed = json.dumps([by_model, groups])
     by_model = levels.drop_absent(sites, plan, by_model)
     sites.agreed = json.dumps([by_model, groups])
 
     # 3. All models and the description share their rounds.
-    tasks: dict[str, Task[Any]] = {}
+    fits: dict[str, Task[Any]] = {}
     for place, model_levels in enumerate(by_model):
         prefix = f"{place}." if place else ""
-        tasks[f"{prefix}/model"] = _fit(plan, place, model_levels, config, kinds, warnings)
+        fits[f"{prefix}/model"] = _fit(plan, place, model_levels, config, kinds, warnings)
     describing = descriptions.describe(plan, by_column, len(groups), str(config["times"]))
-    done = sites.run(tasks | {"/description": describing})
-    models = [done[key] for key in tasks if done[key]]
+    done = sites.run(fits | {"/description": describing})
+    models = [done[key] for key in fits if done[key]]
 
     # 4. Each site alone, and the results.
-    by_site = sites.ask_for_estimates(len(models[0].coefficients))
+    first_model = models[0]
+    by_site = sites.ask_for_estimates(len(first_model.coefficients))
     findings = Findings(config, plan, sites, kinds, groups, models, done["/description"], by_site)
-    results.write(
-        findings, [*dict.fromkeys(warnings), *cautions.list_warnings(findings, table_settings, uncompared)]
-    )
+    all_warnings = [*dict.fromkeys(warnings), *cautions.list_warnings(findings, table_settings, uncompared)]
+    results.write(findings, all_warnings)
     context.state["hanse.model"] = records.of(
-        {"estimate": models[0].fit.estimates, "standard_error": models[0].fit.errors}
+        {"estimate": first_model.fit.estimates, "standard_error": first_model.fit.errors}
     )
+
+
+def _collect_levels(
+    sites: Sites, plan: plans.Plan, categorical: Sequence[Factor], *, has_labels: bool
+) -> tuple[dict[str, list[str]], list[str]]:
+    """Return the levels of each column, and the groups of Table 1. has_labels: a file has value labels."""
+    columns = [factor.column for factor in categorical]
+    if plan.group:
+        columns.append(_GROUP)
+    by_column = levels.collect_texts(sites, "levels", columns, {})
+    if has_labels:
+        by_column = levels.order_by_codes(sites, by_column)
+    groups = by_column.pop(_GROUP, [])
+    return by_column, groups
+
+
+def _order_levels(
+    plan: plans.Plan,
+    formula: Formula,
+    categorical: Sequence[Factor],
+    by_column: Mapping[str, list[str]],
+    event: str,
+    warnings: list[str],
+) -> designs.Levels:
+    """Return the levels of one model's factors. event: it holds only for the first model's outcome."""
+    if formula.outcome != plan.main.outcome:
+        event = ""
+    return {
+        factor.label: levels.put_in_order(formula, factor, by_column[factor.column], event, warnings)
+        for factor in formula.factors
+        if factor in categorical
+    }
 
 
 def _compare_sites(sites: Sites, plan: plans.Plan, warnings: list[str]) -> list[str]:
@@ -90,6 +118,7 @@ def _compare_sites(sites: Sites, plan: plans.Plan, warnings: list[str]) -> list[
 
 
 def _ask_for_kinds(sites: Sites, plan: plans.Plan, replacements: int) -> Sums:
+    """Return the sums of `steps.describe_kinds`, with each of its flags by name."""
     shapes = {
         "texts": (len(plan.factors),),
         "gaps": (len(plan.main.factors),),
@@ -116,11 +145,13 @@ def _fit(
     warnings: list[str],
 ) -> Task[FittedModel | None]:
     """Fit one model. A fault of the first model ends the study, and that of another is a warning."""
-    model, is_robust = plan.models[place], bool(config["robust"] or config["person"])
+    model, is_first = plan.models[place], place == 0
+    is_robust = bool(config["robust"] or config["person"])
     coefficients = designs.list_coefficients(model.formula, model_levels)
     size, family = len(coefficients), model.formula.family
+    # A sum and a sum of squares for each coefficient, the outcome and the time.
     reals: dict[str, tuple[int, ...]] = {"moments": (size + 2, 2), "exposure": (1,)}
-    if not place:
+    if is_first:
         reals["events"] = (size,)
     moments = yield Request("moments", {"model": place}, {"sizes": (2,)}, reals)
     names = [coefficient.name for coefficient in coefficients]
@@ -132,11 +163,12 @@ def _fit(
         while True:
             shapes = _list_shapes(family, size, is_last=bool(time_scale), is_robust=is_robust)
             question = {"model": place, "scales": scales, "point": point, "time-scale": time_scale}
-            scales, point, time_scale = search.send((yield Request("fit", question, reals=shapes)))
+            sums = yield Request("fit", question, reals=shapes)
+            scales, point, time_scale = search.send(sums)
     except StopIteration as end:
         return FittedModel(model, place, model_levels, coefficients, moments, end.value)
     except NoResult as fault:
-        if not place:
+        if is_first:
             raise
         warnings.append(f"The model {model.name} has no result: {fault}.")
         return None

@@ -45,7 +45,8 @@ class Site:
         column = self.table[factor.column]
         if factor.is_category or not column.text_counts:
             return factor.is_category
-        has_texts = bool((~np.isnan(column.numbers)).sum() <= column.text_counts.total())
+        number_count = (~np.isnan(column.numbers)).sum()
+        has_texts = bool(number_count <= column.text_counts.total())  # a few words among numbers are slips
         formulas = [model.formula for model in self.plan.models if factor in model.formula.factors]
         is_predictor = all(factor in formula.predictors and not factor.is_offset for formula in formulas)
         if formulas and not (has_texts and is_predictor):
@@ -85,10 +86,8 @@ class Site:
         }
         terms = designs.list_terms(formula)
         widths = {label: len(names) for label, names in levels.items()}  # a number has one column
-        if (
-            sum(math.prod(widths.get(factor.label, 1) for factor in term) for term in terms)
-            > MAXIMUM_COEFFICIENTS
-        ):
+        column_count = sum(math.prod(widths.get(factor.label, 1) for factor in term) for term in terms)
+        if column_count > MAXIMUM_COEFFICIENTS:
             raise Refusal(Reason.TERMS, formula.outcome.label)
         matrix, coefficients = designs.build(formula, values, levels)
 
@@ -98,7 +97,8 @@ class Site:
             return studies.Term(designs.label_of(factors), columns, numbers.astype(float), codes)
 
         def describe_term(term: designs.Term) -> studies.Term:
-            return describe(term, matrix[:, [{*coefficient.term} == {*term} for coefficient in coefficients]])
+            is_of_term = [{*coefficient.term} == {*term} for coefficient in coefficients]
+            return describe(term, matrix[:, is_of_term])
 
         offsets = [factor for factor in formula.predictors if factor.is_offset]
         outcome, *others = (
@@ -114,10 +114,10 @@ class Site:
         """Return each row's person for the robust errors; None for ordinary errors."""
         if not self._is_robust:
             return None
-        places = table[self.settings.person].categories()[1]
-        return np.unique(
-            np.where(places > 0, len(table) + places, np.arange(len(table))), return_inverse=True
-        )[1]
+        _, places = table[self.settings.person].categories()
+        # A row without a value is a person of its own. The keys of the others begin after these.
+        keys = np.where(places > 0, len(table) + places, np.arange(len(table)))
+        return np.unique(keys, return_inverse=True)[1]
 
 
 def read_table(path: str, settings: Settings, plan: plans.Plan) -> reading.Table:

@@ -17,6 +17,7 @@ from . import families, fitting
 from .site import Site
 
 CODINGS = ({"0", "1"}, {"1", "2"})
+"""The two usual ways to write no and yes. The hub checks that all sites use the same."""
 FLAGS = ("has-group", "is-empty", "has-visits", "has-persons", "has-low-limit", "has-labels")
 UNUSED_FILES = _WITHOUT_OUTCOME, _UNREADABLE, _COPY = (
     "without the outcome",
@@ -114,13 +115,16 @@ def rank_levels(site: Site, question: Question) -> Sums:
 
 def find_present_levels(site: Site, question: Question) -> Sums:
     """Send for each level of the further models whether their rows here have it."""
-    models, by_model = site.accept(question["agreed"]).models, json.loads(question["agreed"])[0]
+    models = site.accept(question["agreed"]).models
+    by_model, _ = json.loads(question["agreed"])
     flags = []
-    for model, rows, levels in list(zip(site.plan.models, models, by_model, strict=True))[1:]:
-        is_chosen = site.cohort.find_rows_of(model) & (rows is not None)
-        for factor in (factor for factor in model.formula.predictors if factor.label in levels):
-            places = site.table[factor.column][is_chosen].indices_in(levels[factor.label])
-            flags += np.isin(np.arange(len(levels[factor.label])), places).tolist()
+    for model, rows, levels in zip(site.plan.models[1:], models[1:], by_model[1:], strict=True):
+        is_withheld = rows is None
+        is_chosen = site.cohort.find_rows_of(model) & (not is_withheld)
+        for factor in model.formula.predictors:
+            if factor.label in levels:
+                places = site.table[factor.column][is_chosen].indices_in(levels[factor.label])
+                flags += np.isin(np.arange(len(levels[factor.label])), places).tolist()
     return {"present": flags}
 
 
@@ -129,7 +133,10 @@ def sum_moments(site: Site, question: Question) -> Sums:
     rows = site.accept(question["agreed"]).models[question["model"]]
     if rows is None:
         return {}
-    return rows.moments() | ({} if question["model"] else {"events": rows.outcome @ rows.matrix})
+    sums = rows.moments()
+    if question["model"] == 0:
+        sums["events"] = rows.outcome @ rows.matrix
+    return sums
 
 
 def sum_fit(site: Site, question: Question) -> Sums:
@@ -181,7 +188,8 @@ def sum_variables(site: Site, question: Question) -> Sums:
 def count_table_one(site: Site, question: Question) -> Sums:
     """Send each variable's counts by level, or its counts by bin and its moments."""
     accepted, sums = site.accept(question["agreed"]), Sums()
-    check, groups, count = accepted.check, accepted.groups, len(json.loads(question["agreed"])[1])
+    _, group_names = json.loads(question["agreed"])
+    check, groups, count = accepted.check, accepted.groups, len(group_names)
     factors = list(filter(None, [*site.plan.table_one, site.plan.main.time]))
     for place, (factor, variable) in enumerate(zip(factors, question["variables"], strict=True)):
         if "levels" not in variable:
@@ -202,24 +210,22 @@ def count_survival(site: Site, question: Question) -> Sums:
 
     An interval ends with its time of the grid. The last one is beyond the grid.
     """
-    accepted, names = site.accept(question["agreed"]), json.loads(question["agreed"])[1]
+    accepted = site.accept(question["agreed"])
+    _, group_names = json.loads(question["agreed"])
     rows, times = accepted.models[0], question["times"]
     if rows is None or rows.time is None or len(times) > studies.MAXIMUM_TIMES:
         return {"withheld": [1]}
-    groups, count, events = site.find_groups(names), len(names) or 1, rows.outcome > 0
+    groups, events = site.find_groups(group_names), rows.outcome > 0
+    count = len(group_names) or 1  # without groups, all rows have one curve
     ends = np.array(times) + cohorts.TIME_TOLERANCE * np.maximum(times, 1)  # 2.1 - 1.1 is a little above 1
     intervals = np.searchsorted(ends, rows.time)
     counts = descriptions.count_survival(accepted.check, intervals, len(times) + 1, events, groups, count)
     if counts is None:
         return {"withheld": [1]}
+    survival, moved = counts
     is_grouped = groups < count
-    return {
-        "survival": counts[0],
-        "moved": counts[1],
-        "log-rank": families.sum_log_rank(
-            rows.time[is_grouped], events[is_grouped], groups[is_grouped], count
-        ),
-    }
+    log_rank = families.sum_log_rank(rows.time[is_grouped], events[is_grouped], groups[is_grouped], count)
+    return {"survival": survival, "moved": moved, "log-rank": log_rank}
 
 
 STEPS = {
@@ -264,4 +270,4 @@ def _find_codes(table: reading.Table, name: str) -> set[str]:
 @functools.lru_cache(maxsize=32)
 def _scale(site: Site, agreed: str, model: int, scales: str) -> families.Rows | None:
     rows = site.accept(agreed).models[model]
-    return rows and rows.scaled(*json.loads(scales))
+    return None if rows is None else rows.scaled(*json.loads(scales))

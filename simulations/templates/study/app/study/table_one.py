@@ -2,7 +2,7 @@
 
 import copy
 import itertools
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import numpy as np
 
@@ -58,10 +58,8 @@ def _format_variable(
         labels = ["mean (SD)", "median (quartiles)"]
         columns = _format_numbers(variable, hidden_sizes, is_partial, lacks_persons)
     else:
-        labels, columns = (
-            list(variable.levels),
-            _format_levels(table, hidden_sizes, is_partial, lacks_persons),
-        )
+        labels = list(variable.levels)
+        columns = _format_levels(table, hidden_sizes, is_partial, lacks_persons)
         for group in np.flatnonzero(is_unknown).tolist():
             columns[group + 1] = [HIDDEN for _ in table]
 
@@ -87,11 +85,9 @@ def describe_bounds(findings: Findings) -> str:
     """Return by how much each variable's quartiles can differ from those of the pooled rows."""
     texts = []
     for variable in findings.description.variables:
-        pairs = (
-            zip(_with_total(variable.counts), _with_total(variable.moments), strict=True)
-            if variable.levels is None
-            else ()
-        )
+        if variable.levels is not None:
+            continue
+        pairs = zip(_with_total(variable.counts), _with_total(variable.moments), strict=True)
         bounds: list[float] = [
             _find_quartiles(variable, counts, moments)[1]
             for counts, moments in pairs
@@ -111,24 +107,35 @@ def _add_withheld(variable: Variable, findings: Findings) -> tuple[Variable, Fla
     persons would show the levels of those few.
     """
     counts, levels = variable.counts.copy(), variable.levels or ()
-    is_unknown, has_withheld = np.zeros(len(counts) - 1, np.bool_), counts[:, -1] > 0
-    same_rows = (fitted for fitted in findings.models if fitted.rows == counts.sum())
-    totals = (fitted.count_levels(variable.factor.column) for fitted in same_rows)
-    total = next((by_level for by_level in totals if by_level and by_level.keys() == set(levels)), None)
+    is_unknown = np.zeros(len(counts) - 1, np.bool_)
+    has_withheld = counts[:, -1] > 0  # by group, and last for the rest
+    total = _find_model_counts(variable, findings)
     if total is None or not has_withheld.any():
         return variable, is_unknown
     withheld = np.array([total[level] for level in levels]) - counts[:, : len(levels)].sum(axis=0)
-    if has_withheld.sum() > 1:
+    if has_withheld.sum() > 1:  # the model does not show which of these groups has which of them
         if not outputs.is_small(withheld).any():
             return variable, is_unknown
+        # These groups join the rest, which is not printed.
         is_unknown = has_withheld[:-1]
         counts[-1] += counts[:-1][is_unknown].sum(axis=0)
         counts[:-1][is_unknown] = 0
     group = -1 if is_unknown.any() else has_withheld.argmax()
-    counts[group] = [*(counts[group, : len(levels)] + withheld), 0, 0, 0]
+    counts[group] = [*(counts[group, : len(levels)] + withheld), *(0 for _ in _FURTHER_CELLS)]
     completed = copy.copy(variable)
     completed.counts = counts
     return completed, is_unknown
+
+
+def _find_model_counts(variable: Variable, findings: Findings) -> Mapping[str, int] | None:
+    """Return the count of each level in a model that has the rows and the levels of this variable."""
+    for fitted in findings.models:
+        if fitted.rows != variable.counts.sum():
+            continue
+        by_level = fitted.count_levels(variable.factor.column)
+        if by_level and by_level.keys() == set(variable.levels or ()):
+            return by_level
+    return None
 
 
 def _with_total(by_group: Indices | Floats) -> list[Floats]:
