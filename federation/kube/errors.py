@@ -156,7 +156,7 @@ def from_status(answer: Mapping[str, Any], action: str, text: str = "") -> Kuber
         for cause in ((answer.get("details") or {}).get("causes") or ())
     )
     kind = _BY_REASON.get(reason) or _BY_STATUS.get(status)
-    if status == 500 and (undeclared := _UNDECLARED.findall(message)):  # as server-side apply answers
+    if undeclared := _UNDECLARED.findall(message):  # server-side apply answers this with status 500
         kind, causes = UndeclaredFields, tuple(Cause(field, fault) for field, fault in undeclared)
     if kind is NotFound and _UNKNOWN_PATH.search(message):
         kind = UnknownKind
