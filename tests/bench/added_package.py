@@ -59,7 +59,9 @@ def measure(run: parts.Run) -> None:
 
         def prepare() -> None:
             began = time.monotonic()
-            locking.ensure(Session(), place / "app", locking.Place("here", {}))  # as each run does
+            locking.ensure(
+                Session(), place / "app", locking.TargetEnvironment("here", {})
+            )  # as each run does
             locked = time.monotonic()
             with environments.of_app(Session(), place / "app"):
                 steps["Hanse's lock, for all Pythons and processors"] = locked - began
