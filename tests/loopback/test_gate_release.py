@@ -379,6 +379,23 @@ async def test_a_stored_reply_does_not_leave_under_another_rule(tmp_path: pathli
         assert "changed the rule" in (await edge.hub.receive()).header.error.reason
 
 
+async def test_a_stored_reply_leaves_after_the_edges_files_have_moved(tmp_path: pathlib.Path) -> None:
+    """A resumed simulation has its state in a new directory."""
+    async with running(tmp_path) as edge:
+        await edge.hub.send(message("m1", MODEL))
+        await edge.client.receive()
+        await edge.client.send(reply("m1", records(TRAINED)))
+        await edge.hub.until("begin")
+        await edge.stop()
+        published = routes.RouteDirectory(tmp_path / "routes")
+        (route,) = published.read().values()
+        moved = shutil.copytree(route.credential_directory, tmp_path / "moved", symlinks=True)
+        published.publish(route.model_copy(update={"credential_directory": moved}))
+        await edge.start()
+        released = content_of(await edge.hub.receive())
+        assert (released["arrays"]["bias"].numpy() == TRAINED["bias"]).all()
+
+
 async def test_a_withdrawn_message_is_not_answered_and_its_arrays_are_held(tmp_path: pathlib.Path) -> None:
     async with running(tmp_path) as edge:
         await edge.hub.send(message("m1", MODEL))

@@ -59,6 +59,7 @@ _NO_DISK = holds.Hold(
 _UNRELATED_TO_CONTENT = {
     "aggregator_address",
     "aggregator_server_name",
+    "credential_directory",  # a resumed simulation has another one
     "rounds",
     "approved_replies",
     "approval",
@@ -85,8 +86,9 @@ class Filtering:
         self._outlet, self._route, self._release = outlet, outlet.route, release
         self._steps = steps or step_types.Steps()
         self._is_private = self._route.privacy is not None
-        terms = self._route.model_dump_json(exclude=_UNRELATED_TO_CONTENT, exclude_defaults=True)
-        self._terms = hashlib.sha256(terms.encode()).hexdigest()
+        self._terms = _digest(self._route, _UNRELATED_TO_CONTENT)
+        self._earlier_terms = _digest(self._route, _UNRELATED_TO_CONTENT - {"credential_directory"})
+        """The same terms, as version 0.5.0 has stored them with a reply."""
         self._spool = spools.Spool(outlet.directory / "spool")
         self._is_open, self._has_client = asyncio.Event(), asyncio.Event()
         mark = routes.locate_failure_mark(outlet.state_directory, self._route.name)
@@ -214,7 +216,7 @@ class Filtering:
         message = message_files.read(self._spool.message_path(entry))
         try:
             if strict_paths.exists(self._spool.reply_path(entry)):
-                if entry.terms != self._terms:
+                if entry.terms not in (self._terms, self._earlier_terms):
                     raise replies.Refused(
                         "the edge's owner changed the rule while the reply waited", replies.Cause.RULE_CHANGED
                     )
@@ -453,3 +455,8 @@ class Filtering:
             round=reading.read_round(message) or None,
             message_type=message.message_type,
         )
+
+
+def _digest(route: routes.Route, excluded_fields: set[str]) -> str:
+    terms = route.model_dump_json(exclude=excluded_fields, exclude_defaults=True)
+    return hashlib.sha256(terms.encode()).hexdigest()
