@@ -158,6 +158,8 @@ def _lines(
         if shown:
             last = {name: _find_last_value(outcome, phase, name) for name in shown}
             values = "  ".join(f"{name} {sentences.number(value)}" for name, value in last.items())
+            if phase == "Train":
+                values += "  (in training)"
             yield label, values + ("  (with noise, as the hub sees it)" if outcome.privacy else "")
     kept_round = (outcome.model or {}).get("round")
     if kept_values := [

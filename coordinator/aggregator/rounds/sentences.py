@@ -15,11 +15,12 @@ APP_FAILED = "its ClientApp failed"
 """Why a cluster with an error reply is missing. The errors follow the sentence, one line for each cause."""
 
 REPLY_STOPPED = "stopped at the gate"
+_WHOLE_SECONDS_FROM = 10
 
 
 def seconds(length: float) -> str:
     """Return a duration as text: `600 s`, `0.5 s`."""
-    return f"{length:g} s"
+    return f"{round(length) if length >= _WHOLE_SECONDS_FROM else length:g} s"
 
 
 def clusters(number: int) -> str:

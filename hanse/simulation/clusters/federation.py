@@ -109,7 +109,7 @@ class Federation:
         self._on_progress(f"{edge} joined")
 
     async def join_all(self, edges: Sequence[str]) -> None:
-        self._on_progress(f"joining {len(edges)} edges")
+        self._on_progress(f"joining {len(edges)} {'edge' if len(edges) == 1 else 'edges'}")
         await asyncio.gather(*(self.join(edge) for edge in edges))
 
     async def gate_key(self, edge: str) -> str:

@@ -288,7 +288,7 @@ class Simulation:
             if not self._options.owned_edge:
                 for sentence in owning.about_waits(self._layout.separate, self._options.results):
                     self._view.note(sentence)
-            self._view.start(f"joining {len(self._edges)} edges")
+            self._view.start(f"joining {len(self._edges)} {'edge' if len(self._edges) == 1 else 'edges'}")
             await self._start_edges(endpoints, state, logs, servers)
             stack.callback(self._live_status.close)
             if self._options.beside is not None:
