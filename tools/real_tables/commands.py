@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
+import importlib.util
 import itertools
 import json
 import os
@@ -57,7 +58,9 @@ def load(name: str) -> pd.DataFrame | None:
 @contextlib.contextmanager
 def one_fork_server() -> Iterator[None]:
     """Let all simulations share their imports. Each command would start a server of its own."""
-    modules = (*fork_servers.BEFORE_NUMPY, *fork_servers.WITH_NUMPY)
+    modules = [*fork_servers.BEFORE_NUMPY, *fork_servers.WITH_NUMPY]
+    if importlib.util.find_spec("torch"):
+        modules.append("torch")
     environment = fork_servers.environment() | {library_settings.OPENMP: "1"}
     with (
         tempfile.TemporaryDirectory(prefix="hanse-real-") as place,

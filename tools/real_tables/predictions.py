@@ -31,6 +31,7 @@ SPLITS = 12
 SPREADS = 4
 """A figure agrees if it is within so many standard deviations of the splits' mean."""
 TOLERANCE = 1e-6
+DAYS_A_YEAR = 365.25
 
 
 def label_of(table: pd.DataFrame) -> str | None:
@@ -120,7 +121,11 @@ def _usual_range(
 ) -> tuple[float, float]:
     inputs = table[names].replace([np.inf, -np.inf], np.nan)
     for name in dates:
-        inputs[name] = pd.to_datetime(inputs[name], format="mixed", utc=True).map(_seconds)
+        moments = pd.to_datetime(inputs[name], format="mixed", utc=True)
+        inputs[name] = moments.map(_seconds)
+        angles = 2 * np.pi * moments.dt.dayofyear / DAYS_A_YEAR  # the templates also use the season
+        inputs[f"{name} sine"], inputs[f"{name} cosine"] = np.sin(angles), np.cos(angles)
+    names = list(inputs.columns)
     numbers = [name for name in names if pd.api.types.is_numeric_dtype(inputs[name])]
     texts = [name for name in names if name not in numbers]
     inputs = inputs.astype(dict.fromkeys(numbers, float) | dict.fromkeys(texts, str))
