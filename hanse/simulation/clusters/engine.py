@@ -271,6 +271,7 @@ async def _run_uncancelled(work: Callable[..., Result], *arguments: object) -> R
         return await asyncio.shield(doing)
     finally:
         await asyncio.wait({doing})
+        doing.exception()  # after a cancellation nobody else takes it, and asyncio would print it
 
 
 def _sources(apis: Mapping[str, client.Client], namespace: str, name: str) -> list[pod_logs.Source]:
