@@ -469,9 +469,12 @@ def _without_slot(membership: Membership, maximum: int) -> Membership:
 _TEMPORARY_REASONS = frozenset({Reason.NOT_CONNECTED, Reason.NOT_ACCEPTED, Reason.TOO_MANY_TRAININGS})
 
 
+RESUME_NOTE = "The round resumes when they are back. "
+
+
 def _resume_note(snap: snapshot.Snapshot) -> str:
     """Return what may still change while clusters are missing; empty once the aggregator has ended."""
-    return "" if snap.aggregator.progress.finished else "The round resumes when they are back. "
+    return "" if snap.aggregator.progress.finished else RESUME_NOTE
 
 
 def quorum_reached(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> tuple[bool, str, str]:

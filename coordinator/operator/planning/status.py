@@ -388,6 +388,8 @@ def _quorum(snap: snapshot.Snapshot, plan: desired.DesiredState) -> tuple[bool, 
         is_reached, reason, message = plan.quorum
     if plan.stage is desired.Stage.ENDED and reason == Reason.WAITING_FOR_CLUSTERS:
         message = "Too few clusters took part when the training ended."
+    elif plan.stage is desired.Stage.ENDED:
+        message = message.replace(selection.RESUME_NOTE, "")  # of the condition before the end
     return is_reached, reason, message
 
 
@@ -520,7 +522,7 @@ def _cluster(
         reason = progress.reason if progress else ""
         if plan.failure is not None and reason in _FATAL_REASONS:
             state, otherwise = State.FAILED, ""
-        elif progress is None or _contributed(progress) or before.last_update_at:
+        elif before.last_update_at or (_contributed(progress) if progress else plan.failure is None):
             state, otherwise = State.COMPLETED, "It took part until the training ended."
             if _keeps_results(membership.cluster, snap):
                 otherwise += " What its ClientApp has written stays there; ask the data set's owner."

@@ -221,8 +221,9 @@ class Apps:
             if data is None:
                 return snapshot.Problem(
                     Reason.APP_NOT_FOUND,
-                    f"ConfigMap {name} of namespace {namespace} does not exist or has no key {key}. Make it "
-                    "of what `hanse app build` wrote; kustomize's configMapGenerator does.",
+                    f"ConfigMap {name} of namespace {namespace} does not exist or has no key {key}. Pack the "
+                    "app with `flwr build` or `hanse app build`, and run `kubectl -n "
+                    f"{namespace} create configmap {name} --from-file {key}=FILE`.",
                 )
             return await asyncio.to_thread(self._validate, data, f"ConfigMap {name}", spec)
         kind = _kind(source)

@@ -201,6 +201,29 @@ def test_who_was_lost_or_never_answered_did_not_complete() -> None:
     assert states == [("budapest", "Completed"), ("cleveland", "Selected"), ("zurich", "Lost")]
 
 
+def test_a_training_that_fails_before_its_first_round_claims_no_participation() -> None:
+    failed = dataclasses.replace(ALL_ROUNDS_DONE, succeeded=False, reason="QuorumNotReached", message="No.")
+    previous = scene.held("budapest", "zurich")
+    waiting = {"reason": "QuorumLost", "message": "One takes part. The round resumes when they are back. "}
+    previous["conditions"] = [
+        {"type": "QuorumReached", "status": "False", "lastTransitionTime": snapshot.timestamp(scene.NOW)}
+        | waiting
+    ]
+    snap = scene.snap(
+        scene.cluster("budapest"),
+        scene.cluster("zurich"),
+        training=scene.training(status=previous),
+        reports=scene.running("budapest", "zurich"),
+        aggregator=dataclasses.replace(UP, progress=dataclasses.replace(BUSY, finished=failed, clusters={})),
+    )
+    status = scene.rendered(snap)
+    assert status["phase"] == "Failed"
+    assert {entry["message"] for entry in status["clusters"]} == {
+        "The training ended before a reply of this cluster counted."
+    }
+    assert "resumes" not in str(status["conditions"])
+
+
 def test_who_contributed_nothing_did_not_complete() -> None:
     """The entry keeps its last reason. A restarted aggregator may not know earlier rounds."""
     done = ALL_ROUNDS_DONE
