@@ -93,7 +93,7 @@ def ask_server(results: Path) -> dict[str, Any]:
 @pytest.mark.promise("From a table of texts, three commands give a directory that `pipeline` loads")
 def test_a_classifier_answers_alike_in_pipeline_and_server_and_trains_under_masks(tmp_path: Path) -> None:
     project = create(tmp_path, "bert", label="team")
-    configure(project, lora_alpha=32, learning_rate=0.005, local_epochs=2)
+    configure(project, lora_alpha=32, learning_rate=0.008, batch_size=3, local_epochs=2)
     card = simulate(tmp_path, project, "--keep", "first")
     assert card["kept_metrics"]["Evaluate"]["metrics"]["accuracy"] > 0.6, "guessing gives a third"
     assert "1 of 61 texts at a were cut to 32 tokens" in card["data_use"]["warnings"][0]

@@ -70,7 +70,11 @@ class Options:
         as far as a training on their pooled texts. So they share each batch, as the GPUs of one machine do.
         Adam divides by the gradient's noise, which a smaller batch raises by a square root. The average
         removes that noise again, so the learning rate grows by the same root.
+
+        A classifier keeps whole batches. It reaches the pooled accuracy with them, and fell short without.
         """
+        if self.classes:
+            return self
         share = min(max(round(self.batch_size / edge_count), SMALLEST_SHARE), self.batch_size)
         learning_rate = self.learning_rate * math.sqrt(self.batch_size / share)
         return dataclasses.replace(self, batch_size=share, learning_rate=learning_rate)
