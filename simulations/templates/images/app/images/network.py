@@ -53,7 +53,7 @@ def _find_last_layers(network: Any) -> dict[str, Any]:
 
 def list_last_layer(network: Any) -> dict[str, torch.Tensor]:
     """Return the last layer's weight and bias by name; nothing if it is no plain linear layer."""
-    tensors = {}
+    tensors: dict[str, torch.Tensor] = {}
     for name, layer in _find_last_layers(network).items():
         if not isinstance(layer, torch.nn.Linear | torch.nn.Conv2d) or layer.bias is None:
             return {}
