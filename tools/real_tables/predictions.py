@@ -31,6 +31,7 @@ SPLITS = 12
 SPREADS = 4
 """A figure agrees if it is within so many standard deviations of the splits' mean."""
 TOLERANCE = 1e-6
+MOST_ROUNDS = 500
 DAYS_A_YEAR = 365.25
 
 
@@ -48,7 +49,10 @@ def judge(
     place: Path, table: pd.DataFrame, template: str, label: str, *, compares: bool, has_limits: bool = True
 ) -> Verdict:
     edits = {} if has_limits else {"    split-seed:": "    minimum-persons: 1\n    split-seed:"}
-    card = commands.simulated(place, table, ["--template", template, "--label", label], edits=edits)
+    # Without the limits, a model has all rare levels. L-BFGS then needs the rounds that its warning asks for.
+    needs_more_rounds = template == "sklearn" and not has_limits
+    settings = (f"spec.app.runConfig.num-server-rounds={MOST_ROUNDS}",) if needs_more_rounds else ()
+    card = commands.simulated(place, table, ["--template", template, "--label", label], settings, edits)
     commands.hanse(place, "report", "run", *() if compares else ("--no-alone",))
     withheld = [text for text in card["data_use"]["warnings"] if "persons" in text]
     verdict = dataclasses.replace(_compare(place, table, template, card), withheld=" ".join(withheld[:1]))
