@@ -85,10 +85,17 @@ def _compare(place: Path, table: pd.DataFrame, template: str, card: dict) -> Ver
     if low <= value <= high:
         return Verdict(AGREES, "; ".join(texts))
     # Hanse may have left out a column, or read it in another way. Then it must have said so.
+    coerced = [
+        name
+        for name in schema.numbers
+        if any(text.startswith(f"{name} has cells that are no number") for text in use["warnings"])
+    ]
+    table = table.assign(**{name: pd.to_numeric(table[name], errors="coerce") for name in coerced})
     low, high = _usual_range(table, schema.inputs, schema, template, dates=schema.dates)
     unused = [group for group in use["columns"] if not group["used"] and set(group["names"]) & set(others)]
-    if low <= value <= high and (unused or schema.dates):
+    if low <= value <= high and (unused or schema.dates or coerced):
         reasons = [f"{', '.join(group['names'])}: {group['reason']}" for group in unused]
+        reasons += [f"{name}: numbers, with cells that are none" for name in coerced]
         return Verdict(SENTENCE, "; ".join([*texts, *reasons, *(f"{name}: dates" for name in schema.dates)]))
     is_worse = value < low if schema.classes else value > high
     if is_worse and (too_few := [text for text in use["warnings"] if "the rounds were too few" in text]):
