@@ -56,6 +56,7 @@ os.environ["HANSE_TEST_SEED"] = str(SEED)  # the processes of one run share it
 hypothesis.settings.register_profile(
     "hanse",
     deadline=None,
+    derandomize=False,  # in CI, Hypothesis would ignore the seed
     print_blob=True,
     database=None if IN_CI else hypothesis.settings.default.database,
     suppress_health_check=[hypothesis.HealthCheck.too_slow],
