@@ -9,7 +9,7 @@ import pytest
 
 from federation.analytics.disclosure import training
 from federation.analytics.disclosure.persons import Persons
-from federation.analytics.training import newton
+from federation.tables import newton  # the path by which the template reads its constant
 from tests.fakes import template_app
 
 app = template_app.app
