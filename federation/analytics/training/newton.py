@@ -20,7 +20,13 @@ MAXIMUM_COEFFICIENTS: Final = 2000
 
 _LAST_NEWTON_STEP: Final = 1e-5
 """Each step doubles the correct digits, so the error after this one is about 1e-10."""
-_LAST_GRADIENT, _LAST_STEP = 1e-6, 1e-9
+_LAST_GRADIENT_NORM: Final = 1e-7
+"""For L-BFGS. With the penalty 1, the distance from the optimum is about as large, or smaller."""
+_ROUNDED_DERIVATIVE: Final = 1e-6
+"""Masks round each edge's derivatives, by less than this. The gradient's norm may then stop falling."""
+_PATIENCE: Final = 5
+"""So many steps without a smaller gradient show that its rounding is reached."""
+_LAST_STEP: Final = 1e-9
 _ROUNDING: Final = 1e-5
 """Masks round each edge's loss, by much less than this."""
 _REMEMBERED_STEPS: Final = 30
@@ -44,6 +50,8 @@ class Search:
     _loss: float = np.inf
     _gradient: Floats | None = None
     _steps: list[tuple[Floats, Floats]] = dataclasses.field(default_factory=list)
+    _least_gradient_norm: float = np.inf
+    _steps_without_gain: int = 0
 
     def step(self, loss: float, gradient: Floats, curvature: Floats) -> None:
         """Take the sums at `point`, and move it. curvature: a matrix, or its diagonal."""
@@ -57,11 +65,21 @@ class Search:
             self.is_converged = bool(np.abs(move).max() < _LAST_NEWTON_STEP)
         else:
             move = -self._estimated(gradient, np.maximum(curvature, _LEAST_CURVATURE))
-            self.is_converged = bool(
-                np.abs(gradient).max() < _LAST_GRADIENT or np.abs(move).max() < _LAST_STEP
-            )
+            self._note_gain(float(np.linalg.norm(gradient)))
+            self.is_converged = self._is_flat(gradient) or bool(np.abs(move).max() < _LAST_STEP)
         self._start, self._loss, self._gradient = self.point, loss, gradient
         self.point = self.point + move
+
+    def _note_gain(self, gradient_norm: float) -> None:
+        if gradient_norm < self._least_gradient_norm:
+            self._least_gradient_norm, self._steps_without_gain = gradient_norm, 0
+        else:
+            self._steps_without_gain += 1
+
+    def _is_flat(self, gradient: Floats) -> bool:
+        """The norm decides, because many small derivatives add up to a larger error of one coefficient."""
+        is_rounding = self._steps_without_gain >= _PATIENCE and np.abs(gradient).max() < _ROUNDED_DERIVATIVE
+        return bool(np.linalg.norm(gradient) < _LAST_GRADIENT_NORM or is_rounding)
 
     def _estimated(self, gradient: Floats, diagonal: Floats) -> Floats:
         """Return the gradient times the inverse matrix that the last steps suggest."""

@@ -59,6 +59,23 @@ def test_gradients_alone_reach_the_same_optimum(app: Any, class_count: int, monk
     assert rounds > 10
 
 
+@pytest.mark.parametrize(("decimals", "tolerance"), [(15, 1e-7), (7, 1e-6)], ids=["exact", "masks"])
+def test_gradients_alone_find_the_coefficients_of_rare_levels(
+    app: Any, decimals: int, tolerance: float, monkeypatch
+) -> None:
+    """Few rows have each level, so a small derivative hides a larger error. Masks round the sums."""
+    draw = np.random.default_rng(0)
+    features = np.hstack([np.eye(levels)[draw.zipf(1.3, 600) % levels] for levels in (150, 80, 80, 40)])
+    classes = (features @ draw.normal(0, 2, (350, 3)) + draw.gumbel(size=(600, 3))).argmax(axis=1)
+    examples = [(features[edge::3], classes[edge::3]) for edge in range(3)]
+    exact, _ = template_app.fitted(app, examples, 3)
+    monkeypatch.setattr(newton, "MAXIMUM_COEFFICIENTS", 10)
+
+    weights, _ = template_app.fitted(app, examples, 3, decimals=decimals)
+
+    assert max(np.abs(weights[name] - exact[name]).max() for name in exact) < tolerance
+
+
 def test_a_step_that_overshoots_is_halved(app: Any) -> None:
     """From far away, the curvature of a logistic loss is nearly 0."""
     examples, fit = edges(2), app.model.Fit({"penalty": 1.0})
