@@ -33,13 +33,34 @@ def of(resource: Mapping[str, Any]) -> frozenset[Use]:
     return _of_service(resource) if resource["kind"] == "ModelService" else _of_training(Training(resource))
 
 
+def awaited_by(resource: Mapping[str, Any]) -> frozenset[Use]:
+    """Return the models among which a FederatedTraining or a ModelService has yet to choose.
+
+    It will choose the newest, which `keepRounds` keeps anyway. But a user could delete that one.
+    """
+    metadata = resource["metadata"]
+    if resource["kind"] == "ModelService":
+        is_ready = conditions.is_true(resource, reasons.CommonCondition.READY)
+        name = None if is_ready else resource["spec"]["model"]["training"]
+        sentence = f"ModelService {metadata['name']} serves it"
+    else:
+        name = _first_model(Training(resource)).get("training")
+        sentence = f"training {metadata['name']} starts from it"
+    return frozenset([Use(metadata["namespace"], name, EVERY_VERSION, "", sentence)] if name else [])
+
+
+def _first_model(training: Training) -> Mapping[str, str]:
+    """Return `spec.model.from`; empty if the training will not start again."""
+    if training.has_ended and training.spec.get("retrainPolicy") != "OnChange":
+        return {}
+    return (training.spec.get("model") or {}).get("from") or {}
+
+
 def _of_training(training: Training) -> frozenset[Use]:
-    """`spec.model.from.training` needs no entry: it means the model that the other's status names."""
-    urls = {f"the status of training {training.name} names it": training.model_uri or ""}
-    may_start = not training.has_ended or training.spec.get("retrainPolicy") == "OnChange"
-    if may_start:
-        first_model = (training.spec.get("model") or {}).get("from") or {}
-        urls[f"training {training.name} starts from it"] = first_model.get("url", "")
+    urls = {
+        f"the status of training {training.name} names it": training.model_uri or "",
+        f"training {training.name} starts from it": _first_model(training).get("url", ""),
+    }
     uses = set()
     for sentence, url in urls.items():
         if match := _MODEL_URL.fullmatch(url):

@@ -141,7 +141,7 @@ class Users:
                 for resource in resources
                 # In another namespace, the same URL names another claim.
                 if not is_in_claim or resource["metadata"]["namespace"] == model.namespace
-                for use in model_uses.of(resource)
+                for use in model_uses.of(resource) | model_uses.awaited_by(resource)
                 if _is_use_of(use, model)
             }
         )

@@ -84,6 +84,14 @@ def test_models_on_a_claim_outlive_their_training(
     assert sorted(path.name for path in directory.iterdir()) == ["10", "11"]
     hub.do(methodcaller("delete", "FederatedTraining", "next", NAMESPACE))
 
+    for kind, spec, sentence in (
+        ("FederatedTraining", SPEC | {"model": {"from": {"training": "gone"}}}, "training new starts from"),
+        ("ModelService", {"model": {"training": "gone"}}, "ModelService new serves it"),
+    ):
+        hub.put(resources.resource(kind, "new", NAMESPACE, spec, {}))
+        assert sentence in run(hub, *delete, "11", code=2), "it has not chosen a version yet"
+        hub.do(methodcaller("delete", kind, "new", NAMESPACE))
+
 
 def test_only_journals_and_apps_without_a_training_are_tidied(hub: terminal.Terminal, node: Node) -> None:
     hub.put(resources.resource("FederatedTraining", "runs", NAMESPACE, SPEC, {}))
