@@ -294,7 +294,7 @@ class RoundMachine(batches.Batches):
 
     def _grace_over(self, node: records.NodeRecord) -> None:
         self._step_node(node, NodeFact.GRACE_OVER)
-        grace = sentences.seconds(node.away_seconds)
+        grace = sentences.measured_seconds(node.away_seconds)
         node.why = f"its link was lost and did not come back within {grace}"
         if node.pending_reason:
             node.why = f"its client did not come before the round's deadline: {node.pending_reason}"

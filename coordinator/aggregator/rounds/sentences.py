@@ -20,7 +20,12 @@ _WHOLE_SECONDS_FROM = 10
 
 def seconds(length: float) -> str:
     """Return a duration as text: `600 s`, `0.5 s`."""
-    return f"{round(length) if length >= _WHOLE_SECONDS_FROM else length:g} s"
+    return f"{length:g} s"
+
+
+def measured_seconds(length: float) -> str:
+    """Return a duration that nobody has set, without the fraction of a long one."""
+    return seconds(round(length) if length >= _WHOLE_SECONDS_FROM else length)
 
 
 def clusters(number: int) -> str:
@@ -78,7 +83,7 @@ def quorum_not_reached(
     missing: Sequence[tuple[str, str]],
     waited: float | None,
 ) -> str:
-    when = "" if waited is None else f" after {seconds(waited)}"
+    when = "" if waited is None else f" after {measured_seconds(waited)}"
     if waited is None:
         head = f"{training} cannot start: {clusters(expected)} can take part, quorum is {quorum}"
     else:
@@ -98,8 +103,8 @@ def still_asking(
     listed = f" ({names(connected)})" if connected else ""
     missing_note = f", missing {names_with_reasons(missing)}" if missing else ""
     return (
-        f"{training}: for {seconds(waited)} the app has requested clusters without sending them a message, "
-        f"so it waits for more than the {len(connected)} connected{listed}{missing_note}; "
+        f"{training}: for {measured_seconds(waited)} the app has requested clusters without sending them a "
+        f"message, so it waits for more than the {len(connected)} connected{listed}{missing_note}; "
         "lower what the app asks for "
         f"(min_available_nodes), or let more clusters join, then {restart_on_hub(training)}"
     )
