@@ -14,8 +14,8 @@ from __future__ import annotations
 
 import json
 import pathlib
-from collections.abc import Mapping
-from typing import Any, Final
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, NamedTuple
 
 from federation.analytics import settings as table_settings
 from federation.analytics.disclosure.limits import Limits
@@ -96,6 +96,24 @@ _EARLIER_LEAKS: Final = {
 }
 
 
+class Answer(NamedTuple):
+    """The sentences with which a review begins.
+
+    summary: all that an owner needs for the question of trust.
+    """
+
+    summary: Sequence[str]
+    details: Sequence[str] = ()
+
+    @property
+    def sentences(self) -> list[str]:
+        return [*self.summary, *self.details]
+
+    def document(self) -> dict[str, list[str]]:
+        """Return the fields of a review in JSON. `answer` has all sentences."""
+        return {"answer": self.sentences, "summary": list(self.summary), "details": list(self.details)}
+
+
 def describe_earlier(package: str, release: str) -> list[str]:
     """Return the warning for a template whose own code decides what leaves."""
     if package not in _EARLIER_LEAKS:
@@ -106,42 +124,33 @@ def describe_earlier(package: str, release: str) -> list[str]:
     ]
 
 
-def describe(
-    template: str, files: Mapping[str, bytes], request: approvals.ApprovalRequest | None
-) -> list[str]:
+def describe(template: str, files: Mapping[str, bytes], request: approvals.ApprovalRequest | None) -> Answer:
     """Return the sentences for a template that uses the edge's check. request: None for the defaults."""
     if template not in _SENDS:
-        return [_TRAINER]
+        return Answer([_TRAINER])
     check = approvals.CheckSettings() if request is None else request.check
     if check is None:
-        return [
-            "This edge's agent does not report a check of disclosure, so nothing is promised; upgrade it.",
-            *_describe_trust(template),
-        ]
+        cause = "This edge's agent does not report a check of disclosure, so nothing is promised; upgrade it."
+        return Answer([cause, *_describe_trust(template)])
     try:
         run_config = _read_run_config(files, "{}" if request is None else request.shown_terms.run_config)
         settings = table_settings.Settings.of(run_config, _to_node_config(check))
         has_plan = template == "study" and request is not None  # its defaults have no formula
         plan = plans.parse(run_config) if has_plan else None
     except (ValueError, errors.AppError):
-        return [
-            "Its settings or your limits cannot be read here, so nothing is promised.",
-            *_describe_trust(template),
-        ]
+        cause = "Its settings or your limits cannot be read here, so nothing is promised."
+        return Answer([cause, *_describe_trust(template)])
     if template == "text":
-        lines = [_describe_texts(run_config, settings)]
+        use = _describe_texts(run_config, settings)
     else:
-        lines = [_describe_columns(template, settings, plan)]
-    if check.private:
-        lines.append(_describe_private_data(template))
+        use = _describe_columns(template, settings, plan)
+    task = [*_describe_task(template, settings, plan), *_describe_rewriting(run_config)]
+    if check.private:  # the edge's sentences on its noise follow, and belong to the summary
+        summary, details = [use, _describe_private_data(template), *task], []
     else:
-        lines.append(_describe_guard(template, settings.limits))
-        lines += _describe_trust(template)
-    lines += _describe_task(template, settings, plan)
-    lines += _describe_rewriting(run_config)
-    if not check.private:
-        lines += _describe_replies(template, settings)
-    return [visible(line) for line in lines]
+        summary = [use, _describe_guard(template, settings.limits), *_describe_trust(template)]
+        details = [*task, *_describe_replies(template, settings)]
+    return Answer([visible(line) for line in summary], [visible(line) for line in details])
 
 
 def describe_unbound(request: approvals.ApprovalRequest) -> list[str]:

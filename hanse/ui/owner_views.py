@@ -101,7 +101,7 @@ def review(asked: approvals.Review) -> dict[str, Any]:
             alias_generators.to_camel(part.term): [part.label, part.if_empty, part.is_verbatim]
             for part in behaviour.PARTS
         },
-        "answer": asked.answer(),
+        **asked.answer().document(),
         "templateDifference": asked.template
         and code_lines.of_changes(asked.template.template, asked.template.app),
         "origins": asked.origins,

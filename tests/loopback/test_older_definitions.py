@@ -42,5 +42,5 @@ async def test_a_long_run_config_is_approved_after_a_warning(cluster, agent) -> 
         (review,) = await approvals.reviews(edge, "cardiology/hospitals")
         await approvals.approve(edge, [review])
 
-        assert review.answer()[0].startswith("Warning: the run config is too long")
+        assert review.answer().summary[0].startswith("Warning: the run config is too long")
         await cluster.until("Job", lambda job: agent.hub.app.digest in json.dumps(job))

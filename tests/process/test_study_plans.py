@@ -491,15 +491,41 @@ def test_codes_keep_their_digits(study) -> None:
     assert list(rows_of(result["effects.csv"]))[1:] == [f"x: {code}" for code in codes]
 
 
-@pytest.mark.promise("The tutorial of a study leads from a file to a Word document")
-def test_the_tutorials_plan_gives_a_manuscript(tmp_path: Path) -> None:
+@pytest.fixture
+def tutorial(tmp_path: Path) -> str:
+    """The page's text. Its table is in `tmp_path`."""
     page = (studies.ROOT / "docs/guide/study.md").read_text().replace("\\\n", " ")
     (tmp_path / "simulations").symlink_to(studies.ROOT / "simulations")
     subprocess.run(
         ["bash", "-c", re.search(r"(?s)    awk .*?patients\.csv", page)[0]], cwd=tmp_path, check=True
     )
+    return page
 
-    for line in [*re.findall(r"(?m)^    hanse (new paper .*|simulate paper)$", page), "report"]:
+
+@pytest.mark.full
+def test_the_tutorials_refusal_ends_with_each_step_that_it_names(tutorial: str, tmp_path: Path) -> None:
+    def hanse(line: str) -> subprocess.CompletedProcess:
+        return studies.run(tmp_path, "hanse.cli.main", *shlex.split(line))
+
+    assert hanse(re.search(r"(?m)^    hanse (new trial .*)$", tutorial)[1]).returncode == 0
+    manifest = tmp_path / "trial/training.yaml"
+    old, new = re.search(r"replace `(.*?)` by `(.*?)` in the formula", tutorial).groups()
+    manifest.write_text(manifest.read_text().replace(f"+ {old}", f"+ {new}"))
+
+    refused = hanse("simulate trial")
+    assert refused.returncode and "--masks" in refused.stdout + refused.stderr
+    masked = hanse(re.search(r"(?m)^    hanse (simulate trial --masks)$", tutorial)[1])
+    assert masked.returncode == 0 and "861 rows at 4 sites" in masked.stdout, masked.stdout + masked.stderr
+
+    merging = re.search(r"merge two kinds with `(.*?)`", tutorial)[1]
+    manifest.write_text(re.sub(r"(?m)^( +)formula:.*$", rf"\g<0>\n\1{merging}", manifest.read_text()))
+    merged = hanse("simulate trial")
+    assert merged.returncode == 0 and "861 rows at 4 sites" in merged.stdout, merged.stdout + merged.stderr
+
+
+@pytest.mark.promise("The tutorial of a study leads from a file to a Word document")
+def test_the_tutorials_plan_gives_a_manuscript(tutorial: str, tmp_path: Path) -> None:
+    for line in [*re.findall(r"(?m)^    hanse (new paper .*|simulate paper)$", tutorial), "report"]:
         ended = studies.run(tmp_path, "hanse.cli.main", *shlex.split(line))
         assert ended.returncode == 0, ended.stdout + ended.stderr
 

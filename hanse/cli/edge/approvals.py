@@ -169,7 +169,9 @@ def _text(asked: Sequence[approvals.Review]) -> str:
 def _lines(review: approvals.Review) -> Iterator[str]:
     yield f"{review.training} waits for an approval in EdgePolicy {review.policy}"
     if (request := review.request) is not None:
-        yield from _section("In short", review.answer())
+        answer = review.answer()
+        yield from _section("In short", answer.summary)
+        yield from _section("In detail", answer.details)
         yield from _section("Differences from the template", _as_code(review.template_difference()))
         yield "What it asks for:"
         facts = {"Request": request.terms.id, "Use": request.terms.use, "Rule": request.rule}

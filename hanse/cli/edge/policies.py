@@ -108,9 +108,10 @@ def _lines(document: dict[str, Any]) -> Iterator[str]:
         yield f"Also selected by {', '.join(other_rules)}. Any release and all daily limits apply."
     if queue := document.get("queue"):
         yield f"Queue: {queue['name']}, priority class: {queue.get('priorityClass', 'none')}"
-    if "answer" in document:
-        yield "In short:"
-        yield from (f"  {tables.plain(sentence)}" for sentence in document["answer"])
+    for title, field in (("In short:", "summary"), ("In detail:", "details")):
+        if document.get(field):
+            yield title
+            yield from (f"  {tables.plain(sentence)}" for sentence in document[field])
     yield "What it asks for:"
     for part, value in behaviour.list_shown_parts(approvals.Terms.model_validate(document["terms"])):
         yield f"  {part.label + ':':<12}{hidden_text.visible(value) or f'({part.if_empty})'}"

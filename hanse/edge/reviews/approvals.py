@@ -66,17 +66,22 @@ class Review:
     def hides_settings(self) -> bool:
         return self.request is not None and approvals.is_cut(self.request.shown_terms.run_config)
 
-    def answer(self) -> list[str]:
+    def answer(self) -> template_promises.Answer:
         """Return the plain sentences with which a review begins."""
         if self.request is None:
-            return []
-        answer = [f"Warning: {_HIDDEN_SETTINGS}."] if self.hides_settings else []
+            return template_promises.Answer([])
+        summary = [f"Warning: {_HIDDEN_SETTINGS}."] if self.hides_settings else []
+        of_template = template_promises.Answer([])
         if self.template is not None and self.app is not None:
             has_other_code = bool(self.request.terms.image or self.app.packages())
-            answer += self.template.describe(has_other_code=has_other_code, request=self.request)
-        answer += [*self.request.answer, *(self.app.describe_start() if self.app else ())]
-        is_bound = self.template is not None and self.template.obeys_columns
-        return answer if is_bound else answer + template_promises.describe_unbound(self.request)
+            of_template = self.template.describe(has_other_code=has_other_code, request=self.request)
+        summary += of_template.summary
+        of_any_app = [*self.request.answer, *(self.app.describe_start() if self.app else ())]
+        if self.template is None or not self.template.obeys_columns:
+            of_any_app += template_promises.describe_unbound(self.request)
+        if of_template.details:  # the template's summary already says what a hub can learn
+            return template_promises.Answer(summary, [*of_template.details, *of_any_app])
+        return template_promises.Answer([*summary, *of_any_app])
 
     def template_difference(self) -> list[str]:
         """Return a unified diff from the template to the app."""
@@ -100,7 +105,8 @@ class Review:
     def document(self) -> dict[str, Any]:
         document: dict[str, Any] = {"training": self.training, "policy": self.policy}
         if self.request is not None:
-            document |= {"request": self.request.terms.id, **self.request.manifest(), "answer": self.answer()}
+            document |= {"request": self.request.terms.id, **self.request.manifest()}
+            document |= self.answer().document()
         if self.template is not None:
             changed, difference = list(self.template.changed_code), self.template_difference()
             document["template"] = {

@@ -49,7 +49,7 @@ class Match:
 
     def describe(
         self, *, has_other_code: bool, request: approvals.ApprovalRequest | None = None
-    ) -> list[str]:
+    ) -> template_promises.Answer:
         """Return what the app is, and what it does in the training of the request.
 
         has_other_code: the app brings packages or files, or runs in an image that the hub has chosen.
@@ -58,18 +58,22 @@ class Match:
         if self.release:
             title += f" of {self.release}"
         if self.changed_code:
-            return [
+            warning = (
                 f"This app is {title} with changed code, so it may send something else. "
                 f"Have these files read: {sentences.listed(self.changed_code)}."
-            ]
+            )
+            return template_promises.Answer([warning])
         settings = " Only its settings differ." if self.template.files != self.app.files else ""
         if self.release == _WITHOUT_CHECK:
-            promises = template_promises.describe_earlier(self.package, self.release)
+            promises = template_promises.Answer(
+                template_promises.describe_earlier(self.package, self.release)
+            )
         else:
             promises = template_promises.describe(self.name, self.app.files, request)
+        summary = [f"This app's code is {title}, unchanged.{settings}", *promises.summary]
         if has_other_code:
-            promises.append("Its packages, declared files and image are no part of the template.")
-        return [f"This app's code is {title}, unchanged.{settings}", *promises]
+            summary.append("Its packages, declared files and image are no part of the template.")
+        return template_promises.Answer(summary, promises.details)
 
 
 def closest(app: app_reviews.App) -> Match | None:

@@ -15,7 +15,7 @@ from coordinator.operator.planning import desired, snapshot
 from edge_agent.agent.datasets import offers
 from edge_agent.policy import answers, decision, private_data, reviews
 from edge_agent.policy.privacy import accountant, budget
-from federation.api import approvals, manifests, meta, policy, reasons, release_words, validation
+from federation.api import manifests, meta, policy, reasons, release_words, validation
 from federation.api.dataset import EdgeDataset
 from federation.api.training import (
     CREATOR_ANNOTATION,
@@ -32,7 +32,7 @@ from federation.wire import assignments
 from hanse.apps import blobs, cache, packing, resolver, signature_files
 from hanse.edge import machine_access, machines
 from hanse.edge.membership import edge_manifests, installed
-from hanse.edge.reviews import app_reviews, known_templates, package_lists, rule_words
+from hanse.edge.reviews import app_reviews, approvals, known_templates, package_lists, rule_words
 from hanse.session import kube_api
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -282,15 +282,15 @@ def run(
             available=available,
             node_config=node_config,
         )
-        document["answer"] = [*_describe_template(trial.app, asked), *document["answer"]]
+        review = approvals.Review(
+            document["training"],
+            eventual.policy,
+            asked.model_copy(update={"answer": document["answer"]}),
+            trial.app,
+            template=trial.app and known_templates.closest(trial.app),
+        )
+        document |= review.answer().document()
     return document
-
-
-def _describe_template(app: app_reviews.App | None, asked: approvals.ApprovalRequest) -> list[str]:
-    """Return the sentences with which a review of this app begins, if it is one of Hanse's templates."""
-    if app is None or (template := known_templates.closest(app)) is None:
-        return []
-    return template.describe(has_other_code=bool(asked.terms.image or app.packages()), request=asked)
 
 
 def _describe_settings(allowed: decision.Allowed, policies: Sequence[policy.EdgePolicy]) -> list[str]:

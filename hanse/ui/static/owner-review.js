@@ -81,13 +81,14 @@ export class ReviewView {
     );
     document.title = `Review ${this.review?.terms.training ?? ""}`;
     if (!this.review) return [back, gone];
-    const { terms, rule, policy, parts, answer, gaps, leaves, signatures, packages, origins, unusualLines, forbidden } = this.review;
+    const { terms, rule, policy, parts, summary, details, gaps, leaves, signatures, packages, origins, unusualLines, forbidden } = this.review;
     const shown = Object.keys(parts).filter((name) => terms[name] || parts[name][1]);
     const isCompared = this.differences().length > 0;
     const isClosed = !waits || Boolean(forbidden);
     return [
       el("div", { class: "heading" }, back, el("h1", {}, terms.training), el("p", { class: "facts" }, `It wants to ${USES[terms.use]} ${terms.dataset}. The rule ${rule} of your policy ${policy} asks for your approval.`)),
-      answer.length > 0 && el("section", { class: "card", id: "answer" }, el("h2", {}, "In short"), el("p", {}, el("b", {}, prose(answer[0]))), bullets(answer.slice(1).map(prose))),
+      summary.length > 0 && el("section", { class: "card", id: "answer" }, el("h2", {}, "In short"), el("p", {}, el("b", {}, prose(summary[0]))), bullets(summary.slice(1).map(prose))),
+      details.length > 0 && el("section", { class: "card", id: "details" }, el("h2", {}, "In detail"), bullets(details.map(prose))),
       el("div", { class: "stack", hidden: !gaps.length }, gaps.map((gap) => el("p", { class: "box" }, prose(gap)))),
       unusualLines.length > 0 && el("section", { class: "card", id: "unusual" }, el("h2", {}, "Lines that may not look like what they are"), bullets(unusualLines.map((line) => el("code", {}, line)))),
       this.changes(),

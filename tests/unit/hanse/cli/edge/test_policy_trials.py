@@ -120,6 +120,21 @@ def test_a_file_may_name_its_data_by_a_relative_path_as_its_directory_may(policy
     assert "Allowed" in policy_test([{"name": "any"}], "--policy", str(tmp_path / "site.yaml"))
 
 
+def test_it_warns_that_the_owners_columns_do_not_bind_another_app(policy_test, tmp_path):
+    dataset = {
+        "apiVersion": "hanse.dev/v1alpha1",
+        "kind": "EdgeDataset",
+        "metadata": {"name": "heart-disease", "namespace": "hanse"},
+        "spec": {
+            "name": "heart-disease",
+            "volume": {"hostPath": {"path": "data"}},
+            "columns": {"deny": ["name"]},
+        },
+    }
+    (tmp_path / "site.yaml").write_text(json.dumps(dataset))
+    assert "does not bind this app" in policy_test([{"name": "any"}], "--policy", str(tmp_path / "site.yaml"))
+
+
 def test_it_tells_what_leaves_with_masks_and_no_release(policy_test):
     text = policy_test([{"name": "all"}], "--set=spec.privacy.secureAggregation=Required")
     assert "Metrics of any name leave in each round, with 15 decimal places." in text

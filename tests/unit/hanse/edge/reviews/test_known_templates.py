@@ -40,7 +40,7 @@ def test_each_new_project_is_recognised(tmp_path: Path, options: list[str]) -> N
         {path: text.replace(b"\n", b"\r\n") for path, text in new_app(tmp_path, *options).items()}
     )
     assert match.name == ("private-torch" if "--private" in options else options[0])
-    first, *others = match.describe(has_other_code=False)
+    first, *others = match.describe(has_other_code=False).sentences
     assert first == f"This app's code is Hanse's template {match.name}, unchanged."
     assert any(("only sums" if "--private" in options else "It sends") in sentence for sentence in others)
 
@@ -59,12 +59,12 @@ def test_changed_code_is_named(tmp_path: Path, path: str, old: bytes, new: bytes
     files = new_app(tmp_path, "torch", "--private")
     match = closest(files | {path: files.get(path, b"").replace(old, new, 1)})
     assert match.changed_code == (path,)
-    assert "unchanged" not in " ".join(match.describe(has_other_code=False))
+    assert "unchanged" not in " ".join(match.describe(has_other_code=False).sentences)
 
 
 def test_other_settings_and_packages_are_told_apart_from_code(tmp_path: Path) -> None:
     files = new_app(tmp_path, "torch", "--private") | {"columns.json": b"{}", bundle.LOCK_FILE: b""}
-    first, _, second = closest(files).describe(has_other_code=True)
+    first, _, second = closest(files).describe(has_other_code=True).summary
     assert "unchanged. Only its settings differ." in first and "no part of the template" in second
 
 
@@ -72,18 +72,27 @@ def test_another_app_is_no_template() -> None:
     assert closest(bundle.read(bundle.pack(bundled.SIMULATIONS / "hospitals" / "app").data)) is None
 
 
-def review(files: dict[str, bytes], run_config: dict | str, check: dict | None) -> str:
+def answer_to(files: dict[str, bytes], run_config: dict | str, check: dict | None):
     text = run_config if isinstance(run_config, str) else json.dumps(run_config)
     terms = {"training": "a/b", "dataset": "d", "runConfig": text}
     request = approvals.ApprovalRequest.model_validate({"terms": terms, "rule": "r", "check": check})
     app = app_reviews.App(b"", files)
-    return " ".join(
-        reviewing.Review("a/b", "p", request, app, template=known_templates.closest(app)).answer()
-    )
+    return reviewing.Review("a/b", "p", request, app, template=known_templates.closest(app)).answer()
+
+
+def review(files: dict[str, bytes], run_config: dict | str, check: dict | None) -> str:
+    return " ".join(answer_to(files, run_config, check).sentences)
 
 
 OWNER = {"columns": {"person": "Patient", "deny": ["name"]}, "minimumPersons": "8"}
 STUDY = {"formula": "died ~ log(`body weight`) + C(arm, ref='a')", "family": "binomial", "group": "ward"}
+
+
+def test_a_templates_summary_is_short_and_says_what_a_hub_can_learn(tmp_path: Path) -> None:
+    summary, details = answer_to(new_app(tmp_path, "study"), STUDY, OWNER)
+    assert len(summary) <= 8
+    assert any("can compute single persons' values" in sentence for sentence in summary)
+    assert any(sentence.startswith("The model main is died ~") for sentence in details)
 
 
 @pytest.mark.promise("A review of a template follows from the run config and the edge's own limits")
@@ -176,13 +185,13 @@ def test_a_long_plan_gets_its_review_to_the_last_setting(tmp_path: Path) -> None
 
     assert approvals.is_cut(asked.request.terms.run_config), "stored approvals have this form"
     for text in ("The model m9 is", "rewrites cells with values", "age, hiv. It sends"):
-        assert text in " ".join(asked.answer())
+        assert text in " ".join(asked.answer().sentences)
     assert any("93=3000" in value for _, value in asked.parts())
 
 
 async def test_a_template_whose_settings_are_hidden_by_padding_is_not_approved(tmp_path: Path) -> None:
     asked = review_study(tmp_path, labels=" " * 40_000, values="age: 93=3000")
-    assert asked.answer()[0].startswith("Warning: the run config is too long to show")
+    assert asked.answer().summary[0].startswith("Warning: the run config is too long to show")
     with pytest.raises(Refused, match="nothing was approved"):
         await reviewing.approve(None, [asked])
 
