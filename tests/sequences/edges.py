@@ -57,7 +57,7 @@ class Edge:
 
     def __init__(self, world, name: str, *, asks_owner: bool) -> None:
         self.world, self.name, self.asks_owner = world, name, asks_owner
-        self.is_cut_off = self.refuses_pods = False
+        self.is_cut_off = self.refuses_pods = self._has_closed_session = False
         self.fault, self.last_kill_at = "", 0.0
         self.approved: set[str] = set()
         self.clients: dict[str, Client] = {}
@@ -93,7 +93,14 @@ class Edge:
     def is_reachable(self) -> bool:
         return self.has_agent and not self.is_cut_off
 
+    @property
+    def has_session(self) -> bool:
+        return self._link is not None and self._coordinator is self.world.hub.coordinator
+
     async def tick(self) -> None:
+        if self._has_closed_session:
+            self._has_closed_session = False
+            await self.world.hub.record_session(self.name, is_open=False)
         if not self.has_agent:
             return
         await self._follow_hub()
@@ -127,8 +134,9 @@ class Edge:
     # -- the session with the hub
 
     def _disconnect(self) -> None:
-        if self._link is not None and self._coordinator is self.world.hub.coordinator:
+        if self.has_session:
             self._coordinator.agents.close(self._link)
+            self._has_closed_session = True
         self._link = None
 
     async def _follow_hub(self) -> None:
@@ -140,6 +148,7 @@ class Edge:
         if self._link is None:
             self._coordinator, self._assigned = coordinator, None
             self._link = coordinator.agents.open(self.name, frozenset(Ability))
+            await self.world.hub.record_session(self.name, is_open=True)
             await self.world.hub.record_offer(self.name, DATASET)
             coordinator.agents.offered(self.name)
             self._facts.append(agent_events.SessionOpened())

@@ -20,6 +20,7 @@ from coordinator.operator.planning import prerequisites, snapshot
 from coordinator.operator.sessions import links
 from coordinator.operator.storage import app_store, cluster_objects
 from coordinator.operator.trainings import aggregator_workloads, pod_launcher
+from federation.api import reasons
 from federation.kube import events, memory, object_watch, stores
 from federation.runtime import interface
 from federation.runtime import pods as pod_objects
@@ -196,6 +197,19 @@ class Hub:
     async def record_offer(self, cluster: str, dataset: str) -> None:
         clusters = edge_clusters.EdgeClusters(self.api, self.world.now)
         await clusters.update(cluster, lambda status: status.update(datasets=[{"name": dataset}]))
+
+    async def record_session(self, cluster: str, *, is_open: bool) -> None:
+        """Write what the agents' service writes when a session begins, goes on or ends."""
+        clusters = edge_clusters.EdgeClusters(self.api, self.world.now)
+        reason = (
+            reasons.EdgeClusterReason.SESSION_OPEN if is_open else reasons.EdgeClusterReason.SESSION_CLOSED
+        )
+
+        def change(status: dict) -> None:
+            clusters.set_condition(status, reasons.EdgeClusterCondition.CONNECTED, is_open, reason, "")
+            status["lastHeartbeatAt"] = snapshot.timestamp(self.world.now())
+
+        await clusters.update(cluster, change)
 
     async def has_claim(self, team: str) -> bool:
         return await stores.find(self.api, "PersistentVolumeClaim", CLAIM, team) is not None

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from federation.models import training_status
-from tests.sequences import aggregators, hub, laws, machine
+from tests.sequences import aggregators, hub, laws, machine, world
 
 FIRST = hub.TEAMS[0], "first"
 TYPO = {"clusters": {"selector": {"matchLabels": {"region": "eruope"}}}}
@@ -186,3 +186,20 @@ def test_an_ended_training_asks_for_no_approval(story: Story) -> None:
     assert story.shown == ("Completed", "AllRoundsDone")
     assert "approv" in story.training.clusters[0].message
     assert "hanse approve" not in story.training.clusters[0].message
+
+
+def test_restarts_do_not_delay_the_pause_for_a_lost_edge(story: Story) -> None:
+    story.train()
+    story.world.edges[world.EDGES[0]].uninstall()
+    story.step(None, 25)
+    story.step(story.world.restart_coordinator(1), 120)
+    story.step(story.world.restart_coordinator(90), 120)
+    assert story.shown == ("Waiting", "WaitingForClusters"), story.message
+
+
+def test_a_training_pauses_for_an_edge_that_went_while_no_coordinator_ran(story: Story) -> None:
+    story.train()
+    story.run(story.world.stop_coordinator())
+    story.world.edges[world.EDGES[0]].uninstall()
+    story.step(story.world.restart_coordinator(80), 300)
+    assert story.shown == ("Waiting", "WaitingForClusters"), story.message

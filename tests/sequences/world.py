@@ -143,8 +143,15 @@ class World:
         await self.hub.api.patch(*edge_clusters.key(name), {"spec": {"acceptance": "Expelled"}})
         self.edges[name].uninstall()
 
-    async def restart_coordinator(self, seconds: int) -> None:
+    async def stop_coordinator(self) -> None:
+        """Only a new leader reads heartbeats, so only the last ones are recorded."""
+        for edge in self.edges.values():
+            if edge.has_session:
+                await self.hub.record_session(edge.name, is_open=True)
         self.hub.stop_coordinator()
+
+    async def restart_coordinator(self, seconds: int) -> None:
+        await self.stop_coordinator()
         await self.wait(seconds)
         self.hub.start_coordinator()
 

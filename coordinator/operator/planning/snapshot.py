@@ -194,6 +194,7 @@ class Cluster:
     lacks_ca: the hub has replaced its CA, and the owner has not confirmed the new one.
     processor, python: those of its clients; empty if unknown.
     shown_absent_at: since when its status shows no session. Unlike disconnected_at, it outlasts the hub.
+    last_heard_at: the last heartbeat in the status of a disconnected cluster.
     was_evicted: its last session ended because the agent's pod was evicted.
     """
 
@@ -211,6 +212,7 @@ class Cluster:
     processor: str = ""
     python: str = ""
     shown_absent_at: float | None = None
+    last_heard_at: float | None = None
     was_evicted: bool = False
 
 
@@ -408,6 +410,7 @@ def cluster_of(
     metadata, spec, status = resource["metadata"], resource.get("spec", {}), resource.get("status") or {}
     session = {} if connected else conditions.find(status, reasons.EdgeClusterCondition.CONNECTED) or {}
     ended_at = session.get("lastTransitionTime") if session.get("status") == "False" else None
+    heartbeat_at = None if connected else status.get("lastHeartbeatAt")
     return Cluster(
         name=metadata["name"],
         labels=selectable(resource),
@@ -424,6 +427,7 @@ def cluster_of(
         processor=(status.get("agent") or {}).get("processor", ""),
         python=(status.get("agent") or {}).get("python", ""),
         shown_absent_at=moment(ended_at) if ended_at else None,
+        last_heard_at=moment(heartbeat_at) if heartbeat_at else None,
         was_evicted=session.get("reason") == reasons.EdgeClusterReason.AGENT_EVICTED,
     )
 
