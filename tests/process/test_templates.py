@@ -33,12 +33,12 @@ print(protocol.write("m", "1", request, model.predictor(request.inputs)).data.de
 FRUITS = {"apple": (150, "Red"), "lemon": (150, "yellow"), "melon": (900, "yellow")}
 
 
-def write_table(path: Path, kinds: list[str]) -> None:
+def write_table(path: Path, kinds: list[str], *, lacks_a_weight: bool = True) -> None:
     """Write 60 rows, as Parquet or as a German spreadsheet saves them."""
     generator, rows = random.Random(path.name), []
     for number in range(60):
         kind = kinds[number % len(kinds)]
-        grams = None if number == 7 else round(generator.gauss(FRUITS[kind][0], 20), 1)
+        grams = None if lacks_a_weight and number == 7 else round(generator.gauss(FRUITS[kind][0], 20), 1)
         rows.append((f"picker{number}", grams, FRUITS[kind][1], kind))
     header = ("Picker", "Grams", "Colour", "Fruit")
     path.parent.mkdir(exist_ok=True)
@@ -64,7 +64,8 @@ def test_a_template_learns_other_tables(tmp_path: Path, template: str) -> None:
         example.unlink()
     for name in ("north/data/may.csv", "north/data/june.csv", "south/data/all.parquet", "../test/hub.csv"):
         write_table(study / "edges" / name, list(FRUITS))
-    write_table(study / "edges/west/data/west.csv", ["lemon", "melon"])
+    # Here the weight gives the fruit. A melon with the usual weight would keep this edge out of sklearn.
+    write_table(study / "edges/west/data/west.csv", ["lemon", "melon"], lacks_a_weight=False)
 
     run = running.simulate(tmp_path, study, "--set", "spec.server.data.path=test", module="hanse.cli.main")
 
