@@ -53,7 +53,7 @@ def judge(
     needs_more_rounds = template == "sklearn" and not has_limits
     settings = (f"spec.app.runConfig.num-server-rounds={MOST_ROUNDS}",) if needs_more_rounds else ()
     card = commands.simulated(place, table, ["--template", template, "--label", label], settings, edits)
-    commands.hanse(place, "report", "run", *() if compares else ("--no-alone",))
+    commands.hanse(place, "report", "run", *() if compares and has_limits else ("--no-alone",))
     withheld = [text for text in card["data_use"]["warnings"] if "persons" in text]
     verdict = dataclasses.replace(_compare(place, table, template, card), withheld=" ".join(withheld[:1]))
     if verdict.word == AGREES and card["data_use"]["without"]:  # it is not the model of the whole table
