@@ -163,9 +163,11 @@ def _save_base_weights(tensors: Mapping[str, Any], directory: Path) -> bool:
     if sum(tensor.nbytes for tensor in tensors.values()) > MAXIMUM_BASE_BYTES:
         return False
     contiguous = {key: tensor.cpu().contiguous() for key, tensor in tensors.items()}
-    importlib.import_module("safetensors.torch").save_file(
-        contiguous, directory / BASE_WEIGHTS, {"format": "pt"}
-    )
+    file = directory / BASE_WEIGHTS
+    file.touch()
+    usual_mode = file.stat().st_mode
+    importlib.import_module("safetensors.torch").save_file(contiguous, file, {"format": "pt"})
+    file.chmod(usual_mode)  # safetensors makes a file that only its owner can read
     return True
 
 

@@ -240,10 +240,19 @@ class Record:
         return {
             name: reply
             for name, reply in replies.items()
-            if reply.outcome == round_history.REPORTED
-            and reply.metrics
-            and 0 not in (reply.examples, reply.metrics.get(app_metrics.ROWS))
+            if reply.outcome == round_history.REPORTED and reply.metrics and name not in self.without_rows
         }
+
+    @functools.cached_property
+    def without_rows(self) -> frozenset[str]:
+        """The clusters that have replied that they evaluate the model on no row."""
+        replies = self.kept_phases.get("Evaluate", round_history.Phase()).clusters
+        return frozenset(
+            name
+            for name, reply in replies.items()
+            if reply.outcome == round_history.REPORTED
+            and 0 in (reply.examples, reply.metrics.get(app_metrics.ROWS))
+        )
 
     def app_text(self, *keys: str) -> str:
         """Return a text of the app's pyproject.toml, or a list of them as lines; empty if there is none."""

@@ -18,6 +18,7 @@ from federation.models.runs import Record
 from hanse.display import class_metrics, intervals
 
 NO_EVALUATION: Final = "No evaluation has arrived from it. Its owner's release may withhold all metrics."
+_NO_ROWS: Final = "It has evaluated no row. An edge with few persons holds out none."
 
 
 @dataclasses.dataclass(frozen=True)
@@ -183,6 +184,8 @@ class Matrix:
 
     def why_missing(self, model: EvaluatedModel, cluster: str, metric: str) -> str:
         reply = model.evaluations.get(cluster)
+        if reply is None and cluster in self.run.without_rows:
+            return model.problem or _NO_ROWS
         if reply is None:
             return model.problem or model.missing.get(cluster, NO_EVALUATION)
         if metric in reply.metrics:

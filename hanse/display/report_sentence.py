@@ -52,7 +52,10 @@ def _task(run: Record) -> str:
     inputs = (
         f"from {_and(columns, 'other columns')}" if columns else "from columns that the app does not name"
     )
-    if (match := _PREDICTS.search(use.task)) is None:
+    match = _PREDICTS.search(use.task)
+    if match is None and use.task:
+        return f"The model ({use.task}) has been trained,"
+    if match is None:
         return f"The model predicts a label that the app does not name{f', {inputs},' if columns else ','}"
     return f"The model predicts {match[1]}{f' ({match[2]})' if match[2] else ''} {inputs},"
 

@@ -131,10 +131,9 @@ def create(
     texts = texts or text_template.Columns()
     if texts != text_template.Columns() or template is templates.Template.TEXT:
         _check_texts(texts, scheme, table, is_other_app=app is not None or template not in (None, "text"))
-        template, scheme = (
-            templates.Template.TEXT,
-            dataclasses.replace(scheme, label=texts.answer or scheme.label),
-        )
+        template = templates.Template.TEXT
+        if texts.answer:
+            scheme = dataclasses.replace(scheme, label=texts.answer, label_option="--answer")
     if app is not None and template is not None:
         raise Refused("--app and --template both name the app; leave one out")
     question = question or study_template.Question()

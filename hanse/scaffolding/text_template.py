@@ -50,6 +50,8 @@ def format_run_config(columns: Columns, table: Path | None, partition: table_par
             raise Refused(f"--text {columns.text}: {table} has no such column; it has {choices}")
         if text == partition.label:
             raise Refused(f"{text} is the column of the texts; name what to learn with --label or --answer")
+        if text == partition.person:
+            raise Refused(f"{text} is the column of the persons; name that of the texts with --text")
         if columns.answer:
             values = {"text": text, "answer": partition.label}
         else:
@@ -71,8 +73,9 @@ def _find_classes(table: Path, label: str) -> list[str]:
     except ValueError as error:
         raise Refused(f"--partition {table}: {error}") from error
     if not 2 <= len(counts) <= MAXIMUM_CLASSES:
+        values = "one value" if len(counts) == 1 else f"{len(counts):,} different values"
         raise Refused(
-            f"the label {label} has {len(counts):,} different values, and a classifier needs 2 to "
+            f"the label {label} has {values}, and a classifier needs 2 to "
             f"{MAXIMUM_CLASSES}; name another column with --label, or tune a language model with --answer"
         )
     return sorted(" ".join(name.splitlines()) for name in counts)

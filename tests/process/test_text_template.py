@@ -97,6 +97,8 @@ def test_a_classifier_answers_alike_in_pipeline_and_server_and_trains_under_mask
     card = simulate(tmp_path, project, "--keep", "first")
     assert card["kept_metrics"]["Evaluate"]["metrics"]["accuracy"] > 0.6, "guessing gives a third"
     assert "1 of 61 texts at a were cut to 32 tokens" in card["data_use"]["warnings"][0]
+    weights = Path(card["results"]).glob("*.safetensors")
+    assert len({file.stat().st_mode for file in weights}) == 1, "whoever can read the model can read its base"
     loaded, served = ask_pipeline("text-classification", card["results"]), ask_server(card["results"])
     assert loaded["label"] == served["class"]
     assert loaded["score"] == pytest.approx(served["probability"], abs=0.03)  # bfloat16 against float32

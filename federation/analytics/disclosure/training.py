@@ -178,7 +178,7 @@ class _Divider:
             table, [schema.label, *schema.inputs], settings.validation_fraction, settings.person, seed
         )
         # To hold out fewer of one class would choose rows by their label. So the edge holds out nobody.
-        split = _hold_out_enough(split, table.persons)
+        split = hold_out_enough(split, table.persons)
         if self._needs_all_rows(table):
             split = _hold_out_nobody(split)
         try:
@@ -336,7 +336,7 @@ def _check_columns(table: reading.Table, schema: Schema, settings: Settings) -> 
     table.check_label(is_class=bool(schema.classes))
 
 
-def _hold_out_enough(split: splits.Split, persons: Persons) -> splits.Split:
+def hold_out_enough(split: splits.Split, persons: Persons) -> splits.Split:
     """Hold out the persons with the lowest lots until there are enough; nobody if too few would remain."""
     if persons.minimum <= 1 or persons[split.held_out].are_enough:
         return split

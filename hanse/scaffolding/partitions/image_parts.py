@@ -26,7 +26,8 @@ _MASK_FOLDER = re.compile(
 )
 _MASK_ENDING = re.compile(r"[_-](mask|seg|segmentation)([_-]?\d+)?$", re.IGNORECASE)
 _DICOM_PREAMBLE, _DICOM_MARK = 128, b"DICM"
-_OWN_APP = "write your own app (docs/guide/pytorch-app.md), and name it with --app"
+_BY_HAND = "leave out --partition, and copy each edge's files into edges/NAME/data of the new directory"
+_OWN_APP = f"write your own app (docs/guide/pytorch-app.md), name it with --app, {_BY_HAND}"
 
 
 class Partition:
@@ -60,6 +61,8 @@ class Partition:
         self._images.sort()
         if for_template:
             _refuse_other_tasks(folder, self._images, others)
+        else:
+            _refuse_to_separate(folder, self._images, others)
         classes, groups = np.unique(classes_of(self._images), return_inverse=True)
         if len(classes) < 2:
             raise SimulationError(
@@ -105,6 +108,17 @@ def _refuse_other_tasks(folder: Path, images: Sequence[Path], others: Sequence[P
         raise SimulationError(
             f"--partition {folder}: {mask} looks like a segmentation mask, and the template classifies whole "
             f"images; remove the masks, or {_OWN_APP}"
+        )
+
+
+def _refuse_to_separate(folder: Path, images: Sequence[Path], others: Sequence[Path]) -> None:
+    """Only an own app knows which files belong together."""
+    if not images and any(_VOLUME.fullmatch(path.name) for path in others):
+        raise SimulationError(f"--partition {folder}: Hanse divides no volumes, such as NIfTI; {_BY_HAND}")
+    if (mask := _find_mask(images)) is not None:
+        raise SimulationError(
+            f"--partition {folder}: {mask} looks like a segmentation mask, and could get to another edge "
+            f"than its image; {_BY_HAND}"
         )
 
 

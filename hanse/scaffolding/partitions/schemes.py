@@ -36,6 +36,8 @@ class Scheme:
     label: str = ""
     seed: int = 0
     person: str = ""
+    label_option: str = dataclasses.field(default="--label", compare=False)
+    """The option with which the user has named the label."""
 
     def __post_init__(self) -> None:
         if self.by and self.dirichlet is not None:

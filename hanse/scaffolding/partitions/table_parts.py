@@ -64,7 +64,7 @@ class Partition:
             last = next(
                 (name for name in reversed(self._layout.header) if name not in (self.by, self.person)), ""
             )
-            self.label = self._column("--label", scheme.label) or last
+            self.label = self._column(scheme.label_option, scheme.label) or last
             self._content = files.read(path, self._layout, self._count_rows)
             if not self._content.rows:
                 raise SimulationError(f"--partition {path}: there is a header and no row")

@@ -119,8 +119,12 @@ def test_a_folder_that_cannot_be_divided_leaves_nothing(tmp_path, names, options
     ],
 )
 def test_volumes_and_segmentations_are_sent_to_an_own_app(tmp_path, names, cause):
-    refusal = " ".join(new(tmp_path / "study", "--partition", save(tmp_path / "in", *names)).stderr.split())
-    assert cause in refusal and "name it with --app" in refusal
+    study, folder = tmp_path / "study", save(tmp_path / "in", *names)
+    app = ("--app", bundled.SIMULATIONS / "hospitals/app")
+    refusal = " ".join(new(study, "--partition", folder).stderr.split())
+    assert cause in refusal and "name it with --app, leave out --partition" in refusal
+    assert "leave out --partition" in " ".join(new(study, "--partition", folder, *app).stderr.split())
+    assert new(study, *app).exit_code == 0 and list(study.glob("edges/*/data"))
 
 
 def test_photos_of_masks_are_a_class_and_a_lost_class_is_named(tmp_path):

@@ -102,6 +102,8 @@ def test_a_local_base_model_becomes_declared_files_without_its_optimizer(tmp_pat
         (["--text", "Letter"], "has no such column"),
         (["--text", "Note", "--label", "Reply"], "tune a language model with --answer"),
         (["--text", "Note", "--label", "Urgency", "--answer", "Reply"], "leave out --label"),
+        (["--text", "Note", "--answer", "Replies"], "--answer Replies: "),
+        (["--text", "Patient_ID", "--person", "Patient_ID"], "is the column of the persons"),
         (["--answer", "Reply"], "with --text COLUMN"),
         (["--text", "Urgency"], "name what to learn"),
         (["--text", "Note", "--base", "no such model"], "want a folder, or a model of Hugging Face"),
@@ -126,6 +128,16 @@ def test_a_persons_texts_stay_whole_and_on_one_side(
     )
     assert held_out and not training & held_out
     assert len(division.training.texts) + len(division.held_out.texts) == len(ROWS)
+
+
+@pytest.mark.parametrize(("persons", "held_out_persons"), [(7, 0), (12, 5)])
+def test_a_small_edge_loses_no_text(
+    divide: Callable[..., Any], tmp_path: Path, persons: int, held_out_persons: int
+) -> None:
+    rows = ROWS[: 4 * persons]
+    division = divide(save(tmp_path / "a.csv", rows), {"person": "patient_id"})
+    assert len(set(division.held_out.persons)) == held_out_persons
+    assert (len(division.training.texts) + len(division.held_out.texts), division.unused) == (len(rows), 0)
 
 
 def test_rows_without_a_text_or_a_listed_class_are_counted_and_a_rare_class_stays(

@@ -63,6 +63,12 @@ def test_the_clients_evaluation_is_shown_beside_the_servers(capsys: pytest.Captu
     assert "last round   loss 0.750\nat the edges accuracy 0.500  loss 0.500\n" in capsys.readouterr().out
 
 
+def test_metrics_of_the_training_rows_are_called_so(capsys: pytest.CaptureFixture[str]) -> None:
+    trained = {"round": 2, "phase": "Train", "values": {"loss": 0.75}}
+    summary.show(Console(width=120), outcome(metrics=[trained]), Path("here"))
+    assert "last round   loss 0.750  (in training)\n" in capsys.readouterr().out
+
+
 def test_the_next_command_is_for_the_same_run(capsys: pytest.CaptureFixture[str]) -> None:
     """An edge that only `--edges` makes is not there without it; the command works when pasted."""
     settings = ["spec.clusters.minimum=3", "spec.app.runConfig.note=two words"]

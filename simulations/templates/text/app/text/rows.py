@@ -5,6 +5,7 @@ import dataclasses
 import numpy as np
 
 from federation.tables import cells, holding_out, reading
+from federation.tables.disclosure import training
 from federation.tables.disclosure.limits import Withheld
 from federation.tables.settings import Settings
 
@@ -49,14 +50,14 @@ def divide(path: str, settings: Settings, options: Options) -> Division:
         )
 
     split = _hold_out(table, settings, options)
+    if settings.validation_fraction:  # the metrics of a few persons would tell about each of them
+        split = training.hold_out_enough(split, table.persons)
     if not table.persons[split.training].are_enough:
         raise table.refuse("too few persons remain for training", "lower validation-fraction")
-    # The metrics of a few persons would tell about each of them.
-    held_out = split.held_out if table.persons[split.held_out].are_enough else split.held_out[:0]
     return Division(
         _select(table, split.training, options),
-        _select(table, held_out, options),
-        all_rows - len(split.training) - len(held_out),
+        _select(table, split.held_out, options),
+        all_rows - len(table),
     )
 
 

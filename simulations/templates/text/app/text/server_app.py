@@ -46,7 +46,7 @@ class Strategy(FedAvg):
             for reply in replies
             if reply.has_content() and "metrics" in reply.content
         }
-        _write_data_use(measured, self.options)
+        _write_data_use(measured, self.options, self.validation_fraction)
         records = list(measured.values())
         if self.options.classes:
             metrics = measuring.pooled_classes(records, self.options.classes, self.validation_fraction)
@@ -59,12 +59,16 @@ class Strategy(FedAvg):
 def main(grid: Grid, context: Context) -> None:
     options = Options.parse(context.run_config)
     network = model.build(options, is_for_hub=True)
-    pretrained.save(network, model.load_tokenizer(options.base_model))
+    tokenizer = model.load_tokenizer(options.base_model)
+    if options.classes:  # `truncation=True` then cuts a text as the training did
+        tokenizer.model_max_length = tokens.count_tokens(tokenizer, options)
+    pretrained.save(network, tokenizer)
     first_arrays = pretrained.to_arrays(network)
     del network
     model.build.cache_clear()  # the hub needs no base model during the rounds
-    _write_data_use({}, options)
-    strategy = Strategy(options, float(context.run_config["validation-fraction"]))
+    validation_fraction = float(context.run_config["validation-fraction"])
+    _write_data_use({}, options, validation_fraction)
+    strategy = Strategy(options, validation_fraction)
     strategy.start(grid=grid, initial_arrays=first_arrays, num_rounds=options.rounds)
 
 
@@ -76,7 +80,7 @@ def _pool_losses(measured: MetricsByEdge) -> dict[str, float]:
     return {"loss": sum(record["loss"] * record[key] for record in records) / total} if total else {}
 
 
-def _write_data_use(measured: MetricsByEdge, options: Options) -> None:
+def _write_data_use(measured: MetricsByEdge, options: Options, validation_fraction: float) -> None:
     """Write what the summary, the model's card and the report say about the data."""
     limit = tokens.count_tokens(model.load_tokenizer(options.base_model), options)
     files, warnings = [], []
@@ -85,17 +89,24 @@ def _write_data_use(measured: MetricsByEdge, options: Options) -> None:
         if used:
             files.append({"names": [f"{used:,} texts"], "used": True, "clusters": [edge]})
         if unused:
-            reason = "a missing value, a class that is not listed, or too few persons"
-            files.append({"names": [f"{unused:,} rows"], "used": False, "reason": reason, "clusters": [edge]})
+            names = [f"{unused:,} row{'' if unused == 1 else 's'}"]
+            reason = "a missing value, or a class that is not listed"
+            files.append({"names": names, "used": False, "reason": reason, "clusters": [edge]})
+        if used and validation_fraction and 0 in (metrics.get("num-examples"), metrics.get("hanse.rows")):
+            warnings.append(
+                f"At {edge}, no text is held out, because too few persons would remain to train on. The "
+                "metrics are without this edge."
+            )
         if cut:
             warnings.append(
                 f"{cut:,} of {used:,} texts at {edge} were cut to {limit} tokens (maximum-tokens)."
             )
     if options.classes:
-        task = f"classification: reads {options.text}, and tells {', '.join(options.classes)} apart"
+        task = f"classification: predicts {options.target}, one of {', '.join(options.classes)}"
     else:
-        task = f"language model: reads {options.text}, and writes {options.target}"
+        task = f"language model: predicts {options.target}"
         warnings.append("A language model can repeat its training texts. Protect it like these texts.")
+    columns = [{"names": [options.text], "used": True}]
     Path("data-use.json").write_text(
-        json.dumps({"task": task, "files": files, "warnings": warnings}, indent=1)
+        json.dumps({"task": task, "columns": columns, "files": files, "warnings": warnings}, indent=1)
     )
