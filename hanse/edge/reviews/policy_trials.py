@@ -287,7 +287,7 @@ def run(
             eventual.policy,
             asked.model_copy(update={"answer": document["answer"]}),
             trial.app,
-            template=trial.app and known_templates.closest(trial.app),
+            template=known_templates.closest(trial.app) if trial.app else None,
         )
         document |= review.answer().document()
     return document
