@@ -50,6 +50,7 @@ class World:
                 await edge.tick()
             await asyncio.sleep(1)
         self.quiet_seconds += seconds
+        await self._note_faults()  # also for a run that has begun meanwhile
 
     async def wait_long(self, days: float) -> None:
         """Let days pass. Timers that are due afterwards fire at once."""
@@ -73,10 +74,9 @@ class World:
             self.suffered[uid] |= faults
         for training in await self.trainings():
             self.suffered[training.resource["metadata"]["uid"]] |= faults
-        self._present_faults = faults
 
     def faults_of(self, training: Training) -> set[str]:
-        return self.suffered.get(training.resource["metadata"]["uid"]) or self._present_faults
+        return self.suffered[training.resource["metadata"]["uid"]]
 
     def on_state_deleted(self, edge: edges.Edge, uid: str) -> None:
         """Note that an edge has deleted a client's state, if the training stands still and may need it."""
