@@ -24,7 +24,7 @@ def seconds(length: float) -> str:
 
 
 def measured_seconds(length: float) -> str:
-    """Return a duration that nobody has set, without the fraction of a long one."""
+    """Return a measured duration as text, without the fraction of a long one."""
     return seconds(round(length) if length >= _WHOLE_SECONDS_FROM else length)
 
 

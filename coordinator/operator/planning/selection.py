@@ -277,7 +277,7 @@ def overdue_at(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> float | No
     client = snap.aggregator.progress.clusters.get(cluster.name)
     if client is not None and client.state == State.LOST and cluster.last_heard_at is not None:
         # A new leader notes the absence late, and the aggregator has been waiting since the link broke.
-        since = min(since, cluster.last_heard_at + _UNRECORDED_SECONDS)
+        since = min(since, cluster.last_heard_at + snapshot.HEARTBEAT_WRITE_SECONDS)
     return min(since + _PATIENCE * snap.limits.link_grace_seconds, before_deadline)
 
 
@@ -285,9 +285,6 @@ _PATIENCE = 0.8
 """The part of the aggregator's waiting time that passes before a pause. The rest is for the order to end."""
 
 _RESTART_SECONDS = 15.0
-
-_UNRECORDED_SECONDS = 30.0
-"""A cluster's status gets a heartbeat so often. A link may outlast the last one by that much."""
 
 
 def was_paused(training: snapshot.Training) -> bool:

@@ -20,6 +20,11 @@ from federation.models import training_status
 from federation.wire import assignments
 from federation.wire.capabilities import Ability
 
+HEARTBEAT_WRITE_SECONDS = 30.0
+"""How often a heartbeat is written to the status. Writing each one would cause most of the API server's load
+without any use.
+"""
+
 EVALUATES_ANNOTATION = "hanse.dev/evaluates"
 """An annotation of a training that only evaluates a model: for which service, and which version."""
 

@@ -54,11 +54,6 @@ MISSED_HEARTBEATS = 3
 MAXIMUM_SERVING_CHARACTERS = 1000
 """The most characters that a service's status has of a cluster's message."""
 
-HEARTBEAT_WRITE_SECONDS = 30.0
-"""How often a heartbeat is written to the status. Writing each one would cause most of the API server's load
-without any use.
-"""
-
 
 _DIGEST = re.compile(meta.DIGEST_PATTERN)
 _MAXIMUM_EXAMPLES = 2**62
@@ -357,7 +352,7 @@ class Control(pb_grpc.ControlServicer):
                     self._registry.report(name, status.uid, _report(status))
                     failpoints.reach("coordinator.report-heard")
                 case "heartbeat":
-                    if self._now() - written_at >= HEARTBEAT_WRITE_SECONDS:
+                    if self._now() - written_at >= snapshot.HEARTBEAT_WRITE_SECONDS:
                         written_at = self._now()
                         await self._cluster_store.update(name, self._set_heartbeat)
                     if session.has_duplicate and not session.holder.is_contested(self._now()):
