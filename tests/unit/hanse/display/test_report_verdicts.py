@@ -61,7 +61,6 @@ def test_the_first_sentence_says_what_is_predicted_and_who_gains(tmp_path: Path)
     )
 
 
-@pytest.mark.promise("A report claims no gain that its intervals do not support")
 def test_a_task_in_other_words_is_quoted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(USE, "task", "classification: tells images of cat, dog apart")
     assert report_sentence.summarize(compared(tmp_path, 100)).startswith(
@@ -75,6 +74,7 @@ def test_no_release_is_blamed_for_an_edge_that_holds_out_nobody(tmp_path: Path) 
     assert "It has evaluated no row" in page and "may withhold all metrics" not in page
 
 
+@pytest.mark.promise("A report claims no gain that its intervals do not support")
 def test_the_same_figures_from_few_rows_prove_nothing(tmp_path: Path) -> None:
     assert report_sentence.summarize(compared(tmp_path, 5)).endswith(
         "it is not clearly better than any cluster's own model, and no cluster clearly gains or loses on its "
