@@ -108,11 +108,12 @@ async def test_the_environment_is_what_the_workload_sets(
 async def test_stop_lets_a_workload_end_cleanly(place: Place, tmp_path: pathlib.Path) -> None:
     """A workload that minds the request ends with its own exit code."""
     ready = ready_pipe(tmp_path)
+    # No handler: if the signal comes just before a sleep, Python calls the handler only after the sleep.
     program = (
-        "import signal, sys, time\n"
-        "signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))\n"
+        "import signal\n"
+        "signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})\n"
         f"open({str(ready)!r}, 'w').close()\n"
-        "while True: time.sleep(60)\n"
+        "signal.sigwait({signal.SIGTERM})\n"
     )
     await place.runtime.start(place.workload("minds", program))
     await until_file(ready)
