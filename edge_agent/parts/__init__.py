@@ -5,6 +5,7 @@ goes to all parts is read from a table's header alone, and where a row goes from
 other rows may lead to a refusal, and never to another result.
 
 - `partitioning`: divides a directory. Start reading here.
+- `division_files`: the agent's request, and the summary that it gets back.
 - `persons`: to which part a person belongs.
 - `person_lines`: what a reviewed trainer gets in place of parts of tables.
 - `table_parts`: what both kinds of tables have in common.

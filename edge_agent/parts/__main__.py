@@ -6,7 +6,7 @@ import argparse
 import pathlib
 import sys
 
-from edge_agent.parts import partitioning, persons
+from edge_agent.parts import division_files, partitioning, persons
 from federation.runtime import interface
 from federation.system import hardening, parent_death
 from federation.telemetry import logs
@@ -25,12 +25,12 @@ def main() -> int:
     logs.configure("parts")
     try:
         summary = partitioning.divide(
-            partitioning.PartitionRequest.model_validate_json(options.order.read_bytes())
+            division_files.PartitionRequest.model_validate_json(options.order.read_bytes())
         )
     except (persons.NotDivisible, OSError) as error:
         _log.error("data set not divided", error=str(error))
         problem = str(error).encode(errors="replace").decode()
-        summary = partitioning.Summary(problem=problem[: partitioning.MAXIMUM_TEXT_CHARACTERS])
+        summary = division_files.Summary(problem=problem[: division_files.MAXIMUM_TEXT_CHARACTERS])
     options.summary.write_bytes(summary.model_dump_json().encode())
     return 1 if summary.problem else 0
 

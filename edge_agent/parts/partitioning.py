@@ -14,57 +14,15 @@ import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path, PurePosixPath
 
-import pydantic
-
-from edge_agent.parts import parquet_parts, person_lines, persons, table_parts, text_parts
+from edge_agent.parts import division_files, parquet_parts, person_lines, persons, table_parts, text_parts
 from federation.analytics.reader import table_files
-from federation.api import dataset_privacy, sentences
+from federation.api import sentences
 from federation.system import strict_paths
 
-MAXIMUM_TEXT_CHARACTERS = 900
-"""A summary must fit into the termination message of a pod."""
 _LITTER = frozenset({"lost+found", "Thumbs.db", "desktop.ini", "__MACOSX", "_SUCCESS"})
 
 
-class PartitionRequest(pydantic.BaseModel):
-    """What to divide, and which parts to write."""
-
-    model_config = pydantic.ConfigDict(extra="forbid", frozen=True)
-
-    source: Path
-    privacy: dataset_privacy.DatasetPrivacy
-    secret: str = pydantic.Field(repr=False)
-    """The key of the hash. No app may read it."""
-    named_files: tuple[str, ...] = ()
-    """The tables that nodeConfig names. A part gets another table only if it has rows of it, because the
-    table's name may be a person's.
-    """
-    targets: dict[int, Path] = pydantic.Field(default_factory=dict)
-    """The directory of each part to write. Without any, the data are only checked."""
-    numbered_digest: str | None = None
-    """That of the training's first `Summary`."""
-    is_for_trainer: bool = False
-    """There is one part. It has all files, and `person_lines.FILE` in place of the tables."""
-
-    @property
-    def parts(self) -> int:
-        return 1 if self.is_for_trainer else self.privacy.parts
-
-
-class Summary(pydantic.BaseModel):
-    """The outcome of a division, for the owner.
-
-    numbered_digest: of the tables whose rows are assigned by number. A new row moves others there.
-    notes: what the division has assumed, left out or changed.
-    """
-
-    numbered_digest: str = ""
-    empty_parts: int = 0
-    notes: str = ""
-    problem: str = ""
-
-
-def divide(order: PartitionRequest) -> Summary:
+def divide(order: division_files.PartitionRequest) -> division_files.Summary:
     """Write the parts. After an error they must not be used. Raises: persons.NotDivisible, OSError."""
     privacy = order.privacy
     part_of: Callable[[str], int]
@@ -103,14 +61,14 @@ def divide(order: PartitionRequest) -> Summary:
         for target in order.targets.values():
             lines.write(target)
         count = f"the trainer gets {len(lines):,} persons"
-        return Summary(numbered_digest=numbered.digest(), notes=_sentence(notes, count))
-    return Summary(
+        return division_files.Summary(numbered_digest=numbered.digest(), notes=_sentence(notes, count))
+    return division_files.Summary(
         numbered_digest=numbered.digest(), empty_parts=privacy.parts - len(filled), notes=_sentence(notes)
     )
 
 
 def _divide_table(
-    order: PartitionRequest,
+    order: division_files.PartitionRequest,
     name: PurePosixPath,
     part_of: Callable[[str], int],
     numbered: _NumberedTables,
@@ -179,7 +137,8 @@ def _sentence(notes: Mapping[str, Sequence[str]], *first: str) -> str:
     notes: the tables for each note.
     """
     lines = (f"{sentences.listed(titles, 1)}: {note}" for note, titles in notes.items())
-    return "; ".join((*first, *lines)).encode(errors="replace").decode()[:MAXIMUM_TEXT_CHARACTERS]
+    sentence = "; ".join((*first, *lines)).encode(errors="replace").decode()
+    return sentence[: division_files.MAXIMUM_TEXT_CHARACTERS]
 
 
 def _files(directory: Path, root: Path, above: tuple[Path, ...] = ()) -> Iterator[Path]:
@@ -213,7 +172,7 @@ def _person(name: PurePosixPath, folders: Iterable[str]) -> str | None:
         raise persons.NotDivisible(f"{name}: {error}") from None
 
 
-def _check_is_table(order: PartitionRequest, name: PurePosixPath) -> None:
+def _check_is_table(order: division_files.PartitionRequest, name: PurePosixPath) -> None:
     if not name.name.lower().endswith(table_files.TEXT_SUFFIXES + table_files.PARQUET_SUFFIXES):
         raise persons.NotDivisible(
             f"{name} is no CSV or Parquet file; list its folder in spec.privacy.personFolders, or list it in "
@@ -225,7 +184,9 @@ def _check_is_table(order: PartitionRequest, name: PurePosixPath) -> None:
         )
 
 
-def _targets(order: PartitionRequest, name: PurePosixPath, parts: Iterable[int]) -> dict[int, Path]:
+def _targets(
+    order: division_files.PartitionRequest, name: PurePosixPath, parts: Iterable[int]
+) -> dict[int, Path]:
     targets = {part: order.targets[part] / name for part in parts if part in order.targets}
     for target in targets.values():
         target.parent.mkdir(parents=True, exist_ok=True)

@@ -21,6 +21,8 @@ meta.PATTERN_WORDS[SIGNED_PATTERN] = 'a decimal number such as "-1.5"'
 
 TRAINER_PERSONS, TRAINER_STEPS, TRAINER_METRICS = "hanse.persons", "hanse.steps", "hanse.metrics"
 """The keys in the node config of a reviewed trainer. Each of its replies repeats the steps as a metric."""
+GRID_STEPS = 1 << 16
+"""The clipping norm in steps of the integer grid. A trainer gets it as TRAINER_STEPS."""
 
 MAXIMUM_PARTS = 200
 MAXIMUM_HEADER_LINES = 100

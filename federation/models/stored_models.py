@@ -10,20 +10,19 @@ from __future__ import annotations
 
 import dataclasses
 import hashlib
-import io
 import json
 import pathlib
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-import numpy as np
-import numpy.typing as npt
 import safetensors
-import safetensors.numpy
 
 from federation.api import user_errors
 from federation.apps import bundle, written_files
 from federation.apps import errors as app_errors
+
+if TYPE_CHECKING:
+    import numpy.typing as npt
 
 MODEL = "model.safetensors"
 CARD = "card.json"
@@ -34,7 +33,7 @@ DECLARED_FILES = "declared-files"
 NUMPY = "numpy.ndarray"
 """The serialisation of arrays that numpy can read."""
 
-Arrays = dict[str, npt.NDArray[Any]]
+Arrays = dict[str, "npt.NDArray[Any]"]
 
 
 class ModelUnreadable(user_errors.Refused, ValueError):
@@ -121,47 +120,24 @@ def read_arrays(file: pathlib.Path, card: Mapping[str, Any] | None = None) -> Ar
 
     Raises: ModelUnreadable, OSError.
     """
+    from federation.models import tensor_files  # most commands read only cards, and need not wait for numpy
+
     try:
-        stored = _load(file)
+        stored = tensor_files.load(file)
     except (safetensors.SafetensorError, TypeError, ValueError) as error:
         why = str(error).rstrip(".")
         raise ModelUnreadable(f"{file} cannot be read as safetensors: {why}; see what wrote it") from error
     described: Mapping[str, Any] = (card or {}).get("arrays") or {name: {} for name in stored}
     names = (card or {}).get("array_names") or _natural_order(list(described))
+    arrays = {}
     try:
-        return {
-            name: _value(stored[described[name].get("name", name)], described[name].get("serialization", ""))
-            for name in names
-        }
+        for name in names:
+            array = stored[described[name].get("name", name)]
+            is_npy = described[name].get("serialization") == NUMPY
+            arrays[name] = tensor_files.from_npy(array) if is_npy else array
     except (KeyError, ValueError) as error:
         raise ModelUnreadable(f"{file} is not the model of its card: {error}; fetch both again") from error
-
-
-def _load(file: pathlib.Path) -> Arrays:
-    """Return the arrays in a file. numpy has no bfloat16, which becomes float32 with the same values."""
-    with safetensors.safe_open(file, "np") as opened:
-        if "BF16" not in {opened.get_slice(name).get_dtype() for name in opened.keys()}:  # noqa: SIM118
-            return {name: opened.get_tensor(name) for name in opened.keys()}  # noqa: SIM118
-    parts = safetensors.deserialize(file.read_bytes())  # type: ignore[no-untyped-call]
-    return {name: _widened(part) for name, part in parts}
-
-
-def _widened(part: Mapping[str, Any]) -> npt.NDArray[Any]:
-    """Return an array from its bytes and the name of its type, such as F32 or BF16."""
-    dtype, data, shape = part["dtype"], part["data"], part["shape"]
-    if dtype == "BF16":
-        upper_half = np.frombuffer(data, "<u2").astype(np.uint32)
-        return (upper_half << 16).view(np.float32).reshape(shape)
-    name = "?" if dtype == "BOOL" else f"<{dtype[0].lower()}{int(dtype[1:]) // 8}"
-    return np.frombuffer(data, name).reshape(shape)
-
-
-def _value(stored: npt.NDArray[Any], serialization: str) -> npt.NDArray[Any]:
-    """Return an array's values. safetensors does not support all types; those are stored as their bytes."""
-    if serialization != NUMPY:
-        return stored
-    value: npt.NDArray[Any] = np.load(io.BytesIO(stored.tobytes()), allow_pickle=False)
-    return value
+    return arrays
 
 
 def _natural_order(names: Sequence[str]) -> Sequence[str]:

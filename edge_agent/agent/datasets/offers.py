@@ -16,7 +16,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from edge_agent.parts import person_lines
 from edge_agent.policy import private_data
-from edge_agent.policy.privacy import budget, integer_grid
+from edge_agent.policy.privacy import budget
 from federation.api import dataset as api
 from federation.api import dataset_privacy, manifests, meta, sentences
 from federation.apps import owner_settings
@@ -113,7 +113,7 @@ def adapt_to_training(
     ranges = {metric.name: [float(metric.minimum), float(metric.maximum)] for metric in terms.privacy.metrics}
     for_trainer: dict[str, Scalar] = {
         dataset_privacy.TRAINER_PERSONS: f"{api.MOUNT_PATH_TEXT}/{person_lines.FILE}",
-        dataset_privacy.TRAINER_STEPS: integer_grid.STEPS,
+        dataset_privacy.TRAINER_STEPS: dataset_privacy.GRID_STEPS,
         dataset_privacy.TRAINER_METRICS: json.dumps(ranges),
     }
     return dataclasses.replace(offer, protection=terms, node_config={**offer.node_config, **for_trainer})

@@ -30,7 +30,7 @@ from edge_agent.agent.owner import owner_report
 from edge_agent.agent.platforms import backends, process_backend
 from edge_agent.agent.sample_and_aggregate import copy_workloads
 from edge_agent.client import config as client_config
-from edge_agent.parts import partitioning
+from edge_agent.parts import division_files
 from edge_agent.policy import decision
 from federation.api import approvals, reasons
 from federation.apps import layout
@@ -150,7 +150,7 @@ class MachineBackend(process_backend.ProcessBackend):
         )
 
     async def division_workload(
-        self, client: interface.Workload, offer: offers.Offer, order: partitioning.PartitionRequest
+        self, client: interface.Workload, offer: offers.Offer, order: division_files.PartitionRequest
     ) -> interface.Workload:
         workload = await super().division_workload(client, offer, order)
         source, parts = (
@@ -166,7 +166,7 @@ class MachineBackend(process_backend.ProcessBackend):
         client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
-        order: partitioning.PartitionRequest,
+        order: division_files.PartitionRequest,
         copy: int,
     ) -> interface.Workload:
         workload = await super().copy_workload(client, assignment, offer, order, copy)

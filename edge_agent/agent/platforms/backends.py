@@ -17,7 +17,7 @@ from edge_agent.agent.clients import app_downloads, client_workloads, setups
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.gate_control import gate_access
 from edge_agent.agent.owner import owner_files, owner_report
-from edge_agent.parts import partitioning
+from edge_agent.parts import division_files
 from edge_agent.policy import decision
 from federation.api import app_packages, approvals, dataset_privacy, reasons, sentences
 from federation.apps import bundle, contents, lock_summary
@@ -163,7 +163,7 @@ class Backend(abc.ABC):
 
     @abc.abstractmethod
     async def division_workload(
-        self, client: interface.Workload, offer: offers.Offer, order: partitioning.PartitionRequest
+        self, client: interface.Workload, offer: offers.Offer, order: division_files.PartitionRequest
     ) -> interface.Workload:
         """Return what must succeed before the copies of a private client start. Raises: as `workload`."""
 
@@ -173,7 +173,7 @@ class Backend(abc.ABC):
         client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
-        order: partitioning.PartitionRequest,
+        order: division_files.PartitionRequest,
         copy: int,
     ) -> interface.Workload:
         """Return the client beside one part of the data. Raises: interface.RuntimeFailure, OSError."""

@@ -28,7 +28,7 @@ from edge_agent.agent.platforms import backends, kube_objects
 from edge_agent.agent.sample_and_aggregate import copy_workloads
 from edge_agent.agent.serving import model_servers
 from edge_agent.gate import config as gate_config
-from edge_agent.parts import partitioning
+from edge_agent.parts import division_files
 from edge_agent.policy import decision
 from federation.api import app_packages, approvals, dataset_privacy
 from federation.kube import client, errors
@@ -226,7 +226,7 @@ class KubernetesBackend(backends.Backend):
         return dataclasses.replace(client, pod=pod)
 
     async def division_workload(
-        self, client: interface.Workload, offer: offers.Offer, order: partitioning.PartitionRequest
+        self, client: interface.Workload, offer: offers.Offer, order: division_files.PartitionRequest
     ) -> interface.Workload:
         if not self._settings.agent_image:
             raise interface.RuntimeFailure("the agent does not know its own image; set kubernetes.agentImage")
@@ -238,7 +238,7 @@ class KubernetesBackend(backends.Backend):
         client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
-        order: partitioning.PartitionRequest,
+        order: division_files.PartitionRequest,
         copy: int,
     ) -> interface.Workload:
         """A node attaches few disks. So only copies that take turns, and end in each round, get claims."""

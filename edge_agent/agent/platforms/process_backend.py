@@ -20,7 +20,7 @@ from edge_agent.agent.platforms import backends
 from edge_agent.agent.sample_and_aggregate import copy_workloads
 from edge_agent.client import config as client_config
 from edge_agent.gate import local_certificates
-from edge_agent.parts import partitioning
+from edge_agent.parts import division_files
 from edge_agent.policy import decision
 from federation.api import approvals, dataset_privacy
 from federation.runtime import interface, processes
@@ -85,7 +85,7 @@ class ProcessBackend(backends.Backend):
         )
 
     async def division_workload(
-        self, client: interface.Workload, offer: offers.Offer, order: partitioning.PartitionRequest
+        self, client: interface.Workload, offer: offers.Offer, order: division_files.PartitionRequest
     ) -> interface.Workload:
         if not offers.named_files(offer):  # a process has no mount that could replace a fixed path
             raise offers.DatasetUnavailable("spec.nodeConfig must name the data with $(MOUNT_PATH)")
@@ -102,7 +102,7 @@ class ProcessBackend(backends.Backend):
         client: interface.Workload,
         assignment: assignments.Assignment,
         offer: offers.Offer,
-        order: partitioning.PartitionRequest,
+        order: division_files.PartitionRequest,
         copy: int,
     ) -> interface.Workload:
         return copy_workloads.copy_process(

@@ -17,7 +17,7 @@ from typing import Any
 from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.client import config
-from edge_agent.parts import partitioning
+from edge_agent.parts import division_files
 from federation.runtime import interface, pods
 
 SUMMARY_NAME = "summary.json"
@@ -41,7 +41,9 @@ def client_of(name: str) -> str:
     return match[1] if (match := _NAME.fullmatch(name)) else name
 
 
-def division_process(client: interface.Workload, order: partitioning.PartitionRequest) -> interface.Workload:
+def division_process(
+    client: interface.Workload, order: division_files.PartitionRequest
+) -> interface.Workload:
     return interface.Workload(
         name=name_of(client.name, None),
         argv=(client.argv[0], *_PROGRAM, _ORDER_NAME, "--summary", SUMMARY_NAME),
@@ -56,7 +58,7 @@ def division_process(client: interface.Workload, order: partitioning.PartitionRe
 
 def copy_process(
     client: interface.Workload,
-    order: partitioning.PartitionRequest,
+    order: division_files.PartitionRequest,
     copy: int,
     *,
     node_config: Mapping[str, config.Scalar],
@@ -104,7 +106,7 @@ def reservation(client: interface.Workload, copies: int) -> interface.Workload:
 
 
 def division_pod(
-    client: interface.Workload, offer: offers.Offer, order: partitioning.PartitionRequest, agent_image: str
+    client: interface.Workload, offer: offers.Offer, order: division_files.PartitionRequest, agent_image: str
 ) -> interface.Workload:
     """Return the pod that checks the data.
 
@@ -134,7 +136,7 @@ def division_pod(
 def copy_pod(
     client: interface.Workload,
     offer: offers.Offer,
-    order: partitioning.PartitionRequest,
+    order: division_files.PartitionRequest,
     copy: int,
     *,
     agent_image: str,
@@ -186,6 +188,6 @@ def _whole_data(offer: offers.Offer) -> interface.Mount:
     return dataclasses.replace(offer.mount, path=SOURCE)
 
 
-def generation(order: partitioning.PartitionRequest) -> str:
+def generation(order: division_files.PartitionRequest) -> str:
     """Return the directory for saved state. A copy must not find what it saved under another division."""
     return f"division-{hashlib.sha256(order.secret.encode()).hexdigest()[:12]}"

@@ -22,7 +22,7 @@ _FIELDS = {"unit", "record_key", "header_lines", "person_folders", "shared_files
 class Pin(pydantic.BaseModel):
     """Records how a training's data set was first divided.
 
-    settings: from `settings_of`. The other fields are those of `partitioning.PartitionRequest`.
+    settings: from `settings_of`. The other fields are those of `division_files.PartitionRequest`.
     """
 
     settings: str

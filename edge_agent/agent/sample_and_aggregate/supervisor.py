@@ -23,7 +23,7 @@ from edge_agent.agent.platforms import backends
 from edge_agent.agent.sample_and_aggregate import copy_workloads, pinning
 from edge_agent.gate import routes
 from edge_agent.gate.privacy import notes
-from edge_agent.parts import partitioning
+from edge_agent.parts import division_files
 from edge_agent.policy.privacy import budget
 from federation.api import dataset_privacy, reasons
 from federation.runtime import interface
@@ -55,7 +55,7 @@ class _Group:
     stopping: asyncio.Event = dataclasses.field(default_factory=asyncio.Event)
     ended: asyncio.Event = dataclasses.field(default_factory=asyncio.Event)
     has_quota: asyncio.Event = dataclasses.field(default_factory=asyncio.Event)
-    summary: partitioning.Summary | None = None
+    summary: division_files.Summary | None = None
     """Set once the copies may run."""
 
     @property
@@ -232,12 +232,12 @@ class Supervisor:
                 await self._take_turns(group, order)
         return outcome
 
-    async def _divide(self, group: _Group) -> partitioning.PartitionRequest | None:
+    async def _divide(self, group: _Group) -> division_files.PartitionRequest | None:
         """Return how the data are divided; None if the group was stopped first."""
         pin = pinning.read(group.directory) or pinning.Pin(settings=pinning.settings_of(group.protection))
         if pin.settings != pinning.settings_of(group.protection):
             raise offers.DatasetUnavailable("its spec has changed during the training")
-        order = partitioning.PartitionRequest(
+        order = division_files.PartitionRequest(
             source=copy_workloads.SOURCE,
             privacy=group.protection.privacy,
             secret=pin.secret,
@@ -258,7 +258,7 @@ class Supervisor:
         _log.info("data set divided", dataset=group.offer.name, detail=summary.notes)
         return order.model_copy(update={"numbered_digest": summary.numbered_digest})
 
-    async def _take_turns(self, group: _Group, order: partitioning.PartitionRequest) -> None:
+    async def _take_turns(self, group: _Group, order: division_files.PartitionRequest) -> None:
         last_runs: dict[int, asyncio.Task[None]] = {}
 
         async def run(copy: int, is_over: asyncio.Event, earlier_run: asyncio.Task[None] | None) -> None:
@@ -280,7 +280,7 @@ class Supervisor:
                     await tasks.at_most(CHANGE_SECONDS, group.stopping.wait())
 
     async def _keep_running(
-        self, group: _Group, order: partitioning.PartitionRequest, copy: int, is_over: asyncio.Event
+        self, group: _Group, order: division_files.PartitionRequest, copy: int, is_over: asyncio.Event
     ) -> None:
         name, failures = copy_workloads.name_of(group.client.name, copy), 0
         while not is_over.is_set():
@@ -324,11 +324,11 @@ def _current_turn(group: _Group) -> range:
     return turns[(notes.read(group.directory, notes.TURN) or 0) % len(turns)]
 
 
-def _summary(workload: interface.Workload, ended: interface.Exited) -> partitioning.Summary:
+def _summary(workload: interface.Workload, ended: interface.Exited) -> division_files.Summary:
     """Return what a division has written: a pod as its termination message, a process as a file."""
     with contextlib.suppress(OSError, pydantic.ValidationError):
         file = pathlib.Path(workload.directory, copy_workloads.SUMMARY_NAME)
-        return partitioning.Summary.model_validate_json(ended.termination_message or file.read_bytes())
-    return partitioning.Summary(
+        return division_files.Summary.model_validate_json(ended.termination_message or file.read_bytes())
+    return division_files.Summary(
         problem=ended.message or " ".join(("the division has failed", *ended.log_tail[-1:]))
     )

@@ -13,10 +13,12 @@ import math
 import numpy as np
 import numpy.typing as npt
 
+from federation.api import dataset_privacy
+
 Integers = npt.NDArray[np.int64]
 Reals = npt.NDArray[np.float64]
 
-STEPS = 1 << 16
+STEPS = dataset_privacy.GRID_STEPS
 """The clipping norm in steps of the grid."""
 
 

@@ -16,7 +16,7 @@ from edge_agent.gate import routes
 from edge_agent.gate.filtering import drafts, reading
 from edge_agent.gate.filters import chain, replies
 from edge_agent.gate.privacy import step
-from edge_agent.parts import partitioning
+from edge_agent.parts import division_files, partitioning
 from federation.flower import messages
 from federation.masks import rules
 from federation.wire import codec
@@ -57,7 +57,7 @@ def private(
     terms, release = route.privacy, route.release
     assert terms is not None
     assert release is not None
-    order = partitioning.PartitionRequest(
+    order = division_files.PartitionRequest(
         source=offers.place(offer, directory),
         privacy=terms.privacy,
         secret=secrets.token_hex(),

@@ -28,10 +28,10 @@ from hanse.simulation.local import child_variables
 BEFORE_NUMPY = (
     "federation.trust.tls",  # before grpc
     "coordinator.operator.app",
-)
-WITH_NUMPY = (
     "edge_agent.agent.app",
     "edge_agent.gate.app",
+)
+WITH_NUMPY = (
     "edge_agent.client.app",
     "coordinator.aggregator.app",
 )

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from arro3 import core, io
 
-from edge_agent.parts import partitioning, persons
+from edge_agent.parts import division_files, partitioning, persons
 from federation.api import dataset_privacy
 from tests.fakes import saved_tables
 
@@ -23,7 +23,7 @@ def divided(directory: Path, files: dict[str, str | bytes], *, named=(), digest=
         path = directory / "data" / name
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(content.encode() if isinstance(content, str) else content)
-    order = partitioning.PartitionRequest(
+    order = division_files.PartitionRequest(
         source=directory / "data",
         privacy=dataset_privacy.DatasetPrivacy(parts=PARTS, **privacy),
         secret="of this test",
@@ -187,7 +187,7 @@ def test_the_owner_reads_what_was_left_out_or_changed(tmp_path):
     (tmp_path / "t.csv").write_text("2 patients\n,id,cost\n0,7,1\n1,8,2\n,Total,3\n")
     privacy = dataset_privacy.DatasetPrivacy(record_key="id")
     assert partitioning.divide(
-        partitioning.PartitionRequest(source=tmp_path, privacy=privacy, secret="s")
+        division_files.PartitionRequest(source=tmp_path, privacy=privacy, secret="s")
     ).notes.split("; ") == [
         "t.csv: the lines above the header are emptied",
         "t.csv: its totals are left out",

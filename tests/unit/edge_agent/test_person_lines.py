@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 from edge_agent.agent.datasets import offers
-from edge_agent.parts import partitioning, person_lines
+from edge_agent.parts import division_files, partitioning, person_lines
 from federation.api import dataset_privacy
 from tests.fakes import trainers
 
@@ -17,7 +17,7 @@ def persons_of(directory, files, **privacy):
         (directory / "data" / name).parent.mkdir(parents=True, exist_ok=True)
         (directory / "data" / name).write_bytes(content)
     part = directory / "part"
-    order = partitioning.PartitionRequest(
+    order = division_files.PartitionRequest(
         source=directory / "data",
         privacy=dataset_privacy.DatasetPrivacy(**privacy),
         secret="of this test",

@@ -55,7 +55,7 @@ def test_simulate_leaves_flower_to_the_fork_server():
     """The server can finish its own imports only after the command has read the manifests."""
     printed, modules = imported("simulate", "--help")
     assert "--sweep" in printed
-    assert not modules & {"flwr", "kopf", "matplotlib", "aiohttp"}
+    assert not modules & {"flwr", "numpy", "kopf", "matplotlib", "aiohttp"}
 
 
 def modules_after(*imports):

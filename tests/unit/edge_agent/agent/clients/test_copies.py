@@ -13,7 +13,7 @@ from edge_agent.agent.platforms import process_backend
 from edge_agent.agent.sample_and_aggregate import copy_workloads, supervisor
 from edge_agent.gate import routes
 from edge_agent.gate.privacy import notes
-from edge_agent.parts import partitioning
+from edge_agent.parts import division_files
 from edge_agent.policy import decision
 from edge_agent.policy.privacy import budget
 from federation.api import dataset_privacy
@@ -23,7 +23,9 @@ from tests.fakes.client_pods import ASSIGNMENT, OFFER, make
 from tests.fakes.runtime import FakeRuntime
 
 PRIVACY = dataset_privacy.DatasetPrivacy(record_key="id", parts=3, copies_at_once=2)
-ORDER = partitioning.PartitionRequest(source=copy_workloads.SOURCE, privacy=PRIVACY, secret="of the division")
+ORDER = division_files.PartitionRequest(
+    source=copy_workloads.SOURCE, privacy=PRIVACY, secret="of the division"
+)
 
 
 def test_only_the_agents_image_mounts_the_data_set_and_the_secret() -> None:
@@ -46,7 +48,7 @@ def test_only_the_agents_image_mounts_the_data_set_and_the_secret() -> None:
         assert reached == {"agent:1": 2, "client:1": 0}
     assert all("emptyDir" in mount.source for mount in copy.pod.mounts)
     assert list(
-        partitioning.PartitionRequest.model_validate_json(copy.pod.preparation.files["order.json"]).targets
+        division_files.PartitionRequest.model_validate_json(copy.pod.preparation.files["order.json"]).targets
     ) == [2]
 
 
@@ -93,7 +95,7 @@ async def started(tmp_path, request):
 async def end_division(runtime: FakeRuntime, problem: str = "") -> None:
     name = (await runtime.started.get()).name
     del runtime.running[name]
-    summary = partitioning.Summary(problem=problem).model_dump_json()
+    summary = division_files.Summary(problem=problem).model_dump_json()
     runtime.happened.put_nowait(interface.Exited(name, int(bool(problem)), None, termination_message=summary))
 
 
