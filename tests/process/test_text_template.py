@@ -33,14 +33,15 @@ print(json.dumps(transformers.pipeline(task, directory)(text, **options)[0]))
 """
 
 
-def create(place: Path, kind: str, **columns: str) -> Path:
-    """Return a project whose base model is a local folder, in bfloat16."""
+def create(place: Path, kind: str, texts_at_d: int = 0, **columns: str) -> Path:
+    """Return a project with the sites a, b and c. Its base model is a local folder, in bfloat16."""
     import tokenizers
     import torch
     import transformers
 
     rows = [f"{row},{site}" for site in "abc" for row in text_template.example_table(site).splitlines()[1:]]
     rows.append(f"{'The lamp is broken. ' * 20},repair,a")
+    rows += [f"{row},d" for row in text_template.example_table("d").splitlines()[1 : 1 + texts_at_d]]
     (place / "mail.csv").write_text("\n".join(["text,team,site", *rows]))
     words = tokenizers.Tokenizer(tokenizers.models.WordLevel(unk_token="<unknown>"))
     words.pre_tokenizer = tokenizers.pre_tokenizers.Whitespace()
@@ -102,6 +103,13 @@ def test_a_classifier_answers_alike_in_pipeline_and_server_and_trains_under_mask
     loaded, served = ask_pipeline("text-classification", card["results"]), ask_server(card["results"])
     assert loaded["label"] == served["class"]
     assert loaded["score"] == pytest.approx(served["probability"], abs=0.03)  # bfloat16 against float32
+    long, cut = (
+        ask_pipeline("text-classification", card["results"], "lamp " * 32 + end, truncation=True)
+        for end in ("was charged twice", "")
+    )
+    assert long == cut, "as in the training, only the first 32 tokens count"
+    type_command(tmp_path, "report", card["results"], "--no-alone")
+    assert "The model predicts team (one of " in (card["results"] / "report.html").read_text()
 
     type_command(tmp_path, "handout", project, "--purpose", "Mail", "--run", card["results"], "--masks")
     masked = simulate(tmp_path, handouts.accept(project))
@@ -111,9 +119,10 @@ def test_a_classifier_answers_alike_in_pipeline_and_server_and_trains_under_mask
 
 
 def test_a_whole_language_model_resumes_exactly_and_has_a_report(tmp_path: Path) -> None:
-    project = create(tmp_path, "llama", answer="team")
+    project = create(tmp_path, "llama", texts_at_d=6, answer="team")
     configure(project, tune="all", learning_rate=0.01)
     card = simulate(tmp_path, project, "--keep", "first")
+    assert any("At d, no text is held out" in warning for warning in card["data_use"]["warnings"])
     answer = ask_pipeline("text-generation", card["results"], return_full_text=False, max_new_tokens=3)
     assert answer["generated_text"].strip() == ask_server(card["results"])["answer"] == "billing"
 
