@@ -42,7 +42,7 @@ def awaited_by(resource: Mapping[str, Any]) -> frozenset[Use]:
     if resource["kind"] == "ModelService":
         is_ready = conditions.is_true(resource, reasons.CommonCondition.READY)
         name = None if is_ready else resource["spec"]["model"]["training"]
-        sentence = f"ModelService {metadata['name']} serves it"
+        sentence = f"ModelService {metadata['name']} needs it"
     else:
         name = _first_model(Training(resource)).get("training")
         sentence = f"training {metadata['name']} starts from it"
@@ -74,10 +74,11 @@ def _of_service(service: Mapping[str, Any]) -> frozenset[Use]:
     requested = service["spec"]["model"]
     models = [requested, *(status[field] for field in ("model", "offered") if field in status)]
     models += [requested | {"version": cluster.get("version")} for cluster in status.get("clusters") or ()]
-    if "model" in status and not conditions.is_true(service, reasons.CommonCondition.READY):
+    is_ready = conditions.is_true(service, reasons.CommonCondition.READY)
+    if "model" in status and not is_ready:
         # Until a rollout is complete, older pods answer with versions that the status no longer names.
         models.append({"training": status["model"]["training"], "version": EVERY_VERSION})
-    sentence = f"ModelService {metadata['name']} serves it"
+    sentence = f"ModelService {metadata['name']} {'serves' if is_ready else 'needs'} it"
     return frozenset(
         Use(metadata["namespace"], model["training"], model["version"], model.get("uri", ""), sentence)
         for model in models

@@ -73,7 +73,7 @@ def test_models_on_a_claim_outlive_their_training(
         resources.resource("ModelService", "risk", NAMESPACE, served, {}),
     )
     delete = ("models", "delete", name, "--yes", "--version")
-    assert "ModelService risk serves it" in run(hub, *delete, "11", code=2)
+    assert "ModelService risk needs it" in run(hub, *delete, "11", code=2)
     hub.do(methodcaller("delete", "ModelService", "risk", NAMESPACE))
     assert "training next starts from it" in run(hub, *delete, "10", code=2)
     assert f"model pvc://hanse-models/{name}/9 (" in run(
@@ -86,7 +86,7 @@ def test_models_on_a_claim_outlive_their_training(
 
     for kind, spec, sentence in (
         ("FederatedTraining", SPEC | {"model": {"from": {"training": "gone"}}}, "training new starts from"),
-        ("ModelService", {"model": {"training": "gone"}}, "ModelService new serves it"),
+        ("ModelService", {"model": {"training": "gone"}}, "ModelService new needs it"),
     ):
         hub.put(resources.resource(kind, "new", NAMESPACE, spec, {}))
         assert sentence in run(hub, *delete, "11", code=2), "it has not chosen a version yet"
