@@ -146,8 +146,10 @@ class Rotator:
     async def _store(self, secret: stores.Object, keyring: ca_rotation.Keyring) -> stores.Object:
         """Write the CAs into their Secret. Raises: Conflict if the Secret has changed since it was read."""
         trainings = [holder.name for holder in self._aggregators_behind(keyring)]
-        wanted = ca_secrets.written(secret, keyring, trainings, keeps_copy=not self._owns_ca)
-        return secret if wanted["data"] == secret.get("data") else await self._hub.store.replace(wanted)
+        new_secret = ca_secrets.written(secret, keyring, trainings, keeps_copy=not self._owns_ca)
+        return (
+            secret if new_secret["data"] == secret.get("data") else await self._hub.store.replace(new_secret)
+        )
 
     async def _restore(self) -> None:
         if not self._owns_ca:

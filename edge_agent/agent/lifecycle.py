@@ -375,8 +375,10 @@ class AssignmentStateMachine:
             return
         if isinstance(event, events.FoundDuplicate):
             # The clients would displace the other agent's. Their state stays: this may be the original.
-            for held in self._entries.values():
-                held.assignment = dataclasses.replace(held.assignment, on_hold=True, aggregator_address="")
+            for other_entry in self._entries.values():
+                other_entry.assignment = dataclasses.replace(
+                    other_entry.assignment, on_hold=True, aggregator_address=""
+                )
             return
         if isinstance(event, events.AssignmentsReceived):
             self._take_assignments(event)

@@ -70,15 +70,15 @@ def build(order: orders.BuildRequest) -> str:
         assert lock is not None  # the agent has read it
         present = {} if order.is_complete else image.packages
         needed = contents.choose(lock, image.target, present, has_gpu=order.has_gpu)
-        kept = {*order.needed, needed.key, *(blob.sha256 for blob in needed.blobs)}
+        protected_keys = {*order.needed, needed.key, *(blob.sha256 for blob in needed.blobs)}
         with store.locked():
             for key, used_at in order.last_uses.items():
                 store.mark_used(key, used_at)
             while _unvouched(order, store, needed) or store.environment(needed.key) is None:
                 try:
-                    _fill(order, store, needed, kept)
+                    _fill(order, store, needed, protected_keys)
                 except OSError as error:
-                    if not (durable.is_full(error) and store.shrink(0, kept)):
+                    if not (durable.is_full(error) and store.shrink(0, protected_keys)):
                         raise
     except errors.AppError as error:
         raise NotBuilt(Reason.APP_NOT_LOADABLE, str(error), may_retry=False) from error
@@ -114,7 +114,10 @@ def _unvouched(
 
 
 def _fill(
-    order: orders.BuildRequest, store: package_store.Store, needed: contents.Contents, kept: set[str]
+    order: orders.BuildRequest,
+    store: package_store.Store,
+    needed: contents.Contents,
+    protected_keys: set[str],
 ) -> None:
     # Wheels with modules come first, so that they are compiled while libraries and files arrive.
     lacking = sorted(
@@ -124,7 +127,7 @@ def _fill(
     wheels = [package.wheels[0] for package in needed.packages]
     unvouched, hashes = _unvouched(order, store, needed), {blob.sha256 for blob in lacking}
     mirrored = [wheel for wheel in wheels if order.mirrors and (wheel in unvouched or wheel.sha256 in hashes)]
-    store.make_room(lacking, order.limit_bytes, kept)
+    store.make_room(lacking, order.limit_bytes, protected_keys)
 
     def fetch(on_arrival: Callable[[locks.Blob], None]) -> None:
         for wheel in wheels:
@@ -135,7 +138,7 @@ def _fill(
     if store.has_environment(needed.key):  # only the mirror's word was missing
         fetch(lambda _: None)
     store.build(needed, fetch)
-    store.shrink(order.limit_bytes, kept)
+    store.shrink(order.limit_bytes, protected_keys)
 
 
 async def _fetch(

@@ -185,7 +185,7 @@ def gpu_kinds(spec: Mapping[str, Any], *, has_older_agent: bool = False) -> tupl
     has_older_agent: such an agent takes the libraries for GPUs in any case.
     """
     resources = [(spec.get(part) or {}).get("resources") or {} for part in ("client", "server")]
-    amounts = (each.get(kind) or {} for each in resources for kind in ("requests", "limits"))
+    amounts = (requirements.get(kind) or {} for requirements in resources for kind in ("requests", "limits"))
     return (False, True) if has_older_agent or app_packages.asks_for_gpu(*amounts) else (False,)
 
 

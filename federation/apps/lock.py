@@ -143,9 +143,9 @@ class Lock:
         """Each version that some machine may get, with its wheels of all editions. Owners see these."""
         merged: dict[tuple[str, str], Package] = {}
         for package in (package for edition in self.editions for package in edition.packages):
-            known = merged.setdefault((package.name, package.version), package)
-            wheels = tuple(dict.fromkeys(known.wheels + package.wheels))
-            merged[package.name, package.version] = dataclasses.replace(known, wheels=wheels)
+            first_package = merged.setdefault((package.name, package.version), package)
+            wheels = tuple(dict.fromkeys(first_package.wheels + package.wheels))
+            merged[package.name, package.version] = dataclasses.replace(first_package, wheels=wheels)
         return tuple(merged[key] for key in sorted(merged))
 
     @property
@@ -156,7 +156,9 @@ class Lock:
 
     def with_datasets(self, datasets: Sequence[LockedRepository]) -> Lock:
         files = (
-            dataclasses.replace(f, name=f"{each.name}/{f.name}") for each in datasets for f in each.files
+            dataclasses.replace(f, name=f"{dataset.name}/{f.name}")
+            for dataset in datasets
+            for f in dataset.files
         )
         return dataclasses.replace(self, files=(*self.files, *files), datasets=tuple(datasets))
 
@@ -327,9 +329,9 @@ def _variants(of_hanse: Mapping[str, Any], earlier: tuple[Package, ...]) -> Iter
         added, without, is_for_cpus = _edition(row), row.get("without"), row.get("for-cpus")
         if not isinstance(without, list) or not isinstance(is_for_cpus, bool):
             raise ValueError("a variant lacks the list without, or for-cpus")
-        kept = (package for package in earlier if package.name not in without)
+        remaining = (package for package in earlier if package.name not in without)
         packages = tuple(
-            sorted((*kept, *added.packages), key=lambda package: (package.name, package.version))
+            sorted((*remaining, *added.packages), key=lambda package: (package.name, package.version))
         )
         yield dataclasses.replace(added, packages=packages, is_for_cpus=is_for_cpus)
         earlier = earlier if is_for_cpus else packages

@@ -200,11 +200,11 @@ class Store:
 
         needed: see `shrink`; None if that is unknown, so that nothing is removed.
         """
-        whole = sum(blob.size for blob in lacking)
-        size = whole - sum(map(self.received_bytes, lacking))
+        lacking_bytes = sum(blob.size for blob in lacking)
+        size = lacking_bytes - sum(map(self.received_bytes, lacking))
         if needed is not None:
-            kept = {*needed, *(blob.sha256 for blob in lacking)}
-            self.shrink(limit_bytes - size, kept, size + UNPACKED_FACTOR * whole)
+            protected_keys = {*needed, *(blob.sha256 for blob in lacking)}
+            self.shrink(limit_bytes - size, protected_keys, size + UNPACKED_FACTOR * lacking_bytes)
         return size
 
     def free_bytes(self) -> int:

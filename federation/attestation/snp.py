@@ -193,12 +193,12 @@ def _load(certificate: bytes) -> _ChipCertificate:
     """AMD gives every chip the serial number 0. RFC 5280 forbids that, and cryptography will refuse it."""
     if pem := re.search(rb"-----BEGIN CERTIFICATE-----([^-]*)-----END", certificate):
         certificate = base64.b64decode(pem[1])
-    whole: Any = asn1.DerSequence().decode(certificate, nr_elements=3)
-    signed = whole[0]
+    sequence: Any = asn1.DerSequence().decode(certificate, nr_elements=3)
+    signed = sequence[0]
     content: Any = asn1.DerSequence().decode(signed)
     content[1] = 1  # the serial number follows the version
-    whole[0] = content.encode()
-    return _ChipCertificate(x509.load_der_x509_certificate(whole.encode()), signed)
+    sequence[0] = content.encode()
+    return _ChipCertificate(x509.load_der_x509_certificate(sequence.encode()), signed)
 
 
 def _is_issued(chip_certificate: bytes, root: x509.Certificate) -> bool:

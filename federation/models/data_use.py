@@ -131,12 +131,12 @@ def lines(use: DataUse, *, all_in: str = "`hanse report`") -> Iterator[tuple[str
         yield from ((label if number == 0 else "", text) for number, text in enumerate(texts))
 
 
-def _summaries(shown: Iterable[Group]) -> list[str]:
+def _summaries(listed_groups: Iterable[Group]) -> list[str]:
     return [
         sentences.listed(group.names, 12)
         + (f" at {sentences.listed(group.clusters, 4)}" if group.clusters else "")
         + (f" ({group.reason})" if group.reason else "")
-        for group in shown
+        for group in listed_groups
     ]
 
 

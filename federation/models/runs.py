@@ -63,8 +63,8 @@ class Record:
     @functools.cached_property
     def diverged(self) -> str:
         """A sentence about a loss that has grown without bounds; empty if none has."""
-        known = str(self.report.get("divergence", ""))  # of a reader that has dropped the metrics
-        return known or divergence.in_message(self.message) or divergence.sentence(self._entries)
+        recorded = str(self.report.get("divergence", ""))  # of a reader that has dropped the metrics
+        return recorded or divergence.in_message(self.message) or divergence.sentence(self._entries)
 
     @property
     def shown_state(self) -> str:
@@ -198,8 +198,8 @@ class Record:
     @functools.cached_property
     def kept_phases(self) -> Mapping[str, round_history.Phase]:
         """The phases of the model's round. Older cards have only aggregates, the oldest runs no history."""
-        if kept := self.card.get("kept_metrics"):
-            return {name: round_history.phase_from(phase) for name, phase in kept.items()}
+        if kept_metrics := self.card.get("kept_metrics"):
+            return {name: round_history.phase_from(phase) for name, phase in kept_metrics.items()}
         for recorded in self.history:
             if recorded.round == self.card.get("round"):
                 return recorded.phases

@@ -619,8 +619,8 @@ def _granted_gpus(workload: interface.Workload) -> list[Object]:
     count = 0
     for name, amount in workload.resources.limits.items():
         with contextlib.suppress(ValueError):  # the API server rejects an invalid quantity
-            if name.startswith("nvidia.com/") and (asked := int(meta.quantity(amount))):
-                count = max(count, asked if name == interface.GPU else 1)
+            if name.startswith("nvidia.com/") and (gpu_count := int(meta.quantity(amount))):
+                count = max(count, gpu_count if name == interface.GPU else 1)
     return [{"name": interface.GPUS_VARIABLE, "value": str(count)}] if count else []
 
 

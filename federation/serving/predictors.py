@@ -260,12 +260,12 @@ def load(directory: pathlib.Path | None, stored: stored_models.StoredModel, name
         build: Any = importlib.import_module(module)
         for attribute in function.split("."):
             build = getattr(build, attribute)
-    wanted, arguments = _list_further_parameters(build), dict[str, Any]()
-    if "run_config" in wanted:
+    parameter_names, arguments = _list_further_parameters(build), dict[str, Any]()
+    if "run_config" in parameter_names:
         # The app of --app may have gained a setting since the training.
         defaults = {} if directory is None else config.load(directory).defaults
         arguments["run_config"] = {**defaults, **stored.run_config}
-    if "files" in wanted:
+    if "files" in parameter_names:
         place = tempfile.mkdtemp(prefix="hanse-files-")
         atexit.register(shutil.rmtree, place, ignore_errors=True)  # a predictor may read them later
         arguments["files"] = stored.open_files(pathlib.Path(place))

@@ -191,9 +191,9 @@ def _import_all(first_modules: Sequence[str], path: Path) -> None:
     for name in first_modules:
         importlib.import_module(name)
     with open(0, "rb", buffering=0, closefd=False) as stdin:  # sys.stdin stays unused for the forks
-        rest = json.loads(stdin.readline() or _end(path))
-    os.environ.update(rest["environment"])
-    for name in rest["modules"]:
+        second_step = json.loads(stdin.readline() or _end(path))
+    os.environ.update(second_step["environment"])
+    for name in second_step["modules"]:
         importlib.import_module(name)
     gc.freeze()  # otherwise the garbage collector would copy shared pages in each fork
     gc.enable()

@@ -10,8 +10,8 @@ _ALLOWED_WITHOUT_LIMIT = 10_240
 def raise_limit() -> int:
     """Return the limit afterwards. Later child processes inherit it."""
     limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-    wanted = max(limit, _ALLOWED_WITHOUT_LIMIT) if hard_limit == resource.RLIM_INFINITY else hard_limit
+    new_limit = max(limit, _ALLOWED_WITHOUT_LIMIT) if hard_limit == resource.RLIM_INFINITY else hard_limit
     with contextlib.suppress(ValueError):
-        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard_limit))
-        limit = wanted
+        resource.setrlimit(resource.RLIMIT_NOFILE, (new_limit, hard_limit))
+        limit = new_limit
     return limit

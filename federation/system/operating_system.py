@@ -89,11 +89,11 @@ def sync_tree(directory: Path) -> None:
         syncfs = c_function("syncfs")
         if syncfs is None or syncfs(descriptor) != 0:
             for path in directory.rglob("*"):
-                each = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+                file_descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
                 try:
-                    os.fsync(each)
+                    os.fsync(file_descriptor)
                 finally:
-                    os.close(each)
+                    os.close(file_descriptor)
         sync(descriptor)
     finally:
         os.close(descriptor)

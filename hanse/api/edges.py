@@ -104,10 +104,10 @@ class Edge:
         save: a new directory for the app's files.
         """
         with calls.session(self._cluster) as session:
-            asked = self._reviews(session, training, request)
+            open_reviews = self._reviews(session, training, request)
             if save is not None:
-                approvals.save_app(asked, calls.path(save))
-            return Table(review.document() for review in asked)
+                approvals.save_app(open_reviews, calls.path(save))
+            return Table(review.document() for review in open_reviews)
 
     def approve(self, training: str, *, request: str = "", valid_for: float | str | None = None) -> None:
         """Approve the app and run config with which a training (NAMESPACE/NAME) waits now.
@@ -116,11 +116,15 @@ class Edge:
         valid_for: in seconds or as a text such as "30d" (default: the approval does not expire).
         """
         with calls.session(self._cluster) as session:
-            asked = self._reviews(session, training, request)
-            if asked[0].request is None:
-                session.note(asked[0].gaps[0])
+            open_reviews = self._reviews(session, training, request)
+            if open_reviews[0].request is None:
+                session.note(open_reviews[0].gaps[0])
             access.run(
-                session, self._namespace, approvals.approve, asked, valid_seconds=calls.seconds(valid_for)
+                session,
+                self._namespace,
+                approvals.approve,
+                open_reviews,
+                valid_seconds=calls.seconds(valid_for),
             )
 
     def reject(self, training: str, reason: str, *, request: str = "") -> None:

@@ -47,11 +47,13 @@ def replace(source: resolver.Resolver, machine: str, wheels: list[resolver.Wheel
     named = {needed.name for needed in source.needs.requirements if needed.name.startswith(_FOR_GPUS)}
     without = {*builds, *_IMPORT_WITHOUT} - named
     needed = {wheel.package for wheel in source.resolve(machine, pinned=versions.items(), without=without)}
-    kept = (wheel for wheel in wheels if wheel.package in needed or not wheel.package.startswith(_FOR_GPUS))
-    return list(dict.fromkeys(builds.get(wheel.package, wheel) for wheel in kept))
+    remaining = (
+        wheel for wheel in wheels if wheel.package in needed or not wheel.package.startswith(_FOR_GPUS)
+    )
+    return list(dict.fromkeys(builds.get(wheel.package, wheel) for wheel in remaining))
 
 
-def advice(lock: locks.Lock, asked: needs.Needs) -> str:
+def advice(lock: locks.Lock, app_needs: needs.Needs) -> str:
     """Return what an edge without a GPU gets in vain, and how to avoid that; empty if it gets nothing."""
     target = contents.Target.of_image(lock.machines[0], lock.python)
     packages = contents.choose(lock, target, stock_images.packages()).packages
@@ -63,7 +65,7 @@ def advice(lock: locks.Lock, asked: needs.Needs) -> str:
     if not (torch := _with_cuda(packages)):
         names = sentences.listed([package.name for package in libraries], 3)
         return f"{cost} ({names}); in pyproject.toml, depend on a build for CPUs if the package has one"
-    if asked.cpu_index:
+    if app_needs.cpu_index:
         return (
             f"{cost}, because the {needs.CPU_INDEX} in pyproject.toml lacks one of {sentences.listed(torch)}"
         )

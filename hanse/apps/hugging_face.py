@@ -53,43 +53,48 @@ PROGRESS_SECONDS = 5.0
 
 
 def lock_all(
-    session: Session, asked: needs.Needs, earlier: locks.Lock | None
+    session: Session, app_needs: needs.Needs, earlier: locks.Lock | None
 ) -> tuple[tuple[locks.LockedRepository, ...], tuple[locks.LockedRepository, ...]]:
     """Return the app's models and data sets, whose files are then in the cache. Raises: Refused, Failed."""
     models, datasets = (earlier.models, earlier.datasets) if earlier else ((), ())
     return (
-        tuple(_lock(session, MODEL, model, models) for model in asked.models),
-        tuple(_lock(session, DATASET, dataset, datasets) for dataset in asked.datasets),
+        tuple(_lock(session, MODEL, model, models) for model in app_needs.models),
+        tuple(_lock(session, DATASET, dataset, datasets) for dataset in app_needs.datasets),
     )
 
 
 def _lock(
-    session: Session, kind: str, asked: needs.NeededRepository, earlier: Sequence[locks.LockedRepository]
+    session: Session, kind: str, repository: needs.NeededRepository, earlier: Sequence[locks.LockedRepository]
 ) -> locks.LockedRepository:
-    known = {(locked.name, locked.revision): locked for locked in earlier}.get((asked.name, asked.revision))
-    commit, sizes = _ask(session, kind, asked.name, known.commit if known else asked.revision)
+    locked_before = {(locked.name, locked.revision): locked for locked in earlier}.get(
+        (repository.name, repository.revision)
+    )
+    commit, sizes = _ask(
+        session, kind, repository.name, locked_before.commit if locked_before else repository.revision
+    )
     listed = sorted(sizes)
     if kind == MODEL:
-        names = choose(listed, asked.files)
+        names = choose(listed, repository.files)
     else:  # a script that loads a data set would be code that no owner has read
-        names = [name for name in _matching(listed, asked.files or ["[!.]*"]) if not _is_code(name)]
+        names = [name for name in _matching(listed, repository.files or ["[!.]*"]) if not _is_code(name)]
     if not names:
         raise Refused(
-            f"the files of the {kind} {asked.name} in pyproject.toml match none of {sentences.listed(listed)}"
+            f"the files of the {kind} {repository.name} in pyproject.toml match none of "
+            f"{sentences.listed(listed)}"
         )
-    if known is not None and names == [file.name for file in known.files]:
-        return known
-    if (size := sum(sizes[name] for name in names)) > locks.MAXIMUM_TOTAL_BYTES or len(
-        names
-    ) > locks.MAXIMUM_FILES:
+    if locked_before is not None and names == [file.name for file in locked_before.files]:
+        return locked_before
+    size = sum(sizes[name] for name in names)
+    if size > locks.MAXIMUM_TOTAL_BYTES or len(names) > locks.MAXIMUM_FILES:
         raise Refused(
-            f"the {kind} {asked.name} has {len(names)} files with {sentences.size(size)}, more than a lock "
-            f'holds; choose some in pyproject.toml: {{name = "{asked.name}", files = ["PATTERN"]}}'
+            f"the {kind} {repository.name} has {len(names)} files with {sentences.size(size)}, more than "
+            "a lock holds; "
+            f'choose some in pyproject.toml: {{name = "{repository.name}", files = ["PATTERN"]}}'
         )
     left_out = [name for name in listed if name not in names and not name.startswith(".")]
     without = f", without {sentences.listed(left_out, 3)} (`files` chooses others)" if left_out else ""
-    session.note(f"fetching the {kind} {asked.name}, {sentences.size(size)}{without}")
-    locked = locks.LockedRepository(asked.name, asked.revision, commit, ())
+    session.note(f"fetching the {kind} {repository.name}, {sentences.size(size)}{without}")
+    locked = locks.LockedRepository(repository.name, repository.revision, commit, ())
     paths = download(session, kind, locked, names)
     files = (cache.store(name, cache.chunks_of(path)) for name, path in zip(names, paths, strict=True))
     return dataclasses.replace(locked, files=tuple(files))

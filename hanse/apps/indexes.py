@@ -78,19 +78,19 @@ def uv_settings(app: Path, table: Mapping[str, Any], environment: Mapping[str, s
     settings = dict(table)
     for directory in (app, _user_settings(environment) / "uv", Path("/etc/uv")):
         with contextlib.suppress(OSError, ValueError):  # uv itself reports that
-            more = tomllib.loads((directory / "uv.toml").read_text(encoding="utf-8-sig"))
-            settings = more | settings | {"index": [*_rows(settings), *_rows(more)]}
+            of_file = tomllib.loads((directory / "uv.toml").read_text(encoding="utf-8-sig"))
+            settings = of_file | settings | {"index": [*_rows(settings), *_rows(of_file)]}
     return settings
 
 
 def login(url: str, environment: Mapping[str, str], uv_table: Mapping[str, Any]) -> tuple[str, str] | None:
     """Return the user and password for a file on an index, as uv finds them; None if there are none."""
-    wanted = urllib.parse.urlsplit(url)
+    address = urllib.parse.urlsplit(url)
     for index, user, password in _logins(environment, uv_table):
-        if (index.scheme, index.hostname, index.port) == (wanted.scheme, wanted.hostname, wanted.port):
+        if (index.scheme, index.hostname, index.port) == (address.scheme, address.hostname, address.port):
             return user, password
     with contextlib.suppress(OSError, netrc.NetrcParseError):
-        if entry := netrc.netrc(environment.get("NETRC")).hosts.get(wanted.hostname or ""):
+        if entry := netrc.netrc(environment.get("NETRC")).hosts.get(address.hostname or ""):
             return entry[0], entry[2] or ""
     return None
 

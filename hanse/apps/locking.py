@@ -66,23 +66,23 @@ def ensure(
     """
     lock, files = locks.of_directory(app), bundle.declared_files(app)
     try:
-        asked = needs.read(app)
+        app_needs = needs.read(app)
     except needs.UnreadableDependency as error:
         if lock is not None or files:
             raise
         session.note(str(error))
         return
-    absent = asked.absent(place.packages, place.markers) if place else []
+    absent = app_needs.absent(place.packages, place.markers) if place else []
     if lock is not None:
-        cause = staleness(lock, asked, app)
-    elif files or asked.models:
+        cause = staleness(lock, app_needs, app)
+    elif files or app_needs.models:
         cause = "the app declares files or models"
-    elif asked.datasets:
+    elif app_needs.datasets:
         cause = "the app declares data sets"
     elif place is not None and absent:
         cause = f"{sentences.listed(absent)} {'is' if len(absent) == 1 else 'are'} missing {place.name}"
     else:
-        if place is not None and (others := asked.other_versions(place.packages, place.markers)):
+        if place is not None and (others := app_needs.other_versions(place.packages, place.markers)):
             session.note(
                 f"the app gets {sentences.listed(others, 3)} {place.name}; `hanse app lock {app}` gives it "
                 "the versions that it asks for"
@@ -94,13 +94,13 @@ def ensure(
         if obstacle := _obstacle(app, lock, is_pinned):
             raise Refused(f"{cause}, and {obstacle}; run `hanse app lock {app}`")
         session.note(f"{cause}, so Hanse writes {app / locks.FILE}; that changes the app's digest")
-        session.note(summary(_write(session, app, asked, lock, renews=False)))
+        session.note(summary(_write(session, app, app_needs, lock, renews=False)))
     except Error as error:
         if (
             lock is not None
             or files
-            or asked.models
-            or asked.datasets
+            or app_needs.models
+            or app_needs.datasets
             or (is_strict and isinstance(error, resolver.Unresolvable))
         ):
             raise
@@ -118,9 +118,9 @@ def _obstacle(app: Path, lock: locks.Lock | None, is_pinned: bool) -> str:
     return ""
 
 
-def staleness(lock: locks.Lock, asked: needs.Needs, app: Path) -> str:
+def staleness(lock: locks.Lock, app_needs: needs.Needs, app: Path) -> str:
     """Return why a lock does not fit its app; empty if it does. Raises: AppError, Refused."""
-    if lock.inputs != asked.digest:
+    if lock.inputs != app_needs.digest:
         return "the app's dependencies or models have changed since it was locked"
     changed = sorted({file.name for file in set(lock.declared_files) ^ set(_files(app))})
     if changed:
@@ -131,8 +131,8 @@ def staleness(lock: locks.Lock, asked: needs.Needs, app: Path) -> str:
 
 def check(app: Path) -> locks.Lock:
     """Return an app's lock. Raises: Refused if it has none, or a stale one."""
-    asked, lock = needs.read(app), locks.of_directory(app)
-    cause = "the app has no lock" if lock is None else staleness(lock, asked, app)
+    app_needs, lock = needs.read(app), locks.of_directory(app)
+    cause = "the app has no lock" if lock is None else staleness(lock, app_needs, app)
     if lock is None or cause:
         raise Refused(f"{cause}; run `hanse app lock {app}`")
     return lock
@@ -143,7 +143,7 @@ def write(session: Session, app: Path, *, upgrade: bool = False) -> locks.Lock:
 
     Raises: Refused, Failed.
     """
-    asked, earlier = needs.read(app), None
+    app_needs, earlier = needs.read(app), None
     try:
         earlier = locks.of_directory(app)
     except errors.InvalidLock:
@@ -151,11 +151,11 @@ def write(session: Session, app: Path, *, upgrade: bool = False) -> locks.Lock:
     else:
         if earlier is None and os.path.lexists(app / locks.FILE):
             session.note(f"another tool wrote {app / locks.FILE}; Hanse's lock replaces it")
-    return _write(session, app, asked, None if upgrade else earlier, renews=True)
+    return _write(session, app, app_needs, None if upgrade else earlier, renews=True)
 
 
 def _write(
-    session: Session, app: Path, asked: needs.Needs, earlier: locks.Lock | None, *, renews: bool
+    session: Session, app: Path, app_needs: needs.Needs, earlier: locks.Lock | None, *, renews: bool
 ) -> locks.Lock:
     """Resolve what has changed, and write the lock.
 
@@ -165,26 +165,26 @@ def _write(
         files = tuple(_files(app))
     except errors.InvalidProject as error:
         try:  # the user shall not learn of the next problem only after mending this one
-            platform_variants.resolve(session, resolver.Resolver(app, asked), earlier)
+            platform_variants.resolve(session, resolver.Resolver(app, app_needs), earlier)
         except resolver.Unresolvable as further:
             raise resolver.Unresolvable(str(error), *further.problems) from error
         raise
     with cache.explained():
-        if earlier is not None and earlier.inputs == asked.digest and not renews:
+        if earlier is not None and earlier.inputs == app_needs.digest and not renews:
             of_datasets = tuple(file for file in earlier.files if file not in earlier.declared_files)
             lock = dataclasses.replace(earlier, files=files + of_datasets)
         else:
-            source, editions = resolver.Resolver(app, asked), None
+            source, editions = resolver.Resolver(app, app_needs), None
             if earlier is not None and not renews:
                 editions = platform_variants.extend(session, source, earlier)
             first, *variants = editions or platform_variants.resolve(session, source, earlier)
             if taken := [
-                d.name for d in asked.datasets if any(f.name.startswith(f"{d.name}/") for f in files)
+                d.name for d in app_needs.datasets if any(f.name.startswith(f"{d.name}/") for f in files)
             ]:
                 raise Refused(f"the data set {taken[0]} needs the app's directory of that name; rename it")
-            models, datasets = hugging_face.lock_all(session, asked, earlier)
+            models, datasets = hugging_face.lock_all(session, app_needs, earlier)
             lock = locks.Lock(
-                first.python, first.machines, first.packages, files, models, asked.digest, tuple(variants)
+                first.python, first.machines, first.packages, files, models, app_needs.digest, tuple(variants)
             ).with_datasets(datasets)
         data = locks.dump(lock)
         locks.parse(data)  # no hub would accept a lock above its limits

@@ -106,9 +106,9 @@ def _select_new(
         locked = {
             package.name: package.version for package in edition.packages if machine in package.machines
         }
-        wanted = {wheel.package: wheel.version for wheel in needed[machine]}
-        has_moved = any(locked.get(name) != wanted[name] for name in names & wanted.keys())
-        if has_moved or resolver.find_undeclared_limits(locked | wanted):
+        needed_versions = {wheel.package: wheel.version for wheel in needed[machine]}
+        has_moved = any(locked.get(name) != needed_versions[name] for name in names & needed_versions.keys())
+        if has_moved or resolver.find_undeclared_limits(locked | needed_versions):
             return None
         new_wheels[machine] = [wheel for wheel in needed[machine] if wheel.package not in names]
     return new_wheels
@@ -176,7 +176,7 @@ def _with_built_packages(
         failed = _for_each_python(session, start.source, earlier)
         if any(resolution.chosen for resolution in failed):
             return failed
-    failure = next(each.failure for each in failed if each.source.python == building.python)
+    failure = next(attempt.failure for attempt in failed if attempt.source.python == building.python)
     raise building.causes(locks.MACHINES[0], failure)
 
 
@@ -222,9 +222,9 @@ def _about_versions(resolution: _Resolution, earlier: locks.Lock | None) -> Iter
         # A newer version may only need a newer Python. The last question shows whether the app allows one.
         later = contents.IMAGE_PYTHONS[contents.IMAGE_PYTHONS.index(source.python) :]
         questions = [(dataclasses.replace(source, python=python), True) for python in later]
-        for asked, is_alone in (*questions, (source, False)):
+        for trial_source, is_alone in (*questions, (source, False)):
             try:
-                asked.resolve(machine, also=newer, is_alone=is_alone, preferred=versions.items())
+                trial_source.resolve(machine, also=newer, is_alone=is_alone, preferred=versions.items())
                 return ""
             except resolver.Unresolvable as error:
                 if not (lacking := error.without_wheel):
@@ -239,9 +239,11 @@ def _about_versions(resolution: _Resolution, earlier: locks.Lock | None) -> Iter
 
     with concurrent.futures.ThreadPoolExecutor(REQUESTS_AT_ONCE) as threads:
         yield from filter(None, threads.map(about, fresh))
-    asked = {needed.name for needed in source.needs.requirements if needed.specifier.prereleases}
+    with_prereleases = {needed.name for needed in source.needs.requirements if needed.specifier.prereleases}
     if early := [
-        f"{n} {versions[n]}" for n in fresh if Version(versions[n]).is_prerelease and n not in asked
+        f"{n} {versions[n]}"
+        for n in fresh
+        if Version(versions[n]).is_prerelease and n not in with_prereleases
     ]:
         yield (
             f"the lock has the pre-release {sentences.listed(early)}, because no release with wheels fits; "
@@ -259,7 +261,10 @@ def _described(
     packages = earlier.every_package if earlier else ()
     locked = {(blob.name, blob.sha256): blob for package in packages for blob in package.wheels}
     wheels = {
-        wheel.name: wheel for chosen in reversed(editions) for each in chosen.values() for wheel in each
+        wheel.name: wheel
+        for chosen in reversed(editions)
+        for machine_wheels in chosen.values()
+        for wheel in machine_wheels
     }
     title = "asking the index about the app's packages"
     counter = fetch_progress.Counter(title, 0, len(wheels), blobs.progress(session), unit="wheels")

@@ -45,10 +45,10 @@ def notes(app: Path) -> Iterator[str]:
     if not (places := undeclared(app)):
         return
     names = [name for name in places if name != COMPUTED] or [COMPUTED]
-    what = "a data set" if names == [COMPUTED] else sentences.listed(names)
+    subject = "a data set" if names == [COMPUTED] else sentences.listed(names)
     yield (
-        f"the app loads {what} from Hugging Face, and no edge can download that. For a trial, declare it in "
-        f"{app / config.PROJECT_FILE}; every edge then gets all of it:\n"
+        f"the app loads {subject} from Hugging Face, and no edge can download that. For a trial, declare it "
+        f"in {app / config.PROJECT_FILE}; every edge then gets all of it:\n"
         f"    [tool.hanse]\n    datasets = {json.dumps(names)}\n"
         f"  To train on each edge's own data, replace the call in {places[names[0]]}, for example by:\n"
         '    datasets.load_dataset("parquet", data_dir=context.node_config["data"], split="train")'

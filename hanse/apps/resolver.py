@@ -148,16 +148,16 @@ class Resolver:
         pins = [f"{name}=={version}" for name, version in pinned]
         ranges = [f"{needed.name}{needed.specifier}" for _, needed in stock_images.ranges()]
         excluded = [*locks.NEVER_LOCKED, needs.FLOWER_NIGHTLY, *without]
-        wanted, options = list(also), self._target(machine)
+        requirements, options = list(also), self._target(machine)
         if self.only and not is_alone:
-            wanted += self.only
+            requirements += self.only
         elif not is_alone:
-            wanted += map(str, self.needs.of_extras)
+            requirements += map(str, self.needs.of_extras)
             options = (config.PROJECT_FILE, *options)
 
         def choose(constraints: list[str]) -> list[Wheel]:
             return self._wheels(
-                wanted, {"--constraints": constraints, "--excludes": excluded}, versions, *options
+                requirements, {"--constraints": constraints, "--excludes": excluded}, versions, *options
             )
 
         versions = list(preferred)
@@ -190,7 +190,7 @@ class Resolver:
         return () if machine is None else ("--python-version", self.python, "--python-platform", platform)
 
     def _wheels(
-        self, wanted: Iterable[str], lists: Mapping[str, list[str]], preferred: Versions, *options: str
+        self, requirements: Iterable[str], lists: Mapping[str, list[str]], preferred: Versions, *options: str
     ) -> list[Wheel]:
         """Run uv once, and return the wheels that it has chosen.
 
@@ -200,7 +200,7 @@ class Resolver:
             output = place / locks.FILE
             rows = [{"name": name, "version": version} for name, version in preferred]
             output.write_text(tomli_w.dumps({"lock-version": "1.0", "created-by": "uv", "packages": rows}))
-            for name, lines in {"wanted": wanted, **lists}.items():
+            for name, lines in {"wanted": requirements, **lists}.items():
                 (place / f"{name}.txt").write_text("\n".join(lines))
             files = [f"{option}={place / option}.txt" for option in lists]
             self._compile(str(place / "wanted.txt"), *options, *files, "--output-file", str(output))
@@ -229,7 +229,11 @@ class Resolver:
             return ()
 
         with concurrent.futures.ThreadPoolExecutor(4) as threads:
-            problems = [problem for each in threads.map(problems_of, sorted(names)) for problem in each]
+            problems = [
+                problem
+                for package_problems in threads.map(problems_of, sorted(names))
+                for problem in package_problems
+            ]
         return Unresolvable(*dict.fromkeys(problems)) if problems else error
 
     def run_uv(

@@ -106,8 +106,8 @@ def _find_equal_clients(
 ) -> Iterator[str]:
     """Yield a sentence for each sign that the author has started different clients, and Hanse does not."""
     candidates = entry_points.find_scripts(entry_points.START_CLIENT, project)
-    if others := [script.path for script in candidates if script not in used]:
-        yield _ONE_SCRIPT.format(chosen=file, others=sentences.listed(others, 3))
+    if unused_scripts := [script.path for script in candidates if script not in used]:
+        yield _ONE_SCRIPT.format(chosen=file, others=sentences.listed(unused_scripts, 3))
     yield from pitfalls.find_fixed_numbers(used)
 
 

@@ -131,8 +131,8 @@ def _choose_clusters(plan: scenario.Scenario, named: Sequence[str]) -> list[str]
     clusters = list(dict.fromkeys(named)) or [edge.name for edge in plan.selected_edges]
     for name in clusters:
         if not meta.is_dns_label(name):
-            shown = name[:_SHOWN_CHARACTERS]
-            raise Refused(f"{shown!r} is no name of a cluster; want 1 to 63 of a-z, 0-9 and -")
+            short_name = name[:_SHOWN_CHARACTERS]
+            raise Refused(f"{short_name!r} is no name of a cluster; want 1 to 63 of a-z, 0-9 and -")
     return clusters
 
 

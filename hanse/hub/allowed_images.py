@@ -29,8 +29,8 @@ async def warnings(session: Session, specs: Sequence[Mapping[str, Any]]) -> list
         config_map = await session.api.get("ConfigMap", _COORDINATOR, kube_api.HUB_NAMESPACE)
         container = deployment["spec"]["template"]["spec"]["containers"][0]
         variables = {variable["name"]: variable.get("value", "") for variable in container.get("env", ())}
-        written = json.loads(config_map["data"]["config.json"])["kubernetes"]
-        settings = config.KubernetesConfig.model_validate(written).completed(variables, "")
+        hub_settings = json.loads(config_map["data"]["config.json"])["kubernetes"]
+        settings = config.KubernetesConfig.model_validate(hub_settings).completed(variables, "")
     except (KubernetesError, LookupError, TypeError, ValueError):
         return [
             f"not checked: whether the hub allows {', '.join(images)}, because its settings cannot be read; "

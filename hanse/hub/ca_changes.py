@@ -95,11 +95,11 @@ async def _write(
     while True:
         secret = await stores.find(api, *place.secret)
         keyring = change(secret, datetime.now(UTC))
-        wanted = ca_secrets.written(
+        new_secret = ca_secrets.written(
             secret or cluster_objects.manifest(place.secret), keyring, keeps_copy=not place.rotates_itself
         )
         with contextlib.suppress(errors.Conflict, errors.AlreadyExists):  # the hub has written meanwhile
-            await (api.create(wanted) if secret is None else api.replace(wanted))
+            await (api.create(new_secret) if secret is None else api.replace(new_secret))
             return
 
 

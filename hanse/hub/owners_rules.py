@@ -105,8 +105,8 @@ def _unmet(rule: cluster.Requirements, training: packing.Candidate) -> list[str]
         return unmet
     if rule.package_bytes == 0:
         return [*unmet, "allow no packages or files"]
-    if others := packages.not_among(rule.package_names):
-        unmet.append(f"do not allow the packages {sentences.listed(others)}")
+    if forbidden := packages.not_among(rule.package_names):
+        unmet.append(f"do not allow the packages {sentences.listed(forbidden)}")
     if rule.package_bytes is not None and packages.exceeds(rule.package_bytes):
         limit, size = sentences.size(rule.package_bytes), sentences.size(packages.size)
         unmet.append(f"allow {limit} of packages and files, not {size}")

@@ -77,10 +77,10 @@ async def upload(
             ]
             needs_first = all_processors or training.full_name in with_older_agents or not store.pythons
             gpus = contents.gpu_kinds(training.spec, has_older_agent=needs_first)[::-1]
-            wanted = contents.blobs_for(lock, machines, pythons, gpus)
+            needed_blobs = contents.blobs_for(lock, machines, pythons, gpus)
             if (directory := (apps or {}).get(training.full_name)) is not None:
-                await interruptibly(app_blobs.fetch, session, directory, wanted)
-            await _upload(session, training, store, wanted, cache.root() / "blobs")
+                await interruptibly(app_blobs.fetch, session, directory, needed_blobs)
+            await _upload(session, training, store, needed_blobs, cache.root() / "blobs")
 
 
 async def interruptibly(work: Callable[_P, object], *arguments: _P.args, **options: _P.kwargs) -> None:

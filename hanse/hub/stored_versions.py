@@ -86,14 +86,14 @@ async def _versions_of(session: Session, team: Team, training_name: str) -> list
     return sorted(versions, key=lambda model: model.stored_at)
 
 
-def _chosen(name: str, versions: Sequence[Version], wanted: Sequence[str]) -> list[Version]:
-    """Return the wanted versions, or all. Raises: Refused."""
+def _chosen(name: str, versions: Sequence[Version], requested: Sequence[str]) -> list[Version]:
+    """Return the requested versions, or all. Raises: Refused."""
     names = [model.version for model in versions]
     if not versions:
         raise Refused(f"{name} has no stored model; if it is in another store, name that with --store")
-    if unknown := [version for version in wanted if version not in names]:
+    if unknown := [version for version in requested if version not in names]:
         raise Refused(f"{name} has no version {unknown[0]}; it has {sentences.listed(names)}")
-    return [model for model in versions if not wanted or model.version in wanted]
+    return [model for model in versions if not requested or model.version in requested]
 
 
 def _as_training(model: Version, card: Mapping[str, Any]) -> Training:
@@ -184,8 +184,8 @@ class Deletion:
                 yield f"journal {uid} in {store.url} ({sentences.size(size_bytes)})"
         for config_map in self.config_maps:
             is_record = config_map["metadata"]["name"].startswith(finished_records.PREFIX)
-            what = "the hub's record of the training" if is_record else "a packed app"
-            yield f"configmap {self.team.namespace}/{config_map['metadata']['name']}, {what}"
+            kind = "the hub's record of the training" if is_record else "a packed app"
+            yield f"configmap {self.team.namespace}/{config_map['metadata']['name']}, {kind}"
 
 
 async def deletion(session: Session, team: Team, training_name: str, versions: Sequence[str]) -> Deletion:

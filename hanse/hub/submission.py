@@ -62,7 +62,10 @@ def _fetch(session: Session, training: packing.Candidate, edge_clusters: Sequenc
 def _has_older_agent(training: packing.Candidate, edge_clusters: Sequence[client.Object]) -> bool:
     """Whether an edge takes the libraries for GPUs in any case. An older hub reports no Python either."""
     selected = owners_rules.selected(edge_clusters, training)
-    return any(owners_rules.processor_of(each) and not owners_rules.python_of(each) for each in selected)
+    return any(
+        owners_rules.processor_of(candidate) and not owners_rules.python_of(candidate)
+        for candidate in selected
+    )
 
 
 async def send(
@@ -82,7 +85,9 @@ async def send(
     if not dry_run:
         apps = {name: training.app for name, training in submission.candidates.items() if training.app}
         older = [
-            name for name, each in submission.candidates.items() if _has_older_agent(each, edge_clusters)
+            name
+            for name, candidate in submission.candidates.items()
+            if _has_older_agent(candidate, edge_clusters)
         ]
         await package_uploads.upload(
             session, objects, apps, all_processors=all_processors, with_older_agents=older

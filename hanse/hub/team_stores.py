@@ -136,8 +136,10 @@ async def stores_of(session: Session, team: Team, training_name: str = "") -> li
 async def _exists(session: Session, namespace: str, store: Store) -> bool:
     if (claim := downloads.claim_of(store.url)) is None:
         return True
-    found = await kube_api.absent_is_none(session.api.get("PersistentVolumeClaim", claim[0], namespace))
-    return found is not None
+    existing_claim = await kube_api.absent_is_none(
+        session.api.get("PersistentVolumeClaim", claim[0], namespace)
+    )
+    return existing_claim is not None
 
 
 async def contents(session: Session, team: Team, training_name: str = "") -> list[Content]:

@@ -170,7 +170,7 @@ async def _delete(session: Session, local_training: Training) -> None:
 
 async def _steer(session: Session, name: str, trainer: str, clusters: list[str]) -> None:
     """Follow a training to its end. It goes on without clusters that refuse, and ends without its trainer."""
-    told: set[str] = set()
+    reported: set[str] = set()
     async with contextlib.aclosing(trainings.changes(session, name)) as stream:
         async for local_training in stream:
             if local_training.has_ended:
@@ -184,8 +184,8 @@ async def _steer(session: Session, name: str, trainer: str, clusters: list[str])
             for cluster in local_training.clusters:
                 is_waiting = cluster.state == _State.WAITING or cluster.name in absent
                 line = f"{name}: {cluster.name}: {cluster.message}"
-                if is_waiting and cluster.message and line not in told:
-                    told.add(line)
+                if is_waiting and cluster.message and line not in reported:
+                    reported.add(line)
                     session.note(line)
             if absent != before:
                 spec = {"clusters": {"minimum": max(len(clusters) - len(absent), 1)}}
@@ -201,8 +201,8 @@ def _absent_now(local_training: Training, clusters: list[str]) -> dict[str, str]
     if not local_training.clusters:
         return {}
     listed = {cluster.name: (cluster.state, cluster.reason) for cluster in local_training.clusters}
-    gone = _State.LEFT, reasons.ClusterReason.CLUSTER_LEFT
-    standing = {name: listed.get(name, gone) for name in clusters}
+    has_left = _State.LEFT, reasons.ClusterReason.CLUSTER_LEFT
+    standing = {name: listed.get(name, has_left) for name in clusters}
     return {
         name: str(reason or state)
         for name, (state, reason) in standing.items()

@@ -65,8 +65,8 @@ class Unpacker:
         return None
 
     def _of_conda_forge(self, packages: Packages) -> Unpacked | None:
-        wanted = f"{packages.conda}>={'.'.join(map(str, packages.oldest))}"
-        environment = conda.install([wanted], self._scratch / f"conda-{packages.conda}", self._variables)
+        requirement = f"{packages.conda}>={'.'.join(map(str, packages.oldest))}"
+        environment = conda.install([requirement], self._scratch / f"conda-{packages.conda}", self._variables)
         if environment is None:
             return None
         installed = conda.version(environment, packages.conda)

@@ -100,8 +100,10 @@ def plan(request: joining.Request, *, in_foreground: bool) -> MachineJoinPlan:
         raise Refused(
             f"{directory / machine_paths.CONFIG_NAME} is not that of a machine's agent; move it away"
         )
-    kept = {} if earlier is None else earlier.config.model_dump(mode="json", exclude_unset=True)
-    installation = installed.Installed(kept, has_joined=earlier is not None and earlier.has_joined)
+    earlier_settings = {} if earlier is None else earlier.config.model_dump(mode="json", exclude_unset=True)
+    installation = installed.Installed(
+        earlier_settings, has_joined=earlier is not None and earlier.has_joined
+    )
     invitation = joining.invitation(request, installation)
     if not invitation.proxy:  # a service does not inherit the variables of this shell
         try:
@@ -115,7 +117,7 @@ def plan(request: joining.Request, *, in_foreground: bool) -> MachineJoinPlan:
         "resource_directory": directory / "resources",
         "state_directory": directory / "state" if in_foreground else service.STATE,
         "machine": sockets,
-        **kept,
+        **earlier_settings,
         "cluster": invitation.cluster,
         "enrollment_address": invitation.hub,
         "ca_pin": invitation.ca_hash,
@@ -193,7 +195,7 @@ def _write_settings(planned: MachineJoinPlan, group: int) -> None:
 def _until_connected(
     session: Session, machine: machines.Machine, began_at: float, timeout: float
 ) -> agent_status.AgentStatus:
-    deadline, shown = time.monotonic() + timeout, ""
+    deadline, last_error = time.monotonic() + timeout, ""
     while time.monotonic() < deadline:
         has_failed = machines.systemctl("is-failed", "--quiet", machines.UNIT).returncode == 0
         current = machine.situation()
@@ -203,8 +205,8 @@ def _until_connected(
             return current
         if current.end or has_failed:
             raise Failed(f"{current.end or _last_error(began_at)}; correct that, and run this command again")
-        if (error := current.connection_error or _last_error(began_at)) not in ("", shown):
-            session.reporter.progress(f"not connected yet: {(shown := error)}")
+        if (error := current.connection_error or _last_error(began_at)) not in ("", last_error):
+            session.reporter.progress(f"not connected yet: {(last_error := error)}")
         time.sleep(POLL_SECONDS)
     raise Failed(
         f"the agent is not connected after {timeout:g} s; it keeps trying; see "

@@ -55,8 +55,10 @@ def plan(machine: machines.Machine, *, purge: bool) -> MachineLeavePlan:
     def existing(*candidates: Path) -> tuple[Path, ...]:
         return tuple(filter(strict_paths.exists, candidates))
 
-    kept = (paths.gate_state, at.witnessed_budgets, *([] if purge else owned))
-    return MachineLeavePlan(machine, existing(*made), existing(*owned) if purge else (), existing(*kept))
+    spared_paths = (paths.gate_state, at.witnessed_budgets, *([] if purge else owned))
+    return MachineLeavePlan(
+        machine, existing(*made), existing(*owned) if purge else (), existing(*spared_paths)
+    )
 
 
 def leave(planned: MachineLeavePlan, *, timeout: float) -> leave_notice.Notice:

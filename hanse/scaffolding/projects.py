@@ -249,11 +249,11 @@ def _copy_example(directory: Path, name: str) -> None:
     )
 
 
-def _name_edges(chosen: int | None, wanted: int | None) -> list[str]:
-    """Return the edges of an own app. chosen: by --edges. wanted: by the app."""
+def _name_edges(chosen: int | None, app_count: int | None) -> list[str]:
+    """Return the edges of an own app. chosen: by --edges. app_count: by the app."""
     if chosen is not None and not 1 <= chosen <= scenario.MAXIMUM_EDGES:
         raise Refused(f"--edges {chosen}: between 1 and {scenario.MAXIMUM_EDGES} edges can be simulated")
-    count = chosen or min(wanted or len(EDGES), scenario.MAXIMUM_EDGES)
+    count = chosen or min(app_count or len(EDGES), scenario.MAXIMUM_EDGES)
     digits = len(str(count - 1))
     return list(EDGES) if count == len(EDGES) else [f"edge-{number:0{digits}}" for number in range(count)]
 

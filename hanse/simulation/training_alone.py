@@ -171,8 +171,8 @@ def _scenario(run: Record, federation: Path) -> scenario.Scenario:
     if len(run.training.clusters) != len(plan.edges):
         resized = scenario.with_edges(plan, len(run.training.clusters))
         plan = resized if clusters <= {edge.name for edge in resized.edges} else plan
-    if gone := sorted(clusters - {edge.name for edge in plan.edges}):
-        raise SimulationError(f"{scenario.EDGES}/{gone[0]} does not exist any more")
+    if missing_edges := sorted(clusters - {edge.name for edge in plan.edges}):
+        raise SimulationError(f"{scenario.EDGES}/{missing_edges[0]} does not exist any more")
     edges = tuple(
         dataclasses.replace(edge, resources=tuple(map(_for_comparison, edge.resources)))
         for edge in plan.edges

@@ -238,8 +238,8 @@ def of_machine(machine: machines.Machine, *, app_logs: bool) -> Bundle:
         for path in sorted(at.agent.logs.glob("*.log" if app_logs else "gate.log")):
             with bundle.part(path.name):
                 lines = path.read_text(errors="replace").splitlines()[-LOG_LINES:]
-                shown = lines if app_logs else list(map(redaction.without_app_text, lines))
-                bundle.add_log(f"edge/logs/{path.stem}", shown)
+                safe_lines = lines if app_logs else list(map(redaction.without_app_text, lines))
+                bundle.add_log(f"edge/logs/{path.stem}", safe_lines)
     if not app_logs:
         bundle.left_out.append("the logs of apps, which can hold rows; --app-logs adds them")
     return bundle

@@ -42,11 +42,11 @@ class Redactor:
     """secrets: Kubernetes Secrets, whose values are removed wherever they appear."""
 
     def __init__(self, secrets: Iterable[Mapping[str, Any]] = (), values: Iterable[str] = ()) -> None:
-        known = set(values)
+        secret_values = set(values)
         for secret in secrets:
             for encoded in (secret.get("data") or {}).values():
-                known |= {encoded, base64.b64decode(encoded).decode(errors="replace").strip()}
-        long_enough = [value for value in known if len(value) >= _SHORTEST_SECRET]
+                secret_values |= {encoded, base64.b64decode(encoded).decode(errors="replace").strip()}
+        long_enough = [value for value in secret_values if len(value) >= _SHORTEST_SECRET]
         self._values = sorted(long_enough, key=len, reverse=True)
 
     def text(self, text: str) -> str:

@@ -80,34 +80,34 @@ def _problem(resource: client.Object, condition_type: str) -> str:
     return sentences.sentence(condition["message"]) if condition and condition["status"] == "False" else ""
 
 
-def review(asked: approvals.Review) -> dict[str, Any]:
+def review(open_review: approvals.Review) -> dict[str, Any]:
     """Return all of a review but the content of its files."""
-    assert asked.request is not None
-    app, before = asked.app, asked.approved_app
-    gaps = list(asked.gaps)
-    if rule := asked.request.automatic_rule:
+    assert open_review.request is not None
+    app, before = open_review.app, open_review.approved_app
+    gaps = list(open_review.gaps)
+    if rule := open_review.request.automatic_rule:
         gaps.append(
             f"rule {rule} allows this training at other times without an approval; a rejection stops only "
             "this version"
         )
     return {
-        "request": asked.request.terms.id,
-        "policy": asked.policy,
-        **asked.request.manifest(),
-        "terms": asked.request.shown_terms.manifest(),
+        "request": open_review.request.terms.id,
+        "policy": open_review.policy,
+        **open_review.request.manifest(),
+        "terms": open_review.request.shown_terms.manifest(),
         "files": None if app is None else [_file(path, app, before) for path in app.files],
         "packages": None if app is None else app.packages(),
         "parts": {
             alias_generators.to_camel(part.term): [part.label, part.if_empty, part.is_verbatim]
             for part in behaviour.PARTS
         },
-        **asked.answer().document(),
-        "templateDifference": asked.template
-        and code_lines.of_changes(asked.template.template, asked.template.app),
-        "origins": asked.origins,
-        "unusualLines": asked.unusual_lines,
-        "lastApproved": asked.last_approved and asked.last_approved.manifest(),
-        "changedTerms": asked.changed_terms(),
+        **open_review.answer().document(),
+        "templateDifference": open_review.template
+        and code_lines.of_changes(open_review.template.template, open_review.template.app),
+        "origins": open_review.origins,
+        "unusualLines": open_review.unusual_lines,
+        "lastApproved": open_review.last_approved and open_review.last_approved.manifest(),
+        "changedTerms": open_review.changed_terms(),
         "difference": code_lines.of_changes(before, app) if app and before else None,
         "gaps": [sentences.sentence(gap) for gap in gaps],
     }

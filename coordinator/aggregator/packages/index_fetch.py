@@ -69,8 +69,12 @@ def fetch(order: FetchRequest) -> None:
     try:
         with store.locked():
             lacking = store.lacking(wheels)
-            kept = None if order.needed is None else {*order.needed, *(blob.sha256 for blob in lock.blobs)}
-            if problem := receiver.why_no_room(store, store.make_room(lacking, order.limit_bytes, kept)):
+            protected_keys = (
+                None if order.needed is None else {*order.needed, *(blob.sha256 for blob in lock.blobs)}
+            )
+            if problem := receiver.why_no_room(
+                store, store.make_room(lacking, order.limit_bytes, protected_keys)
+            ):
                 raise Incomplete(f"the app's wheels are not fetched: {problem}")
             causes = asyncio.run(_download(order, store, lacking))
     except OSError as error:

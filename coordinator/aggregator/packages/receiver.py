@@ -43,8 +43,8 @@ def receive(store: package_store.Store, source: BinaryIO) -> None:
         blobs, needed = [locks.Blob(**blob) for blob in order["blobs"]], order.get("needed")
         lacking = store.lacking(blobs)
         offsets = {blob.sha256: store.received_bytes(blob) for blob in lacking}
-        kept = None if needed is None else {*needed, *(blob.sha256 for blob in blobs)}
-        size = store.make_room(lacking, order["limitBytes"], kept)
+        protected_keys = None if needed is None else {*needed, *(blob.sha256 for blob in blobs)}
+        size = store.make_room(lacking, order["limitBytes"], protected_keys)
         if problem := why_no_room(store, size):
             _answer(error=problem)
             return

@@ -48,26 +48,26 @@ class Traps:
         """Return the warnings that this round's aggregate adds. Each trap has one, for its first array."""
         earlier = self.warnings
         if self.adds_noise and self._integer_names and not self._about_noise:
-            shown = untrusted_text.one_line(min(self._integer_names)[:_LONGEST_NAME])
+            array_name = untrusted_text.one_line(min(self._integer_names)[:_LONGEST_NAME])
             self._about_noise = (
                 f"Warning: Flower's differential privacy does not protect arrays of integers, such as "
-                f"{shown}; send values that depend on the data as floats."
+                f"{array_name}; send values that depend on the data as floats."
             )
         for name, array in aggregate.items():
             if array.stype != stored_models.NUMPY or not array.dtype.startswith("float"):
                 continue
-            shown = untrusted_text.one_line(name[:_LONGEST_NAME])
+            array_name = untrusted_text.one_line(name[:_LONGEST_NAME])
             if not self._about_integers and name in self._integer_names and (wrong := _count_cut(array)):
                 self._about_integers = (
-                    f"Warning: in round {number}, the average has turned the integers of {shown} into "
+                    f"Warning: in round {number}, the average has turned the integers of {array_name} into "
                     f"floats, and loading them as integers makes {wrong:,} of them too small; send only "
                     "the float arrays, as federation.pretrained.to_arrays does."
                 )
             is_variance = name.endswith(_VARIANCE_ENDINGS)
             if not self._about_variance and is_variance and (model_files.values(array) < 0).any():
                 self._about_variance = (
-                    f"Warning: in round {number}, the strategy has made the variance {shown} negative, so "
-                    "the model answers NaN; use FedAvg, which only averages BatchNorm's statistics."
+                    f"Warning: in round {number}, the strategy has made the variance {array_name} negative, "
+                    "so the model answers NaN; use FedAvg, which only averages BatchNorm's statistics."
                 )
         return [sentence for sentence in self.warnings if sentence not in earlier]
 

@@ -259,10 +259,10 @@ def check_values(
     if limits.maximum_norm is not None:
         norm = math.sqrt(math.fsum(squares)) if all(map(math.isfinite, squares)) else math.inf
         if not norm <= limits.maximum_norm:
-            shown = "too large" if limits.hides_values else f"{norm:.6g}"
+            norm_text = "too large" if limits.hides_values else f"{norm:.6g}"
             return refusal(
                 UpdateViolation.NORM_EXCEEDED,
-                f"the update's L2 norm is {shown}, at most {limits.maximum_norm:g} is allowed"
+                f"the update's L2 norm is {norm_text}, at most {limits.maximum_norm:g} is allowed"
                 " (spec.updateChecks.maximumNorm)",
             )
     return events.Accepted(examples_of(metrics))

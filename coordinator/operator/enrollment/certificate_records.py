@@ -125,9 +125,9 @@ def revoke(status: dict[str, Any], now: datetime) -> None:
     """Keep only what a leaked CA key cannot have forged."""
     if record := read_status(status):
         owner_keys = own_keys(record)
-        kept = {name: record[name] for name in ("sha256", "expiresAt")}
+        identity = {name: record[name] for name in ("sha256", "expiresAt")}
         newest = {"keySha256": owner_keys[0]} if owner_keys else {}
-        status["certificate"] = kept | newest | {"ownKeys": owner_keys, "revokedAt": meta.timestamp(now)}
+        status["certificate"] = identity | newest | {"ownKeys": owner_keys, "revokedAt": meta.timestamp(now)}
 
 
 def is_member(edge_cluster: Mapping[str, Any]) -> bool:

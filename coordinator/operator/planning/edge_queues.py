@@ -159,8 +159,8 @@ class EdgeQueues:
             del self._demands[uid], self._held[uid], self._listed[uid]
             return False
         self._demands[uid] = demand
-        held = self._held.get(uid, frozenset())
-        self._keep(uid, [cluster for cluster in demand.wanted if cluster in held][: demand.maximum])
+        held_slots = self._held.get(uid, frozenset())
+        self._keep(uid, [cluster for cluster in demand.wanted if cluster in held_slots][: demand.maximum])
         return bool(self._listed[uid][1])
 
     def admit(self, now: float) -> Changes:
@@ -294,11 +294,11 @@ class EdgeQueues:
         """Give a training the free slots among these clusters, or keep them for it. Return whether it has
         got any.
         """
-        demand, held = self._demands[uid], self._held[uid]
+        demand, held_slots = self._demands[uid], self._held[uid]
         free = [name for name in demand.wanted if name in clusters and self._edges[name].free_slots > 0]
-        granted = free[: demand.maximum - len(held)]
-        if granted and demand.can_run_on([*held, *granted]):
-            self._hold(uid, held.union(granted))
+        granted = free[: demand.maximum - len(held_slots)]
+        if granted and demand.can_run_on([*held_slots, *granted]):
+            self._hold(uid, held_slots.union(granted))
             self.restore_turn(demand.team, granted, now)
             self._changed_trainings.add(uid)
             return True

@@ -111,11 +111,11 @@ class IndexFetches:
         processors, pythons, spec = store.processors, store.pythons, training.spec.manifest()
         gpus = contents.gpu_kinds(spec, has_older_agent=snapshot.has_older_agent(snap))
         # If all machines are like the hub's, a fetch starts only when the aggregator misses a wheel.
-        others = frozenset(map(str, (*processors[1:], *pythons[1:], *contents.gpu_kinds(spec)[1:])))
-        is_needed = _lacks_packages(snap.aggregator) or not fetch.kinds.issuperset(others)
+        further_targets = frozenset(map(str, (*processors[1:], *pythons[1:], *contents.gpu_kinds(spec)[1:])))
+        is_needed = _lacks_packages(snap.aggregator) or not fetch.kinds.issuperset(further_targets)
         if fetch.is_running or not is_needed or self._now() < fetch.due_at:
             return
-        fetch.kinds, fetch.is_running, fetch.message = others, True, _BEGINNING
+        fetch.kinds, fetch.is_running, fetch.message = further_targets, True, _BEGINNING
         try:
             await self._runtime.start(await self._workload(training, processors, pythons, gpus))
         except interface.WorkloadExists:

@@ -48,9 +48,9 @@ class ReviewedApps:
 
     def want(self, waiting: Sequence[str], approved: Sequence[str]) -> None:
         """Take the digests of the apps. The oldest approval comes first; its app is the first to go."""
-        wanted = tuple(waiting), tuple(approved)
-        if wanted != (self._waiting, self._approved) or not self._is_told:
-            (self._waiting, self._approved), self._is_told = wanted, True
+        needed_apps = tuple(waiting), tuple(approved)
+        if needed_apps != (self._waiting, self._approved) or not self._is_told:
+            (self._waiting, self._approved), self._is_told = needed_apps, True
             self._without_room.clear()
             self._changed.set()
 

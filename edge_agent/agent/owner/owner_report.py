@@ -74,8 +74,8 @@ class Writer:
                 "privacy": budget and budget.manifest(),
             }
             spec = dataset.spec.manifest()
-            shown = {name: spec[name] for name in ("name", "declare", "privacy") if name in spec}
-            datasets.append({"metadata": {"name": dataset.name}, "spec": shown, "status": status})
+            public_fields = {name: spec[name] for name in ("name", "declare", "privacy") if name in spec}
+            datasets.append({"metadata": {"name": dataset.name}, "spec": public_fields, "status": status})
         report = self._places.model_copy(update={"policies": tuple(policies), "datasets": tuple(datasets)})
         try:
             await asyncio.to_thread(_store, self._file, report.model_dump_json().encode())

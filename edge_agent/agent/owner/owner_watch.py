@@ -264,9 +264,9 @@ class Owner:
                     dataset, self._owned, volume_state, used_by, now, connection_error=self._connection_error
                 )
                 if dataset.spec.privacy is not None:
-                    shown = dataset.status.privacy if dataset.status else None
+                    published_privacy = dataset.status.privacy if dataset.status else None
                     status = status.model_copy(
-                        update={"privacy": self._budgets.get(dataset.spec.name, shown)}
+                        update={"privacy": self._budgets.get(dataset.spec.name, published_privacy)}
                     )
                 all_written = await self._write(dataset, status) and all_written
             for policy in self._owned.policies:

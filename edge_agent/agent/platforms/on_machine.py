@@ -174,8 +174,12 @@ class _Machine:
     async def _keep_trying_sandbox(self) -> None:
         while True:
             await asyncio.sleep(TRIAL_SECONDS)
-            tried = self._backend.abilities
-            if tried.sandbox_problem or tried.gpu_problem or tried.gpus != len(self._settings.gpus()):
+            abilities = self._backend.abilities
+            if (
+                abilities.sandbox_problem
+                or abilities.gpu_problem
+                or abilities.gpus != len(self._settings.gpus())
+            ):
                 async with self._trying:
                     await self._try_sandbox()
 

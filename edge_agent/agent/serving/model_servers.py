@@ -129,7 +129,11 @@ class ModelServers:
         name = f"{evaluated.training}.{evaluated.version}"
         async with self._lock:
             of_others = server.record.stored.keys() - {name}
-            environments = {key: kept for key, kept in server.record.environments.items() if key in of_others}
+            environments = {
+                key: environment
+                for key, environment in server.record.environments.items()
+                if key in of_others
+            }
             if environment_key and assignment.packages is not None:
                 environments[name] = choice.Environment(environment_key, assignment.packages)
             record = dataclasses.replace(
@@ -228,11 +232,11 @@ class ModelServers:
                         server.due_at = loop.time() + READY_SECONDS
                         server.applied = None  # what others have changed is applied again
                     is_filtered = self._is_filtered(server.record, declared)
-                    shown = concealment.without_details(status) if is_filtered else status
-                    if shown != server.status and (not is_filtered or server.pace.take(loop.time())):
+                    public_status = concealment.without_details(status) if is_filtered else status
+                    if public_status != server.status and (not is_filtered or server.pace.take(loop.time())):
                         _log.info("model server reported", name="/".join(key), message=status.message)
-                        server.status = shown
-                        on_status(key, shown)
+                        server.status = public_status
+                        on_status(key, public_status)
 
     def _is_filtered(self, record: choice.Record, declared: owner_files.Resources) -> bool:
         """Whether a `release` applies to the service, or applied to a client that wrote to its claim."""

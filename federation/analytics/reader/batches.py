@@ -120,7 +120,7 @@ def _parquet(path: Path) -> Iterator[Batch]:
     for batch in table_formats.parquet_batches(path):
         columns = zip(batch.column_names, batch.columns, strict=True)
         # As a text, a float32 stays 0.7.
-        kept = [cells for name, cells in columns if not name.startswith("__index_level_")]
-        if any(core.DataType.is_nested(cells.type) for cells in kept):
+        data_columns = [cells for name, cells in columns if not name.startswith("__index_level_")]
+        if any(core.DataType.is_nested(cells.type) for cells in data_columns):
             raise Irregular
-        yield [cells.cast(TEXT) for cells in kept]
+        yield [cells.cast(TEXT) for cells in data_columns]

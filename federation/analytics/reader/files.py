@@ -83,8 +83,8 @@ def texts_of(path: Path, how: table_formats.Layout, content: Content) -> Iterato
             has_value, count = content.has_value[count : count + len(batch[0])], count + len(batch[0])
             if count > len(content.has_value):
                 break
-            kept = core.Array.from_numpy(np.flatnonzero(has_value))
-            yield batch if has_value.all() else [texts.take(kept) for texts in batch]
+            filled_rows = core.Array.from_numpy(np.flatnonzero(has_value))
+            yield batch if has_value.all() else [texts.take(filled_rows) for texts in batch]
     if count != len(content.has_value):
         raise row_reader.Unreadable(f"{how.title} changed meanwhile; try again")
 
@@ -169,8 +169,8 @@ class _Parser:
             numbers[batches.flags(is_number)] = compute.filter(converted, is_number).to_numpy()
             numbers[np.abs(numbers) >= notation.LONG_CODE] = np.nan  # `_meaning` keeps the digits of a code
             part = dataclasses.replace(part, numbers=numbers)
-        if (others := np.flatnonzero(is_filled & np.isnan(part.numbers))).size:
-            part = self._with_others(part, texts, others, is_filled)
+        if (text_rows := np.flatnonzero(is_filled & np.isnan(part.numbers))).size:
+            part = self._with_others(part, texts, text_rows, is_filled)
         self._parts.append(part)
         return is_filled
 

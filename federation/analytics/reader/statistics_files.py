@@ -145,20 +145,20 @@ def _to_cell(
     return float(str(np.float32(cell))) if is_short else cell
 
 
-def _find_time_format(suffix: str, written: str) -> Callable[[float], object] | None:
+def _find_time_format(suffix: str, display_format: str) -> Callable[[float], object] | None:
     """Return what converts the numbers of a column with this format; None if they are no dates or times."""
     if suffix == ".dta":
-        match = _STATA_DATES.match(written)
+        match = _STATA_DATES.match(display_format)
         return None if match is None else lambda count: _read_stata_date(count, match["unit"])
-    written = written.upper()
-    if _TIMES_OF_DAY.fullmatch(written):
+    display_format = display_format.upper()
+    if _TIMES_OF_DAY.fullmatch(display_format):
         return lambda seconds: (_YEAR_1960 + dt.timedelta(seconds=round(seconds))).time()
     if suffix in (".sav", ".zsav"):
-        is_date = _SPSS_DATES.fullmatch(written)
+        is_date = _SPSS_DATES.fullmatch(display_format)
         return (lambda seconds: _YEAR_1582 + dt.timedelta(seconds=round(seconds))) if is_date else None
-    if _SAS_MOMENTS.fullmatch(written):
+    if _SAS_MOMENTS.fullmatch(display_format):
         return lambda seconds: _YEAR_1960 + dt.timedelta(seconds=round(seconds))
-    if _SAS_DATES.fullmatch(written):
+    if _SAS_DATES.fullmatch(display_format):
         return lambda days: _YEAR_1960 + dt.timedelta(days=math.floor(days))
     return None
 

@@ -86,32 +86,35 @@ def approve(
         names = access.run(session, namespace, approvals.withdraw, training)
         _report(form, training, "is no longer approved or rejected", names)
         return
-    asked = access.run(session, namespace, approvals.reviews, training, request)
+    open_reviews = access.run(session, namespace, approvals.reviews, training, request)
     if show or save is not None:
         if form.is_document:
-            output.show(form, [review.document() for review in asked])
+            output.show(form, [review.document() for review in open_reviews])
         else:
-            typer.echo(_text(asked))
+            typer.echo(_text(open_reviews))
         if save is not None:
-            approvals.save_app(asked, save)
+            approvals.save_app(open_reviews, save)
             output.note(f"the app's files are in {save}")
     elif reject is not None:
         _report(
-            form, training, "is rejected", access.run(session, namespace, approvals.reject, asked, reject)
+            form,
+            training,
+            "is rejected",
+            access.run(session, namespace, approvals.reject, open_reviews, reject),
         )
     else:
-        _ask(asked, yes=yes)
-        names = access.run(session, namespace, approvals.approve, asked, valid_seconds=valid_seconds)
+        _ask(open_reviews, yes=yes)
+        names = access.run(session, namespace, approvals.approve, open_reviews, valid_seconds=valid_seconds)
         _report(form, training, "is approved", names)
 
 
-def _ask(asked: Sequence[approvals.Review], *, yes: bool) -> None:
+def _ask(open_reviews: Sequence[approvals.Review], *, yes: bool) -> None:
     """Return if the owner agrees, or if no person is there. Raises: Refused.
 
     A question beside a pipe could be hidden, or take the keys that are meant for a pager.
     """
     if not output.is_set(output.QUIET):
-        typer.echo(_text(asked), err=True)
+        typer.echo(_text(open_reviews), err=True)
     terminals = [stream is not None and stream.isatty() for stream in (sys.stdin, sys.stdout, sys.stderr)]
     if yes or not any(terminals):
         return
@@ -121,7 +124,7 @@ def _ask(asked: Sequence[approvals.Review], *, yes: bool) -> None:
             "add --show to read or save the review, or --yes to approve"
         )
     with contextlib.suppress(typer.Abort):  # the input has ended
-        if typer.confirm(f"Approve {asked[0].training}?", err=True):
+        if typer.confirm(f"Approve {open_reviews[0].training}?", err=True):
             return
     raise Refused("nothing was approved")
 
@@ -162,8 +165,8 @@ def _columns(item: dict[str, Any]) -> dict[str, Any]:
     return columns | {"REQUEST": item.get("request")}
 
 
-def _text(asked: Sequence[approvals.Review]) -> str:
-    return "\n".join(hidden_text.visible(line) for review in asked for line in _lines(review))
+def _text(open_reviews: Sequence[approvals.Review]) -> str:
+    return "\n".join(hidden_text.visible(line) for review in open_reviews for line in _lines(review))
 
 
 def _lines(review: approvals.Review) -> Iterator[str]:

@@ -148,8 +148,10 @@ def join(
             "--only-setup": only_setup,
             "--skip-checks": skip_checks,
         }
-        if given := [option for option, value in for_clusters.items() if value]:
-            raise Refused(f"{given[0]} is only for a cluster; leave it out, or name one with --kubeconfig")
+        if cluster_options := [option for option, value in for_clusters.items() if value]:
+            raise Refused(
+                f"{cluster_options[0]} is only for a cluster; leave it out, or name one with --kubeconfig"
+            )
         if session.names_cluster:
             raise Refused("--machine joins this machine; leave out --kubeconfig and --context")
         labelled = None if labels is None else parsed_labels(labels)

@@ -53,5 +53,5 @@ def create(
             typer.echo(yaml_text.dump(manifests), nl=False)
         return
     members = options.session().run(teams.create, team, hub_namespace)
-    who = f"its members are {', '.join(members)}" if members else "add members with --user or --group"
-    output.result(form, f"team {name} is set up; {who}", {"name": name, "members": members})
+    membership = f"its members are {', '.join(members)}" if members else "add members with --user or --group"
+    output.result(form, f"team {name} is set up; {membership}", {"name": name, "members": members})

@@ -200,11 +200,11 @@ async def reviews(edge: access.Edge, training: str, request_id: str = "") -> lis
     ]
 
 
-def save_app(asked: Sequence[Review], directory: Path) -> None:
+def save_app(open_reviews: Sequence[Review], directory: Path) -> None:
     """Write the files of the app that waits into a new or empty directory. Raises: Refused."""
-    review, *others = asked
+    review, *others = open_reviews
     if others:
-        raise Refused(f"{review.training} waits with {len(asked)} requests; choose one with --request")
+        raise Refused(f"{review.training} waits with {len(open_reviews)} requests; choose one with --request")
     if review.app is None:
         raise Refused(f"the app cannot be saved: {review.gaps[0]}")
     try:
@@ -315,35 +315,35 @@ def _verdicts(policy: client.Object) -> _Verdicts:
 
 
 async def approve(
-    edge: access.Edge, asked: Sequence[Review], *, valid_seconds: float | None = None
+    edge: access.Edge, open_reviews: Sequence[Review], *, valid_seconds: float | None = None
 ) -> list[str]:
     """Approve exactly what was reviewed, and return the names of the policies. Raises: Refused, Failed.
 
     valid_seconds: after this time the training waits again; None: never.
     """
-    for review in asked:
+    for review in open_reviews:
         # Owners judge a template by its settings. An older agent, which reports no check, cannot show more.
         if review.hides_settings and review.template and review.request and review.request.check:
             raise Refused(f"nothing was approved, because {_HIDDEN_SETTINGS}")
     expires = None
     if valid_seconds is not None:
-        _demand_requests(asked, "approvals that expire")
+        _demand_requests(open_reviews, "approvals that expire")
         if not 1 <= valid_seconds <= MAXIMUM_VALID_SECONDS:
             raise Refused("an approval can be valid for 1 second to 3650 days, or without an end")
         expires = _now() + dt.timedelta(seconds=round(valid_seconds))
-    return await _record(edge, asked, result=approvals.Result.APPROVED, expires=expires)
+    return await _record(edge, open_reviews, result=approvals.Result.APPROVED, expires=expires)
 
 
-async def reject(edge: access.Edge, asked: Sequence[Review], reason: str) -> list[str]:
+async def reject(edge: access.Edge, open_reviews: Sequence[Review], reason: str) -> list[str]:
     """Like `approve`. The data scientist reads the reason in the training's status."""
-    _demand_requests(asked, "rejections")
+    _demand_requests(open_reviews, "rejections")
     reason = " ".join(reason.split())
     if not 0 < len(reason) <= approvals.MAXIMUM_REASON_CHARACTERS or not reason.isprintable():
         raise Refused(
             f"a rejection needs a reason of 1 to {approvals.MAXIMUM_REASON_CHARACTERS} printable characters"
         )
-    names = await _record(edge, asked, result=approvals.Result.REJECTED, reason=reason)
-    for rule in sorted({review.request.automatic_rule for review in asked if review.request} - {""}):
+    names = await _record(edge, open_reviews, result=approvals.Result.REJECTED, reason=reason)
+    for rule in sorted({review.request.automatic_rule for review in open_reviews if review.request} - {""}):
         edge.session.note(
             f"rule {rule} allows this training at other times without an approval; the rejection stops only "
             "this version, and no agent of 0.2.0 knows it, so add a rule that denies the training"
@@ -376,17 +376,17 @@ def _now() -> dt.datetime:
     return dt.datetime.now(dt.UTC).replace(microsecond=0)
 
 
-def _demand_requests(asked: Sequence[Review], feature: str) -> None:
-    if any(review.request is None for review in asked):
+def _demand_requests(open_reviews: Sequence[Review], feature: str) -> None:
+    if any(review.request is None for review in open_reviews):
         raise Refused(
             f"nothing was changed, because this edge's agent does not know {feature}; upgrade it with "
             "`hanse join --apply`"
         )
 
 
-async def _record(edge: access.Edge, asked: Sequence[Review], **fields: Any) -> list[str]:
+async def _record(edge: access.Edge, open_reviews: Sequence[Review], **fields: Any) -> list[str]:
     fields |= {"by": approvals.bounded(await edge.user()), "at": _now()}
-    for review in asked:
+    for review in open_reviews:
 
         def extended(policy: client.Object, review: Review = review) -> dict[str, str]:
             if review.request is None:
@@ -404,4 +404,4 @@ async def _record(edge: access.Edge, asked: Sequence[Review], **fields: Any) -> 
             return {approvals.ANNOTATION: text}
 
         await edge.annotate_policy(review.policy, extended)
-    return list(dict.fromkeys(review.policy for review in asked))
+    return list(dict.fromkeys(review.policy for review in open_reviews))

@@ -40,21 +40,23 @@ def _unusual_lines(path: str, code: bytes) -> Iterator[str]:
     ]
     foreign_names = set() if code.isascii() else _lines_with_foreign_names(lines)
     for number, line in enumerate(lines, 1):
-        shown, width = visible(line, is_code=True), len(line.expandtabs())
+        visible_line, width = visible(line, is_code=True), len(line.expandtabs())
         if number in foreign_names:  # a Cyrillic letter can look like a Latin one
-            why, shown = (
+            why, visible_line = (
                 "has a name with characters outside ASCII",
-                shown.encode("ascii", "backslashreplace").decode(),
+                visible_line.encode("ascii", "backslashreplace").decode(),
             )
-        elif shown != line:
+        elif visible_line != line:
             why = "has characters that hide or reorder text"
         elif width > LONG_LINE_CHARACTERS or _PADDING.search(line.rstrip()):
             why = f"is {width:,} characters wide"
         else:
             continue
-        shown = _PADDING.sub(lambda padding: f"[{len(padding[0]):,} blanks]", shown)
-        rest = f" [and {len(shown) - MOST_CHARACTERS:,} more characters]" if shown[MOST_CHARACTERS:] else ""
-        yield f"{visible(path, is_code=True)}, line {number}, {why}: {shown[:MOST_CHARACTERS].strip()}{rest}"
+        visible_line = _PADDING.sub(lambda padding: f"[{len(padding[0]):,} blanks]", visible_line)
+        excerpt = visible_line[:MOST_CHARACTERS].strip()
+        if len(visible_line) > MOST_CHARACTERS:
+            excerpt += f" [and {len(visible_line) - MOST_CHARACTERS:,} more characters]"
+        yield f"{visible(path, is_code=True)}, line {number}, {why}: {excerpt}"
 
 
 def _lines_with_foreign_names(lines: list[str]) -> set[int]:

@@ -273,7 +273,7 @@ def run(
     if isinstance(eventual, decision.Allowed):
         document["settings"] = _describe_settings(eventual, policies)
         node_config = offers.declared(dataset).node_config if dataset else {}
-        asked = reviews.build_approval_request(
+        approval_request = reviews.build_approval_request(
             request,
             eventual.rule,
             policies,
@@ -285,7 +285,7 @@ def run(
         review = approvals.Review(
             document["training"],
             eventual.policy,
-            asked.model_copy(update={"answer": document["answer"]}),
+            approval_request.model_copy(update={"answer": document["answer"]}),
             trial.app,
             template=known_templates.closest(trial.app) if trial.app else None,
         )

@@ -45,7 +45,7 @@ class Partition:
             raise SimulationError(
                 "--by, --label and --person name columns; the class of an image is its folder"
             )
-        self._folder, self._images, others = folder, list[Path](), list[Path]()
+        self._folder, self._images, other_files = folder, list[Path](), list[Path]()
         for path in folder.rglob("*"):
             relative = path.relative_to(folder)
             if any(part.startswith((".", "__MACOSX")) for part in relative.parts):
@@ -55,14 +55,14 @@ class Partition:
             if path.is_file() and len(relative.parts) > 1 and _is_image(path):
                 self._images.append(relative)
             elif path.is_file():
-                others.append(relative)
-            if len(self._images) + len(others) > MAX_FILES:
+                other_files.append(relative)
+            if len(self._images) + len(other_files) > MAX_FILES:
                 raise SimulationError(f"--partition {folder}: the limit is {MAX_FILES:,} files; use a sample")
         self._images.sort()
         if for_template:
-            _refuse_other_tasks(folder, self._images, others)
+            _refuse_other_tasks(folder, self._images, other_files)
         else:
-            _refuse_to_separate(folder, self._images, others)
+            _refuse_to_separate(folder, self._images, other_files)
         classes, groups = np.unique(classes_of(self._images), return_inverse=True)
         if len(classes) < 2:
             raise SimulationError(
@@ -74,9 +74,9 @@ class Partition:
         )
         self.rows: dict[str, int] = dict(zip(names, np.bincount(self._owners).tolist(), strict=True))
         self.notes: list[str] = []
-        if others:
-            self.notes.append(f"files that are no images of a class were not copied: {len(others):,}")
-        in_folders = [path for path in others if len(path.parts) > 1]
+        if other_files:
+            self.notes.append(f"files that are no images of a class were not copied: {len(other_files):,}")
+        in_folders = [path for path in other_files if len(path.parts) > 1]
         every_class = classes_of([*self._images, *in_folders])
         if lost := sorted(set(every_class[len(self._images) :]) - set(every_class[: len(self._images)])):
             self.notes.append(f"{sentences.listed(lost)} is no class, because it has no file in {_FORMATS}")
@@ -97,9 +97,9 @@ def _is_image(path: Path) -> bool:
         return file.read(_DICOM_PREAMBLE + len(_DICOM_MARK))[_DICOM_PREAMBLE:] == _DICOM_MARK
 
 
-def _refuse_other_tasks(folder: Path, images: Sequence[Path], others: Sequence[Path]) -> None:
+def _refuse_other_tasks(folder: Path, images: Sequence[Path], other_files: Sequence[Path]) -> None:
     """The template would leave out volumes, and would learn to tell images from their masks."""
-    if volumes := [path for path in others if _VOLUME.fullmatch(path.name)]:
+    if volumes := [path for path in other_files if _VOLUME.fullmatch(path.name)]:
         raise SimulationError(
             f"--partition {folder}: {min(volumes)} is a volume, such as NIfTI, and the template classifies "
             f"two-dimensional images; save slices as PNG, or {_OWN_APP}"
@@ -111,9 +111,9 @@ def _refuse_other_tasks(folder: Path, images: Sequence[Path], others: Sequence[P
         )
 
 
-def _refuse_to_separate(folder: Path, images: Sequence[Path], others: Sequence[Path]) -> None:
+def _refuse_to_separate(folder: Path, images: Sequence[Path], other_files: Sequence[Path]) -> None:
     """Only an own app knows which files belong together."""
-    if not images and any(_VOLUME.fullmatch(path.name) for path in others):
+    if not images and any(_VOLUME.fullmatch(path.name) for path in other_files):
         raise SimulationError(f"--partition {folder}: Hanse divides no volumes, such as NIfTI; {_BY_HAND}")
     if (mask := _find_mask(images)) is not None:
         raise SimulationError(

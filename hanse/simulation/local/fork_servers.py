@@ -66,14 +66,16 @@ class _SecondStep:
 
 
 @dataclasses.dataclass
-class _Kept:
+class _Entry:
+    """A running server, what it was started with, and how many runs use it."""
+
     server: forkserver.Server
     first: _FirstStep
     second: _SecondStep | None = None
     users: int = 0
 
 
-_kept: list[_Kept] = []
+_entries: list[_Entry] = []
 _lock = threading.Lock()
 
 
@@ -103,47 +105,47 @@ def shared(threads: Mapping[str, str], libraries: Sequence[str] = (), *, is_batc
         yield forkserver.given()
         return
     with _lock:
-        kept = _fitting(
+        entry = _fitting(
             _FirstStep.now(), _SecondStep({**environment(), **threads}, tuple(libraries), is_batch)
         )
-        kept.users += 1
+        entry.users += 1
     try:
-        yield kept.server.address
+        yield entry.server.address
     finally:
         with _lock:
-            kept.users -= 1
+            entry.users -= 1
 
 
-def _fitting(first: _FirstStep, second: _SecondStep) -> _Kept:
+def _fitting(first: _FirstStep, second: _SecondStep) -> _Entry:
     """Return a server with these steps. End the unused ones that it replaces."""
-    for kept in list(_kept):
-        if kept.server.is_running and kept.first == first:
-            if kept.second is None or kept.second == second:
+    for entry in list(_entries):
+        if entry.server.is_running and entry.first == first:
+            if entry.second is None or entry.second == second:
                 break
-            if kept.second.libraries != second.libraries:
+            if entry.second.libraries != second.libraries:
                 continue  # a run with pools has one server with the app's libraries, and one without
-        if not kept.users:
-            kept.server.close()
-            _kept.remove(kept)
+        if not entry.users:
+            entry.server.close()
+            _entries.remove(entry)
     else:
-        kept = _start(first)
-    if kept.second is None:
-        kept.second = second
-        kept.server.complete((*WITH_NUMPY, *second.libraries), second.environment, is_batch=second.is_batch)
-    return kept
+        entry = _start(first)
+    if entry.second is None:
+        entry.second = second
+        entry.server.complete((*WITH_NUMPY, *second.libraries), second.environment, is_batch=second.is_batch)
+    return entry
 
 
-def _start(first: _FirstStep) -> _Kept:
+def _start(first: _FirstStep) -> _Entry:
     open_files.raise_limit()
-    _kept.append(_Kept(forkserver.Server(BEFORE_NUMPY, first.environment), first))
-    return _kept[-1]
+    _entries.append(_Entry(forkserver.Server(BEFORE_NUMPY, first.environment), first))
+    return _entries[-1]
 
 
 @atexit.register
 def close() -> None:
     """End all servers."""
-    while _kept:
-        _kept.pop().server.close()
+    while _entries:
+        _entries.pop().server.close()
 
 
-os.register_at_fork(after_in_child=_kept.clear)  # a worker of multiprocessing must not end its parent's
+os.register_at_fork(after_in_child=_entries.clear)  # a worker of multiprocessing must not end its parent's

@@ -70,8 +70,8 @@ class Leftovers:
     def _running(self) -> str:
         if operating_system.running_children() - _tracker_pids():
             return "the app keeps a worker process between messages"
-        kept = set(self._threads).difference(_telemetry_threads())
-        if names := [thread.name for thread in threading.enumerate() if thread in kept]:
+        app_threads = set(self._threads).difference(_telemetry_threads())
+        if names := [thread.name for thread in threading.enumerate() if thread in app_threads]:
             name = re.sub(r"[-_]\d+", "", names[0])  # the same sentence for all edges
             return f"the app keeps the thread {name!r} between messages"
         return ""
