@@ -127,7 +127,7 @@ class TrainingReason(Documented):
     )
     NO_CLUSTER_SELECTED = (
         "NoClusterSelected",
-        "No cluster matches spec.clusters.selector. Compare it with `hanse clusters list`.",
+        "No cluster has joined, or none matches spec.clusters.selector. `hanse clusters list` shows them.",
     )
     QUORUM_NOT_REACHED = "QuorumNotReached", "Fewer clusters can take part than the training needs."
     QUORUM_LOST = (

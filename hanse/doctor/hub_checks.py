@@ -75,7 +75,7 @@ async def _address(hub: Installation) -> Findings:
     except Refused:
         yield findings.warning(
             f"Service {invitations.DOOR} has no address outside the cluster",
-            "give it a load balancer, or name the address of your gateway with --hub HOST:PORT",
+            invitations.STEPS_TO_AN_ADDRESS,
         )
         return
     if not hub.hub_address and lab_addresses.is_hub(address):

@@ -22,6 +22,10 @@ from hanse.session.session import Session
 CA_SECRET = "hanse-ca"  # noqa: S105  # a name
 
 DOOR = "hanse-door"
+STEPS_TO_AN_ADDRESS = (
+    "give it a load balancer or a node port as docs/operate/install.md describes, or name the address with "
+    "--hub HOST:PORT"
+)
 
 _CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
@@ -94,7 +98,7 @@ async def external_address(
             nodes = ()
     address = door_address(service, nodes, note)
     if address is None:
-        raise Refused(f"Service {DOOR} has no address that edges can reach; name one with --hub HOST:PORT")
+        raise Refused(f"Service {DOOR} has no address that edges can reach; {STEPS_TO_AN_ADDRESS}")
     return address
 
 

@@ -143,7 +143,8 @@ def test_a_token_says_where_the_hub_is(cluster: Terminal, hub: str) -> None:
     silent = cluster.hanse("token", "create", "-n", "hub")
     assert silent.exit_code == 2
     assert silent.stderr == (
-        "hanse: Service hanse-door has no address that edges can reach; name one with --hub HOST:PORT\n"
+        "hanse: Service hanse-door has no address that edges can reach; give it a load balancer or a node "
+        "port as docs/operate/install.md describes, or name the address with --hub HOST:PORT\n"
     )
     assert cluster.hanse("token", "list", "-n", "hub", "-o", "json").stdout == "[]\n"
     cluster.put(

@@ -516,6 +516,10 @@ def quorum_reached(snap: snapshot.Snapshot, memberships: tuple[Membership, ...])
             "See their entries below."
         )
         return False, reasons.TrainingReason.QUORUM_LOST, message
+    if not memberships and snap.training.spec.clusters.selector == meta.LabelSelector():
+        return False, reasons.TrainingReason.NO_CLUSTER_SELECTED, (
+            f"No cluster has joined the federation, {minimum} needed. Invite one with `hanse token create`."
+        )  # fmt: skip
     selected = [membership for membership in memberships if membership.reason != Reason.NOT_SELECTED]
     if not selected:
         return False, reasons.TrainingReason.NO_CLUSTER_SELECTED, (
@@ -548,10 +552,15 @@ def quorum_reached(snap: snapshot.Snapshot, memberships: tuple[Membership, ...])
             f"{available_count} of {minimum} needed clusters can take part now; waiting for "
             f"{_names([membership.cluster for membership in absent])}. {_queue_note(absent)}"
         )  # fmt: skip
-    return False, reasons.TrainingReason.QUORUM_NOT_REACHED, (
-        f"{len(placed)} of {minimum} needed clusters can take part{f' ({out})' if out else ''}. Let more "
-        "clusters join, follow the next steps in the entries below, or lower spec.clusters.minimum."
-    )  # fmt: skip
+    count = f"{len(placed)} of {minimum} needed clusters can take part"
+    if len(placed) == len(memberships):  # then no step in an entry adds a cluster
+        message = f"{count}. Let more clusters join, or lower spec.clusters.minimum."
+    else:
+        message = (
+            f"{count}{f' ({out})' if out else ''}. Let more clusters join, follow the next steps in the "
+            "entries below, or lower spec.clusters.minimum."
+        )
+    return False, reasons.TrainingReason.QUORUM_NOT_REACHED, message
 
 
 def _queue_note(absent: Sequence[Membership]) -> str:

@@ -240,6 +240,11 @@ def test_rounds_of_an_apps_own_server_app_are_no_rule() -> None:
 
 
 QUORUM: dict[str, tuple[dict[str, Any], str]] = {
+    "no cluster has joined": (
+        {"training": scene.training(spec={"clusters": {"minimum": 2}})},
+        "False NoClusterSelected: No cluster has joined the federation, 2 needed. Invite one with "
+        "`hanse token create`.",
+    ),
     "no cluster": (
         {"clusters": (scene.cluster("x", labels={}),)},
         "False NoClusterSelected: No cluster of the federation matches the selector, 2 needed. Let clusters "
@@ -267,7 +272,7 @@ QUORUM: dict[str, tuple[dict[str, Any], str]] = {
     "too few have joined": (
         {"clusters": THREE[:1]},
         "False QuorumNotReached: 1 of 2 needed clusters can take part. Let more clusters "
-        "join, follow the next steps in the entries below, or lower spec.clusters.minimum.",
+        "join, or lower spec.clusters.minimum.",
     ),
     "one waits for its data": (
         {"clusters": THREE[:2], "reports": {**scene.running("a"), "b": FETCHING}},
@@ -291,8 +296,8 @@ QUORUM: dict[str, tuple[dict[str, Any], str]] = {
             "clusters": (THREE[0], scene.cluster("b", connected=False, disconnected_at=scene.NOW - 1)),
             "training": scene.training(minimum=3, status=scene.held("a", "b", state="Selected")),
         },
-        "False QuorumNotReached: 2 of 3 needed clusters can take part. Let more clusters join, follow "
-        "the next steps in the entries below, or lower spec.clusters.minimum.",
+        "False QuorumNotReached: 2 of 3 needed clusters can take part. Let more clusters join, or lower "
+        "spec.clusters.minimum.",
     ),
     "enough": (
         {"clusters": THREE, "reports": scene.running("a", "b")},
