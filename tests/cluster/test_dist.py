@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import os
 import platform
@@ -17,10 +18,11 @@ import pytest
 from safetensors.numpy import load_file
 
 from federation.system.version import VERSION
+from hanse.hub import invitations
 from hanse.lab import interface, programs
 from tests.cluster import engine, labs
 from tests.cluster.conftest import CHECKOUT
-from tests.cluster.manual import Shell
+from tests.cluster.manual import ROOT, Shell, blocks
 from tests.fakes import guests
 from tests.process import test_machine_service
 from tools import conda, releasing
@@ -76,13 +78,14 @@ def on(cluster: str) -> str:
 
 
 def install_hub(operator: Shell) -> None:
-    """kind has no load balancer, so the Service gets the port that the lab publishes."""
-    service = {"spec": {"type": "NodePort", "ports": [{"port": 443, "nodePort": interface.HUB_NODE_PORT}]}}
+    """kind has no load balancer. The manual's node port is the one that the lab publishes."""
+    (node_port,) = blocks("operate/install.md", "Without a load balancer")
+    host = json.loads(operator.type("hanse lab status -o json"))["hubAddress"]
     operator.type(f"""
         hanse lab load {image("coordinator")} --cluster hub
         {on("hub")}
         kubectl apply --server-side -f dist/hub-install.yaml
-        kubectl -n hanse-system patch service hanse-door -p '{json.dumps(service)}'
+        {node_port.replace("HOST", host)}
         kubectl -n hanse-system rollout status deployment/hanse-coordinator
     """)
 
@@ -99,6 +102,14 @@ def join_cluster(operator: Shell, edge: str, install: str) -> None:
         kubectl apply --server-side -k example/edges/{edge}
         {on("hub")}
     """)
+
+
+def copy_model_with_kubectl(operator: Shell) -> bytes:
+    *_, commands = blocks("guide/trainings.md", "With kubectl alone")
+    (operator.directory / "manifests").symlink_to(ROOT / "manifests")
+    deployment = json.loads(operator.type("kubectl -n hanse-system get deployment hanse-coordinator -o json"))
+    operator.type(commands.replace("YOUR.REGISTRY/hanse", invitations.registry_of(deployment)))
+    return (operator.directory / "model.safetensors").read_bytes()
 
 
 @pytest.mark.promise("The files of a release train a model")
@@ -134,3 +145,4 @@ def test_the_files_train_on_two_clusters_and_a_machine(operator: Shell, dist: Pa
     assert {cluster["name"] for cluster in status["clusters"]} == {BY_MANIFEST, BY_CHART, MACHINE}
     operator.type(f"hanse models {TRAINING} --to model")
     assert any(array.any() for array in load_file(operator.directory / "model/model.safetensors").values())
+    assert hashlib.sha256(copy_model_with_kubectl(operator)).hexdigest() == status["model"]["sha256"]
