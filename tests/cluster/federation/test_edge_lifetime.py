@@ -265,8 +265,11 @@ def test_a_training_waits_until_the_owner_follows_the_hub(clusters: Clusters) ->
     edge.train("moved", 2, deadline=60)
     edge.until_held("moved", 2)
     upheavals.move_hub(clusters)
-    status = clusters.until("moved", lambda status: status["phase"] != "Running")
-    assert status["phase"] == "Waiting" and "new address" in of_cluster(status, edge.name)["message"], status
+    # The phase changes first. The cause is named once the agent has been away for most of the deadline.
+    status = clusters.until(
+        "moved", lambda status: "new address" in of_cluster(status, edge.name).get("message", "")
+    )
+    assert status["phase"] == "Waiting", status
     assert "hanse join HOST:PORT --apply" in edge.kubectl("get", "edgedataset", "moved", "-o", "json")
     upheavals.follow_hub(clusters, edge.name)
     edge.release("moved", 2)
