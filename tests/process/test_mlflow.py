@@ -7,6 +7,7 @@ import math
 import os
 import shutil
 import subprocess
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -112,6 +113,8 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         start_new_session=True,
     ) as process:
         assert process.stdout is not None
+        # The server stops answering when the pipe for its log is full.
+        rest_of_log = threading.Thread(target=process.stdout.read)
         try:
             output = []
             for line in process.stdout:
@@ -120,10 +123,12 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
                     break
             else:
                 pytest.fail("".join(output))
+            rest_of_log.start()
             yield f"http://127.0.0.1:{port}"
         finally:
             os.killpg(process.pid, 15)
-            process.stdout.read()
+            if rest_of_log.is_alive():
+                rest_of_log.join()
 
 
 def without_hanse(program: str, *arguments: str) -> Any:
