@@ -215,7 +215,7 @@ def hanse(*arguments: object, kubeconfig: Path | None = None) -> str:
 
 def over(status: Mapping[str, Any]) -> bool:
     """Whether a training has ended."""
-    return status.get("phase") in ("Completed", "Failed")
+    return status.get("phase") in ("Completed", "Failed", "Stopped")
 
 
 def condition(status: Mapping[str, Any], type_: str) -> Manifest:
