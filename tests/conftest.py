@@ -189,12 +189,17 @@ async def api(control_plane: controlplane.ControlPlane) -> AsyncIterator[client.
 
 @pytest.fixture(scope="session")
 def interruptible() -> Iterator[None]:
-    """A shell that starts the tests in the background has them ignore Ctrl-C, and their processes too."""
-    before = signal.getsignal(signal.SIGINT)
-    if before is signal.SIG_IGN:
-        signal.signal(signal.SIGINT, signal.default_int_handler)
+    """A shell's background job ignores Ctrl-C, and nohup a closed terminal. The tests' processes must not.
+
+    A new program inherits an ignored signal, but no handler.
+    """
+    handlers = {signal.SIGINT: signal.default_int_handler, signal.SIGHUP: lambda *_: None}
+    ignored = [number for number in handlers if signal.getsignal(number) is signal.SIG_IGN]
+    for number in ignored:
+        signal.signal(number, handlers[number])
     yield
-    signal.signal(signal.SIGINT, before)
+    for number in ignored:
+        signal.signal(number, signal.SIG_IGN)
 
 
 @pytest.fixture(scope="session")
