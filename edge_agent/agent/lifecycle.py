@@ -375,9 +375,9 @@ class AssignmentStateMachine:
             return
         if isinstance(event, events.FoundDuplicate):
             # The clients would displace the other agent's. Their state stays: this may be the original.
-            for other_entry in self._entries.values():
-                other_entry.assignment = dataclasses.replace(
-                    other_entry.assignment, on_hold=True, aggregator_address=""
+            for held_entry in self._entries.values():
+                held_entry.assignment = dataclasses.replace(
+                    held_entry.assignment, on_hold=True, aggregator_address=""
                 )
             return
         if isinstance(event, events.AssignmentsReceived):

@@ -66,7 +66,7 @@ class _SecondStep:
 
 
 @dataclasses.dataclass
-class _Entry:
+class _SharedServer:
     """A running server, what it was started with, and how many runs use it."""
 
     server: forkserver.Server
@@ -75,7 +75,7 @@ class _Entry:
     users: int = 0
 
 
-_entries: list[_Entry] = []
+_shared_servers: list[_SharedServer] = []
 _lock = threading.Lock()
 
 
@@ -105,47 +105,50 @@ def shared(threads: Mapping[str, str], libraries: Sequence[str] = (), *, is_batc
         yield forkserver.given()
         return
     with _lock:
-        entry = _fitting(
+        shared_server = _fitting(
             _FirstStep.now(), _SecondStep({**environment(), **threads}, tuple(libraries), is_batch)
         )
-        entry.users += 1
+        shared_server.users += 1
     try:
-        yield entry.server.address
+        yield shared_server.server.address
     finally:
         with _lock:
-            entry.users -= 1
+            shared_server.users -= 1
 
 
-def _fitting(first: _FirstStep, second: _SecondStep) -> _Entry:
+def _fitting(first: _FirstStep, second: _SecondStep) -> _SharedServer:
     """Return a server with these steps. End the unused ones that it replaces."""
-    for entry in list(_entries):
-        if entry.server.is_running and entry.first == first:
-            if entry.second is None or entry.second == second:
+    for shared_server in list(_shared_servers):
+        if shared_server.server.is_running and shared_server.first == first:
+            if shared_server.second is None or shared_server.second == second:
                 break
-            if entry.second.libraries != second.libraries:
+            if shared_server.second.libraries != second.libraries:
                 continue  # a run with pools has one server with the app's libraries, and one without
-        if not entry.users:
-            entry.server.close()
-            _entries.remove(entry)
+        if not shared_server.users:
+            shared_server.server.close()
+            _shared_servers.remove(shared_server)
     else:
-        entry = _start(first)
-    if entry.second is None:
-        entry.second = second
-        entry.server.complete((*WITH_NUMPY, *second.libraries), second.environment, is_batch=second.is_batch)
-    return entry
+        shared_server = _start(first)
+    if shared_server.second is None:
+        shared_server.second = second
+        shared_server.server.complete(
+            (*WITH_NUMPY, *second.libraries), second.environment, is_batch=second.is_batch
+        )
+    return shared_server
 
 
-def _start(first: _FirstStep) -> _Entry:
+def _start(first: _FirstStep) -> _SharedServer:
     open_files.raise_limit()
-    _entries.append(_Entry(forkserver.Server(BEFORE_NUMPY, first.environment), first))
-    return _entries[-1]
+    _shared_servers.append(_SharedServer(forkserver.Server(BEFORE_NUMPY, first.environment), first))
+    return _shared_servers[-1]
 
 
 @atexit.register
 def close() -> None:
     """End all servers."""
-    while _entries:
-        _entries.pop().server.close()
+    while _shared_servers:
+        _shared_servers.pop().server.close()
 
 
-os.register_at_fork(after_in_child=_entries.clear)  # a worker of multiprocessing must not end its parent's
+# A worker of multiprocessing must not end its parent's servers.
+os.register_at_fork(after_in_child=_shared_servers.clear)
