@@ -45,8 +45,8 @@ def test_a_wrong_value_is_refused(side: str, value: str, named: str) -> None:
         helm.run("template", "hanse", str(CHARTS / side), "--set", value)
 
 
-def rendered_with(side: str, values: str) -> by_hand.Objects:
-    text = helm.run("template", "hanse", str(CHARTS / side), "--set", values)
+def rendered_with(side: str, values: str, flag: str = "--set") -> by_hand.Objects:
+    text = helm.run("template", "hanse", str(CHARTS / side), flag, values)
     return by_hand.by_name(list(filter(None, fast_yaml.load_all(text))))
 
 
@@ -68,7 +68,8 @@ def test_labels_and_resources_are_added_to_the_defaults(side: str, container: st
 
 @pytest.mark.parametrize("side", ["hub", "edge"])
 def test_pod_defaults_reach_their_config_map_and_the_labels_also_the_own_pods(side: str) -> None:
-    objects = rendered_with(side, "podDefaults: {labels: {cost-center: '42'}, nodeSelector: {pool: ml}}")
+    values = "podDefaults.labels.cost-center=42,podDefaults.nodeSelector.pool=ml"
+    objects = rendered_with(side, values, flag="--set-string")
     text = objects["ConfigMap", pod_defaults.CONFIG_MAP]["data"][pod_defaults.KEY]
     defaults = pod_defaults.PodDefaults.model_validate_json(text)
     assert (defaults.labels, defaults.node_selector) == ({"cost-center": "42"}, {"pool": "ml"})
