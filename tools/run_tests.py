@@ -149,13 +149,14 @@ def plan(
         local.append("machine")
     # One call for these lanes, because each call takes half a minute to load the tests.
     markers = chosen(f"({' or '.join(local)}) and not controlplane and not torch")
-    # A worker waits for a sixth of its time. One more uses that time, unless the other parts do.
-    workers = ("-n", str(CORES if KUBERNETES in lanes else CORES + 1), *AT_ONCE)
+    # A worker waits for a sixth of its time. One more uses that time, also after the other parts have ended.
+    workers = ("-n", str(CORES + 1), *AT_ONCE)
     local_parts = (Part(WITHOUT_CLUSTERS, (*markers, *places, *workers, IN_ORDER)),) if local else ()
     if KUBERNETES not in lanes:
         return Plan(local_parts, left_out=tuple(left_out))
 
-    on_api_servers = [Part(API_SERVERS, (*chosen("controlplane and not torch"), *places, *workers))]
+    api_workers = ("-n", str(CORES), *AT_ONCE)
+    on_api_servers = [Part(API_SERVERS, (*chosen("controlplane and not torch"), *places, *api_workers))]
     not_large = [f"--deselect={tests}" for tests in LARGE_TESTS.values()]
     on_clusters = [Part(FEDERATIONS, (*chosen("cluster"), FEDERATION, *not_large, *CLUSTER_TIMEOUT))]
     if everything:  # separate calls, so that each removes its clusters before the next starts

@@ -253,7 +253,9 @@ def test_boosted_trees_send_no_text_of_few_persons(runners, cohort: Cohort, sett
     assert not find_faults(runners("xgboost"), cohort, settings | {"num-server-rounds": 1})
 
 
-@pytest.mark.parametrize(("release", "has_enough"), [("old", False), ("new", True)])
+@pytest.mark.parametrize(
+    ("release", "has_enough"), [pytest.param("old", False, marks=pytest.mark.full), ("new", True)]
+)
 def test_each_leaf_of_a_tree_has_five_persons(runners, release: str, has_enough: bool) -> None:
     visits, draw = 6, random.Random(0)
     rows = [f"{person},{draw.uniform(40, 80)},{draw.uniform(1, 400)}" for person in range(60)] * visits

@@ -36,7 +36,7 @@ def runner(app: Path, edge_checkout: Path) -> Iterator[Callable[[dict], dict]]:
 
     variables = os.environ | studies.ONE_THREAD | {"PYTHONPATH": str(edge_checkout)}
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-    with subprocess.Popen([studies.python(), "-P", "-B", __file__, app], env=variables, **pipes) as process:
+    with subprocess.Popen([studies.python(), "-P", __file__, app], env=variables, **pipes) as process:
 
         def run(training: dict) -> dict:
             print(json.dumps(training), file=process.stdin, flush=True)
