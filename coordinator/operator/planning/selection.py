@@ -518,7 +518,7 @@ def quorum_reached(snap: snapshot.Snapshot, memberships: tuple[Membership, ...])
         return False, reasons.TrainingReason.QUORUM_LOST, message
     if not memberships and snap.training.spec.clusters.selector == meta.LabelSelector():
         return False, reasons.TrainingReason.NO_CLUSTER_SELECTED, (
-            f"No cluster has joined the federation, {minimum} needed. Invite one with `hanse token create`."
+            f"The federation has no cluster, {minimum} needed. Invite one with `hanse token create`."
         )  # fmt: skip
     selected = [membership for membership in memberships if membership.reason != Reason.NOT_SELECTED]
     if not selected:

@@ -242,7 +242,7 @@ def test_rounds_of_an_apps_own_server_app_are_no_rule() -> None:
 QUORUM: dict[str, tuple[dict[str, Any], str]] = {
     "no cluster has joined": (
         {"training": scene.training(spec={"clusters": {"minimum": 2}})},
-        "False NoClusterSelected: No cluster has joined the federation, 2 needed. Invite one with "
+        "False NoClusterSelected: The federation has no cluster, 2 needed. Invite one with "
         "`hanse token create`.",
     ),
     "no cluster": (
