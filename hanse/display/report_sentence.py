@@ -14,6 +14,7 @@ from hanse.display.model_matrix import Gain, Matrix, Verdict
 
 _NAMED: Final = 4
 _PREDICTS: Final = re.compile(r"predicts (.+?)(?:, ((?:one of|a number).*?))?\.?$")
+"""Finds the label and its values in a card's task. Cards and other people's apps have only that text."""
 
 
 def summarize(matrix: Matrix) -> str:
