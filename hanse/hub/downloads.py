@@ -24,7 +24,7 @@ from federation.kube import client, containers, errors
 from federation.models import model_store, stored_models
 from federation.models.training_view import Training
 from federation.runtime import pods as workload_pods
-from hanse.hub import trainings
+from hanse.hub import pod_platform, trainings
 from hanse.session import kube_api, pods
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
@@ -242,7 +242,7 @@ async def reading_pod(
 ) -> AsyncIterator[str]:
     """Run a pod that mounts the claim, yield its name, and delete it afterwards. Raises: Refused."""
     image = (await kube_api.coordinator_container(api, hub_namespace))["image"]
-    platform = workload_pods.Platform(assigns_users=await api.serves(workload_pods.OPENSHIFT))
+    platform = await pod_platform.read(api, hub_namespace)
     name, writes_seconds = f"hanse-reader-{secrets.token_hex(4)}", READER_SECONDS if writes else 0
     pod = reader(name, namespace, claim, image, platform, writes_seconds=writes_seconds)
     async with pods.temporary(api, pod, START_SECONDS, home_namespace=hub_namespace):
@@ -279,6 +279,7 @@ def reader(
         },
         "spec": {
             "affinity": workload_pods.claim_affinity([claim]),
+            "imagePullSecrets": [{"name": secret} for secret in platform.image_pull_secrets],
             "restartPolicy": "Never",
             "activeDeadlineSeconds": seconds,
             "automountServiceAccountToken": False,

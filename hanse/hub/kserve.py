@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import dataclasses
+
 from coordinator.operator.model_services import inference_service, service_objects
 from coordinator.operator.planning import prerequisites, served_models
 from coordinator.operator.storage import cluster_objects
 from federation.api import service
 from federation.kube import client
-from federation.runtime import pod_environments, pods
-from hanse.hub import downloads
+from federation.runtime import pod_environments
+from hanse.hub import downloads, pod_platform
 from hanse.session import kube_api
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -26,7 +28,9 @@ async def manifest(session: Session, training: str, hub_namespace: str) -> clien
     assert isinstance(chosen, service.ModelInService)
     image = await _image(session.api, hub_namespace)
     environment = await pod_environments.read(session.api, hub_namespace, namespace)
-    platform = pods.Platform(assigns_users=await session.api.serves(pods.OPENSHIFT), environment=environment)
+    platform = dataclasses.replace(
+        await pod_platform.read(session.api, hub_namespace), environment=environment
+    )
     settings = service_objects.ServiceSettings(
         platform, cluster_objects.AGGREGATOR_ACCOUNT, image, hub_namespace
     )

@@ -24,10 +24,9 @@ from federation.apps import bundle, contents, layout
 from federation.apps import lock as locks
 from federation.kube import client, containers, errors, object_watch
 from federation.models.training_view import KIND, Training
-from federation.runtime import pods as workload_pods
 from hanse.apps import blobs as app_blobs
 from hanse.apps import cache
-from hanse.hub import downloads
+from hanse.hub import downloads, pod_platform
 from hanse.session import kube_api, pods
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
@@ -139,7 +138,7 @@ async def _upload(
         raise Failed(
             f"the app's packages and files need the {place}, which is missing; ask the hub's operator"
         )
-    platform = workload_pods.Platform(assigns_users=await api.serves(workload_pods.OPENSHIFT))
+    platform = await pod_platform.read(api, kube_api.HUB_NAMESPACE)
     name = f"hanse-upload-{secrets.token_hex(4)}"
     pod = downloads.reader(name, namespace, store.claim, store.image, platform, writes_seconds=POD_SECONDS)
     directory = f"{downloads.MOUNT}/{layout.ON_MODELS_CLAIM}"

@@ -415,6 +415,14 @@ async def test_kserve_can_serve_the_model_instead(
     manifests = kubectl.rendered(MANIFESTS / "hub/base")
     (coordinator,) = (manifest for manifest in manifests if manifest["kind"] == "Deployment")
     await scene.api.apply(coordinator)
+    (settings,) = (
+        manifest
+        for manifest in manifests
+        if (manifest["kind"], manifest["metadata"]["name"]) == ("ConfigMap", "hanse-coordinator")
+    )
+    await scene.api.apply(
+        settings | {"data": {"config.json": '{"kubernetes": {"image_pull_secrets": ["login"]}}'}}
+    )
     command = [
         sys.executable,
         "-m",
@@ -425,10 +433,12 @@ async def test_kserve_can_serve_the_model_instead(
     ]
     command += ["--kubeconfig", str(control_plane.kubeconfig)]
     done = await asyncio.to_thread(subprocess.run, command, capture_output=True, text=True)
-    await scene.api.delete("Deployment", "hanse-coordinator", "hanse-system")
+    for kind in ("Deployment", "ConfigMap"):
+        await scene.api.delete(kind, "hanse-coordinator", "hanse-system")
     assert done.returncode == 0, done.stderr
     printed = yaml.safe_load(done.stdout)
     assert (printed["kind"], printed["metadata"]["namespace"]) == ("InferenceService", scene.namespace)
+    assert printed["spec"]["predictor"]["imagePullSecrets"] == [{"name": "login"}]
     (container,) = printed["spec"]["predictor"]["containers"]
     assert "hanse/coordinator:" in container["image"]
     assert container["command"][container["command"].index("--version") + 1] == "20"
