@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import json
 import os
@@ -15,6 +16,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from cryptography import x509
 from safetensors.numpy import load_file
 
 from federation.system.version import VERSION
@@ -33,6 +35,7 @@ place = test_machine_service.place
 
 LAB = f"dist-{CHECKOUT}"
 BY_MANIFEST, BY_CHART, MACHINE = "budapest", "cleveland", "zurich"
+TRUST_DOMAIN = "clinics.example"
 TRAINING = "cardiology/hospitals"
 
 
@@ -90,6 +93,15 @@ def install_hub(operator: Shell) -> None:
     """)
 
 
+def change_trust_domain(operator: Shell) -> None:
+    (commands,) = blocks("operate/install.md", "Another trust domain")
+    operator.type(f"export KUBE_EDITOR='sed -i s/hanse.local/{TRUST_DOMAIN}/'\n{commands}")
+    encoded = operator.type("kubectl -n hanse-system get secret hanse-ca -o jsonpath='{.data.tls\\.crt}'")
+    authority = x509.load_pem_x509_certificate(base64.b64decode(encoded))
+    names = authority.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    assert names.get_values_for_type(x509.UniformResourceIdentifier) == [f"spiffe://{TRUST_DOMAIN}"]
+
+
 def join_cluster(operator: Shell, edge: str, install: str) -> None:
     token = json.loads(operator.type(f"hanse token create --cluster {edge} --approve -o json"))
     invitation = f"{token['hub']} --token {token['token']} --ca-hash {token['caHash']} --name {edge}"
@@ -116,13 +128,15 @@ def copy_model_with_kubectl(operator: Shell) -> bytes:
 def test_the_files_train_on_two_clusters_and_a_machine(operator: Shell, dist: Path, place: Path) -> None:
     operator.type(f"hanse lab up --provider kind --edge {BY_MANIFEST} --edge {BY_CHART}")
     install_hub(operator)
+    change_trust_domain(operator)
     join_cluster(operator, BY_MANIFEST, "kubectl apply --server-side -f dist/edge-install.yaml")
     join_cluster(
         operator, BY_CHART, f"helm install hanse dist/hanse-edge-{VERSION}.tgz -n hanse --create-namespace"
     )
     operator.type(f"""
         helm install hanse dist/hanse-hub-{VERSION}.tgz -n hanse-system --take-ownership --force-conflicts \
-            --set door.type=NodePort --set door.nodePort={interface.HUB_NODE_PORT}
+            --set door.type=NodePort --set door.nodePort={interface.HUB_NODE_PORT} \
+            --set config.trust_domain={TRUST_DOMAIN}
         kubectl -n hanse-system rollout status deployment/hanse-coordinator
     """)
 
