@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import json
-
 from federation.kube import client, errors
 from federation.runtime import pods
-from hanse.session import kube_api
+from hanse.session.errors import Refused
 
 
 async def read(api: client.Client, hub_namespace: str) -> pods.Platform:
@@ -18,8 +16,10 @@ async def read(api: client.Client, hub_namespace: str) -> pods.Platform:
 
 async def _pull_secrets(api: client.Client, hub_namespace: str) -> tuple[str, ...]:
     """Return none if the settings cannot be read. Most registries need none, and a failed pull is named."""
+    from hanse.hub import hub_settings  # commands that start no pod do not wait for the hub's modules
+
     try:
-        config_map = await api.get("ConfigMap", kube_api.COORDINATOR, hub_namespace)
-        return tuple(json.loads(config_map["data"]["config.json"])["kubernetes"]["image_pull_secrets"])
-    except (errors.NotFound, errors.Forbidden, LookupError, TypeError, ValueError):
+        settings = await hub_settings.read(api, hub_namespace)
+        return tuple(hub_settings.kubernetes_setting(settings, "image_pull_secrets"))
+    except (Refused, errors.Forbidden, AttributeError, TypeError):
         return ()
