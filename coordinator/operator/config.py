@@ -191,8 +191,8 @@ class CoordinatorConfig(_Model):
     """The configuration of `python -m coordinator --config FILE`."""
 
     trust_domain: Annotated[str, pydantic.AfterValidator(identity.check_trust_domain)] = "hanse.local"
-    """The SPIFFE trust domain in every certificate. Choose it before the first edge joins. If the hub has
-    already started, stop it and delete the Secret of its CA.
+    """The SPIFFE trust domain in every certificate. Choose it before the first edge joins. On a hub that has
+    already started, a change also needs a new CA: see "Another trust domain" in the installation guide.
     """
     hub: str = ""
     """The hub's name, which edges' policies can match; empty: the trust domain."""
