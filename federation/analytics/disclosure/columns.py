@@ -9,7 +9,7 @@ from typing import Final
 import numpy as np
 
 from federation.analytics.disclosure.limits import Limits, Withheld
-from federation.analytics.disclosure.persons import Persons
+from federation.analytics.disclosure.persons import Persons, find_pairs
 from federation.analytics.reader import cells
 
 UNIQUE_SHARE: Final = 0.8
@@ -89,7 +89,7 @@ def _guess_person(originals: Mapping[str, cells.Column], limits: Limits, *, must
     ages = [
         column
         for name, column in originals.items()
-        if _AGE_NAME.fullmatch(name) and len(column.category_counts()) >= _LEAST_AGES
+        if _AGE_NAME.fullmatch(name) and column.count_categories() >= _LEAST_AGES
     ]
     has_patients = any(map(_PATIENT_NAME.fullmatch, originals))
     guesses = []
@@ -104,7 +104,7 @@ def _guess_person(originals: Mapping[str, cells.Column], limits: Limits, *, must
         # Beside patient_id, user_id is the clerk who has entered the row.
         if has_patients and _STAFF_NAME.fullmatch(name):
             continue
-        value_count = len(column.category_counts())
+        value_count = column.count_categories()
         if value_count < (2 if has_clear_name else _LEAST_PERSONS):
             continue
         if must_repeat and value_count == (~column.is_gap).sum():
@@ -121,32 +121,27 @@ def _determines(column: cells.Column, other: cells.Column, share: float = UNIQUE
     """Whether this share of a column's repeated values go with only one value of another column."""
     if len(column) != len(other):
         return False
-    _, places = column.categories()
-    other_texts, other_places = other.categories()
+    places = column.category_indices()
     is_repeated = np.bincount(places) > 1
     if not is_repeated.any():
         return False
-    # One number stands for each pair of a value of this column and one of the other.
-    pairs = np.unique(places.astype(np.int64) * len(other_texts) + other_places)
-    has_one_partner = np.bincount(pairs // len(other_texts)) == 1
+    paired_places, _ = find_pairs(places, other.category_indices())
+    has_one_partner = np.bincount(paired_places) == 1
     return bool(np.mean(has_one_partner[is_repeated]) >= share)
 
 
 def to_persons(column: cells.Column, limits: Limits) -> Persons:
     """Return the persons that a column names. All rows without a value count as one person."""
-    return Persons(column.categories()[1], limits.minimum_persons)
+    return Persons(column.category_indices(), limits.minimum_persons)
 
 
 def names_persons(column: cells.Column, persons: Persons) -> bool:
     """Whether nearly each person with a value has one that nobody else has."""
-    texts, places = column.categories()
+    places = column.category_indices()
     is_filled = places > 0
-    keys, places = persons.keys[is_filled], places[is_filled]
-    person_count = len(np.unique(keys))
-    if persons.minimum <= 1 or person_count < persons.minimum:
+    with_value, places = persons[is_filled], places[is_filled]
+    if persons.minimum <= 1 or with_value.count < persons.minimum:
         return False
-    # One number stands for each pair of a person and a value.
-    pairs = np.unique(keys.astype(np.int64) * len(texts) + places)
-    persons_by_value = np.bincount(pairs % len(texts), minlength=len(texts))
-    is_unique = persons_by_value[places] == 1
-    return len(np.unique(keys[is_unique])) >= UNIQUE_SHARE * person_count
+    paired_places, _ = find_pairs(places, with_value.keys)
+    is_unique = np.bincount(paired_places)[places] == 1
+    return with_value[is_unique].count >= UNIQUE_SHARE * with_value.count

@@ -106,11 +106,10 @@ class Persons:
 
     def _list_members(self, places: Indices) -> dict[int, list[int]]:
         """Return the persons of each filled bin, but no more than the minimum."""
-        key_count = int(self.keys.max(initial=0)) + 1
-        # One number stands for each pair of a bin and a person. They are sorted by bin.
-        pairs = np.unique(places.astype(np.int64) * key_count + self.keys)
-        filled_bins, starts = np.unique(pairs // key_count, return_index=True)
-        keys_by_bin = np.split(pairs % key_count, starts)[1:]  # nothing lies before the first start
+        paired_bins, paired_keys = find_pairs(places, self.keys)
+        starts = _find_run_starts(paired_bins)
+        filled_bins = paired_bins[starts]
+        keys_by_bin = np.split(paired_keys, starts)[1:]  # nothing lies before the first start
         return {
             place: keys[: self.minimum].tolist()
             for place, keys in zip(filled_bins.tolist(), keys_by_bin, strict=True)
@@ -196,6 +195,19 @@ class Persons:
     def _few(self) -> int:
         """The size of the largest group that may not dominate. More than half of all persons always do."""
         return max(min(self.minimum - 1, self.count // 2), 1)
+
+
+def find_pairs(left: Indices, right: Indices) -> tuple[Indices, Indices]:
+    """Return each different pair of a row's two indices once, sorted by the left and then by the right."""
+    right_count = int(right.max(initial=0)) + 1
+    # One number stands for each pair. np.unique hashes integers, which is far slower if most of them differ.
+    pairs = np.sort(left.astype(np.int64) * right_count + right)
+    return np.divmod(pairs[_find_run_starts(pairs)], right_count)
+
+
+def _find_run_starts(ordered: Indices) -> Indices:
+    """Return where each value of these sorted indices comes first."""
+    return np.flatnonzero(np.diff(ordered, prepend=-1))
 
 
 def find_varying(matrix: Floats) -> Indices:

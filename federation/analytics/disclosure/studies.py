@@ -176,7 +176,7 @@ class Check:
     def is_constant(self, name: str) -> bool:
         """Whether a column follows from one that has a single value at this site, as `site` has."""
         inputs = self._find_origin(name).inputs
-        return any(len(column[self._rows].category_counts()) < 2 for column, _ in inputs)
+        return any(column[self._rows].count_categories() < 2 for column, _ in inputs)
 
     def list_levels(self, name: str, label: str, *, allows_rare: bool) -> list[str]:
         """Return the values of a column that enough persons have. Raises: Refusal."""
@@ -205,9 +205,7 @@ class Check:
 
     def find_merging(self, names: Iterable[str]) -> Remedy:
         """Return MERGING if one of these columns of a file would still vary with one level less."""
-        level_counts = [
-            len(self.table[name].category_counts()) for name in names if name not in self._origins
-        ]
+        level_counts = [self.table[name].count_categories() for name in names if name not in self._origins]
         can_merge = any(2 < count <= MAXIMUM_LEVELS for count in level_counts)
         return Remedy.MERGING if can_merge else Remedy.NONE
 
@@ -245,7 +243,7 @@ class Check:
             is_rewritten = all_rewritten[self._rows]
             if not is_rewritten.any():
                 continue
-            _, places = column[self._rows].categories()
+            places = column[self._rows].category_indices()
             if persons.find_rare(places)[is_rewritten].any():
                 return Reason.FEW
         for part in origin.parts:

@@ -217,7 +217,7 @@ class _Divider:
         if not table.persons.are_enough:
             raise StaysOut(table, Cause.TOO_FEW_PERSONS)
         label = table[table.label]
-        is_rare = table.persons.find_rare(label.categories()[1])
+        is_rare = table.persons.find_rare(label.category_indices())
         if (label[is_rare].indices_in(self.schema.classes) < 0).any():
             raise StaysOut(table, Cause.UNNAMED_CLASS)
         if is_rare.any() and self._shows_classes(table):

@@ -214,7 +214,7 @@ def _find_equal(left: Values, right: Values) -> cells.Flags:
         words = _look_up(text.column, _TRUTHS)
         numbers = np.where(np.isnan(words), _to_codes(text), words)
         return np.asarray(numbers == other.numbers)
-    left_places, right_places = np.split(Column.joined([left.column, right.column]).categories()[1], 2)
+    left_places, right_places = np.split(Column.joined([left.column, right.column]).category_indices(), 2)
     is_equal = left_places == right_places
     if other.kind is Kind.NUMBER:
         is_equal |= _to_codes(text) == other.numbers

@@ -26,6 +26,9 @@ NO_TEXT: Final = -1
 GAPS: Final = notation.NOT_MEASURED - {"none"}
 """In lower case. "none" is more often a category than a gap."""
 
+_ROUNDING_REACH: Final = 10.0 ** (2 - notation.SHOWN_DIGITS)
+"""Two numbers that differ by more than this share are surely different categories."""
+
 
 def category(value: Value) -> str:
     """Return the same text for Yes and yes, for 1, 01 and 1.0, and for both ways to encode ü."""
@@ -37,6 +40,18 @@ def category(value: Value) -> str:
         return f"{value + 0.0:.{notation.SHOWN_DIGITS}g}"  # adding 0.0 turns -0 into 0
     text = unicodedata.normalize("NFC", (value or "").strip().casefold())
     return (text.lstrip("0") or "0") if text.isdecimal() else text
+
+
+def _rank_categories(numbers: Floats) -> Indices:
+    """Return the rank of each number's category, from 0. Only close neighbours are compared as texts."""
+    values, places = np.unique(numbers, return_inverse=True)
+    lower, upper = values[:-1], values[1:]
+    with np.errstate(over="ignore"):  # a difference that overflows is not close
+        starts_category = ~np.isclose(lower, upper, rtol=_ROUNDING_REACH, atol=0)
+    for place in np.flatnonzero(~starts_category).tolist():
+        starts_category[place] = category(float(lower[place])) != category(float(upper[place]))
+    ranks = np.concatenate([[0], np.cumsum(starts_category)])
+    return np.asarray(ranks[places], np.intp)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -112,6 +127,19 @@ class Column:
         lookup = [places.setdefault(category(value), len(places)) for value in values.tolist()]
         indices[has_number] = np.array(lookup, np.intp)[inverse]
         return list(places), indices
+
+    def category_indices(self) -> Indices:
+        """Return the indices of `categories`. This writes no text for each of a million ids or amounts."""
+        if self.text_counts:
+            return self.categories()[1]
+        has_number = ~np.isnan(self.numbers)
+        indices = np.zeros(len(self), np.intp)
+        indices[has_number] = 1 + _rank_categories(self.numbers[has_number])
+        return indices
+
+    def count_categories(self) -> int:
+        """Return how many different values there are, without gaps."""
+        return int(self.category_indices().max(initial=0))
 
     def category_counts(self) -> Counter[str]:
         names, indices = self.categories()

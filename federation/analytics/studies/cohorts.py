@@ -116,7 +116,7 @@ class Cohort:
             self.matched.add(key)
         elif not is_found.any():
             self.absent.add(key)
-        if len(column.column.category_counts()) <= MOST_CODES:
+        if column.column.count_categories() <= MOST_CODES:
             self.codes[name] = list(self.table.count_common(name))
 
 

@@ -158,7 +158,7 @@ def labels_of(column: cells.Column) -> tasks.Labels:
 def _check_label(table: reading.Table, labels: tasks.Labels, task: str) -> bool:
     """Return whether the label has classes, or raise ValueError if it fits no task or may not leave."""
     name = table.label
-    values: npt.NDArray[Any] = table[name].categories()[1]
+    values: npt.NDArray[Any] = table[name].category_indices()
     is_class = (task or labels.task) == tasks.CLASSIFICATION
     if is_class and not task and not labels.why_no_numbers(name):  # few persons may share each number
         is_class = 2 * table.persons.find_rare(values).sum() < len(table)

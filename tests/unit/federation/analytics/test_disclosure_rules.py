@@ -13,7 +13,7 @@ from hypothesis.extra import numpy as arrays
 from federation.analytics import histograms, reading
 from federation.analytics.disclosure import errors, headers, images, outputs, studies, training
 from federation.analytics.disclosure.limits import Limits, Withheld
-from federation.analytics.disclosure.persons import Persons
+from federation.analytics.disclosure.persons import Persons, find_pairs
 from federation.analytics.settings import Settings
 from federation.analytics.training import model_metrics, summaries, usage
 from federation.analytics.training.schema import Schema
@@ -35,6 +35,12 @@ def read(
 )
 def test_the_threshold_counts_persons(keys: list[int], are_enough: bool) -> None:
     assert Persons(np.array(keys, int), 5).are_enough == are_enough
+
+
+@hypothesis.given(st.lists(st.tuples(st.integers(0, 6), st.integers(0, 6))))
+def test_each_pair_of_indices_is_found_once_and_in_order(rows: list[tuple[int, int]]) -> None:
+    left, right = np.array(rows, np.intp).reshape(-1, 2).T
+    assert list(zip(*find_pairs(left, right), strict=True)) == sorted(set(rows))
 
 
 @pytest.mark.parametrize(
