@@ -72,7 +72,8 @@ def _measure(run: parts.Run) -> None:
                 [f"all of `hanse new`, {rows:,} rows", figures.duration(time.monotonic() - began), ""]
             )
     run.table(
-        ("11 columns of numbers with gaps, texts and dates", "time", "memory beyond the imports"), lines
+        ("11 columns of numbers with missing values, texts and dates", "time", "memory beyond the imports"),
+        lines,
     )
 
 
