@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from federation.kube.errors import KubernetesError
 from hanse.session import kube_api
+from hanse.session.errors import Refused
 from hanse.session.session import Session
-
-_COORDINATOR = "hanse-coordinator"
 
 
 async def warnings(session: Session, specs: Sequence[Mapping[str, Any]]) -> list[str]:
@@ -23,15 +21,15 @@ async def warnings(session: Session, specs: Sequence[Mapping[str, Any]]) -> list
         return []
     from coordinator.operator import config  # other trainings do not wait for the hub's modules
     from coordinator.operator.planning import prerequisites
+    from hanse.hub import hub_settings
 
     try:
-        deployment = await session.api.get("Deployment", _COORDINATOR, kube_api.HUB_NAMESPACE)
-        config_map = await session.api.get("ConfigMap", _COORDINATOR, kube_api.HUB_NAMESPACE)
+        deployment = await session.api.get("Deployment", kube_api.COORDINATOR, kube_api.HUB_NAMESPACE)
         container = deployment["spec"]["template"]["spec"]["containers"][0]
         variables = {variable["name"]: variable.get("value", "") for variable in container.get("env", ())}
-        hub_settings = json.loads(config_map["data"]["config.json"])["kubernetes"]
-        settings = config.KubernetesConfig.model_validate(hub_settings).completed(variables, "")
-    except (KubernetesError, LookupError, TypeError, ValueError):
+        written = await hub_settings.read(session.api, kube_api.HUB_NAMESPACE)
+        settings = config.KubernetesConfig.model_validate(written["kubernetes"]).completed(variables, "")
+    except (KubernetesError, Refused, LookupError, TypeError, ValueError):
         return [
             f"not checked: whether the hub allows {', '.join(images)}, because its settings cannot be read; "
             "the role hanse-clusters-view allows that"
