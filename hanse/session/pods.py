@@ -29,7 +29,8 @@ def obstacle(pod: client.Object) -> str:
         reason = str(waiting.get("reason", ""))
         if reason in _IMAGE:
             return (
-                f"the image {container['image']} cannot be pulled ({reason}); check its name and its registry"
+                f"the image {container['image']} cannot be pulled ({reason}); check its name and its "
+                "registry, and the pod's imagePullSecrets if the registry needs a password"
             )
         if reason not in _TRANSIENT:
             return f"the container waits: {reason} {waiting.get('message', '')}".strip()
