@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import concurrent.futures
 import dataclasses
+import threading
+import time
 from fractions import Fraction
 
 import numpy as np
@@ -32,6 +34,7 @@ edge = gated_edge.edge
 def federation(tmp_path, request, monkeypatch):
     # On a busy machine a link stays frozen for longer than keepalive allows.
     monkeypatch.setattr(service, "QUIET_SECONDS", 86_400)
+    monkeypatch.setattr(service, "PING_ANSWER_SECONDS", 86_400)  # also how long TCP bears a full window
     monkeypatch.setattr(exchange_call, "CHANNEL_OPTIONS", ())
     options = {"encoding": training.Encoding.DIFFERENCES, **getattr(request, "param", {})}
     with fakes.Federation(tmp_path, **options) as running:
@@ -166,6 +169,43 @@ def test_a_slow_cluster_finishes_its_download_or_gets_no_more_of_it(federation, 
     update = one_round(federation, small, ("geneva",))["geneva"]
     assert np.array_equal(update, tuned(model if finishes else small))
     assert sizes == [update.nbytes]
+    assert (proxy.carried["downward"] > model.nbytes) == finishes
+
+
+@pytest.mark.parametrize(
+    ("federation", "finishes"),
+    [(first_reply_counts(rule), rule == "NextRound") for rule in training.LateReplies],
+    indirect=["federation"],
+)
+def test_the_same_holds_if_the_round_closes_while_the_link_is_down(federation, proxy, pool, finishes):
+    model, small, is_down = weights(30 * MB), weights(100), threading.Event()
+
+    def after_the_cut(message, _):
+        is_down.wait()
+        return train(message)
+
+    federation.expect(*BOTH)
+    federation.client("geneva", train, address=proxy.address)
+    federation.client("zurich", after_the_cut)
+    federation.started()
+    federation.on_loop(lambda: proxy.freeze_after(downward=MB))
+    replies = pool.submit(one_round, federation, model, BOTH)
+    waiting.until(lambda: proxy.is_frozen)
+    federation.on_loop(proxy.cut)
+    federation.until(lambda: fakes.node("geneva") not in federation.driver.sessions)
+    is_down.set()
+    assert list(replies.result()) == ["zurich"]
+    federation.call(federation.driver.written())
+
+    federation.on_loop(proxy.thaw)
+    federation.until(lambda: fakes.node("geneva") in federation.driver.sessions)
+    if finishes:
+        federation.until(lambda: fakes.node("geneva") in federation.driver.replied_by)
+    else:
+        time.sleep(1)  # a download that went on would end in this time; the next message would stop it
+
+    update = one_round(federation, small, ("geneva",))["geneva"]
+    assert np.array_equal(update, tuned(model if finishes else small))
     assert (proxy.carried["downward"] > model.nbytes) == finishes
 
 

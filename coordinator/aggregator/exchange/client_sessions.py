@@ -135,6 +135,7 @@ class Client:
         self.incoming.link_lost()
         receiving = hello.receiving if hello.HasField("receiving") else None
         self.outbox.link_up(receiving, hello.held, self.chunk_bytes)
+        session.drop_unneeded()  # a round may have closed while the link was down
 
     def confirm_transfer(self, transfer_id: str) -> None:
         """Tell the client, if it is connected, that a reply is stored."""
@@ -194,9 +195,13 @@ class Session:
 
     def send(self, message_id: str, message: codec.OutgoingMessage) -> None:
         del message_id  # it is in the message's header
-        self._client.outbox.keep_only(self._is_needed)
+        self.drop_unneeded()
         self._client.outbox.put(message)
         self._wake.set()
+
+    def drop_unneeded(self) -> None:
+        """Stop sending the messages whose replies would not count."""
+        self._client.outbox.keep_only(self._is_needed)
 
     def _is_needed(self, message_id: str) -> bool:
         may_finish = self._driver.may_finish(message_id, self._client.node) and self.has_begun(message_id)
