@@ -27,9 +27,12 @@ OLD, NEW, FLOOR = "0.4.0", "this version", "floor"
 
 _SIZES = """
 import json, pathlib, sys
-try:
+import hanse
+
+# A trial import would find this version's module, because an editable installation offers it too.
+if pathlib.Path(hanse.__file__).with_name("distribution").is_dir():
     from hanse.distribution import images
-except ModuleNotFoundError:  # up to release 0.5.0
+else:  # up to release 0.5.0
     from hanse.lab import images
 
 built = {image.target: image for image in images.build(sys.argv[1:], print)}
