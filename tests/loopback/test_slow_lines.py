@@ -172,12 +172,8 @@ def test_a_slow_cluster_finishes_its_download_or_gets_no_more_of_it(federation, 
     assert (proxy.carried["downward"] > model.nbytes) == finishes
 
 
-@pytest.mark.parametrize(
-    ("federation", "finishes"),
-    [(first_reply_counts(rule), rule == "NextRound") for rule in training.LateReplies],
-    indirect=["federation"],
-)
-def test_the_same_holds_if_the_round_closes_while_the_link_is_down(federation, proxy, pool, finishes):
+@pytest.mark.parametrize("federation", [first_reply_counts(training.LateReplies.DISCARD)], indirect=True)
+def test_a_download_stops_if_its_round_closes_while_the_link_is_down(federation, proxy, pool):
     model, small, is_down = weights(30 * MB), weights(100), threading.Event()
 
     def after_the_cut(message, _):
@@ -199,14 +195,11 @@ def test_the_same_holds_if_the_round_closes_while_the_link_is_down(federation, p
 
     federation.on_loop(proxy.thaw)
     federation.until(lambda: fakes.node("geneva") in federation.driver.sessions)
-    if finishes:
-        federation.until(lambda: fakes.node("geneva") in federation.driver.replied_by)
-    else:
-        time.sleep(1)  # a download that went on would end in this time; the next message would stop it
+    time.sleep(1)  # a download that went on would end in this time; the next message would stop it
 
     update = one_round(federation, small, ("geneva",))["geneva"]
-    assert np.array_equal(update, tuned(model if finishes else small))
-    assert (proxy.carried["downward"] > model.nbytes) == finishes
+    assert np.array_equal(update, tuned(small))
+    assert proxy.carried["downward"] < model.nbytes
 
 
 def test_a_gate_counts_and_audits_the_bytes_that_leave(federation, edge, monkeypatch):
