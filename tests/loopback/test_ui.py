@@ -384,6 +384,22 @@ async def test_runs_are_sorted_filtered_named_and_compared(tmp_path: Path, tab: 
         await expect(tab.locator("#all-metrics tbody td")).to_have_text(["0.900", "0.800"])
 
 
+async def test_a_comparison_waits_for_a_slow_answer(tmp_path: Path, tab: async_api.Page) -> None:
+    """A timer draws the page again, to keep the ages current. It may fire between two answers."""
+    for name in ("a", "b"):
+        histories.end(tmp_path / name, 3)
+    held: asyncio.Queue[async_api.Route] = asyncio.Queue()
+    await tab.route("**/api/results?*", held.put, times=1)
+    await tab.clock.install()
+    async with serving(tmp_path, tab) as page:
+        await tab.goto(page.address())
+        await tab.get_by_role("link", name="Show all 2 side by side").click()
+        request = await held.get()
+        await tab.clock.run_for("01:00")
+        await request.continue_()
+        await expect(tab.get_by_role("heading", name="Comparison of 2 trainings")).to_be_visible()
+
+
 @pytest.mark.full
 async def test_a_sweep_with_a_diverged_run(tmp_path: Path, tab: async_api.Page) -> None:
     """Six settings with long values would make the list wider than the window."""

@@ -30,18 +30,19 @@ export class ComparePage {
   }
 
   async refresh() {
-    this.listing = await ask("compare", { key: this.keys });
-    const names = [...new Set(this.listing.series.flat())];
-    this.names = names.sort((left, right) => right.includes("/") - left.includes("/") || left.localeCompare(right));
-    if (!names.includes(this.name)) this.name = this.listing.mainSeries;
+    const listing = await ask("compare", { key: this.keys });
+    const names = [...new Set(listing.series.flat())];
+    names.sort((left, right) => right.includes("/") - left.includes("/") || left.localeCompare(right));
+    if (!names.includes(this.name)) this.name = listing.mainSeries;
     const needed = this.keys.map((key) => {
       const id = `${this.name} ${key}`;
       if (!this.series.has(id)) this.series.set(id, new Series(key, this.name));
       return this.series.get(id);
     });
     await Promise.all(needed.map((series) => series.update()));
-    this.results = await ask("results", { key: this.keys, name: this.name });
-    this.shown = needed;
+    const results = await ask("results", { key: this.keys, name: this.name });
+    // A timer draws each page that has a listing, so the listing comes with the last answer.
+    Object.assign(this, { listing, names, results, shown: needed });
     this.rounds = [...new Set(needed.flatMap((series) => series.rounds))].sort((left, right) => left - right);
     const row = new Map(this.rounds.map((round, index) => [round, index]));
     this.values = needed.map((series) => {
