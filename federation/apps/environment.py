@@ -3,7 +3,7 @@
     python/lib/python3.11/site-packages/    the unpacked wheels
     files/                                  the declared files, by their paths in the app
     huggingface/                            the models, as Hugging Face's libraries cache them
-    parts/                                  what it shares with other environments; see `shared_parts`
+    parts/, replaced/                       what it shares with other environments; see `shared_parts`
 
 Whoever starts a client, an aggregator or a model server names the directory in `VARIABLE`. That process calls
 `activate` first, and `link_files` after it has unpacked the app. Neither writes into the environment, so it

@@ -67,18 +67,19 @@ def build(
         (fresh / shared_parts.DIRECTORY).mkdir()
         if not _can_link(fresh / shared_parts.DIRECTORY):
             neighbours = fresh / shared_parts.DIRECTORY  # which has no environment
+        assembly = shared_parts.Assembly(fresh)
         unpacking = _Unpacking(contents, blobs, fresh, neighbours, maximum_unpacked_bytes)
         with contextlib.closing(unpacking):
             if fetch is not None:
                 fetch(unpacking.start)
-            unpacking.finish(show)
+            unpacking.finish(assembly, show)
         copying = fetch_progress.Counter("copying the app's files", 0, contents.file_bytes, show)
         for file in contents.files:
             write = functools.partial(_add_file, blobs, file, copying)
-            _add_part(shared_parts.make_key(file), write, fresh, neighbours)
+            _add_part(shared_parts.make_key(file), write, assembly, neighbours)
         for model in contents.models:
             write = functools.partial(_add_model, blobs, model, copying)
-            _add_part(shared_parts.make_key(model), write, fresh, neighbours)
+            _add_part(shared_parts.make_key(model), write, assembly, neighbours)
         show("writing the app's packages and files to the disk")
         _make_readable(fresh)
         if synced:
@@ -102,21 +103,21 @@ def _can_link(directory: pathlib.Path) -> bool:
 
 
 def _add_part(
-    key: str, write: Callable[[pathlib.Path], None], fresh: pathlib.Path, neighbours: pathlib.Path
+    key: str, write: Callable[[pathlib.Path], None], assembly: shared_parts.Assembly, neighbours: pathlib.Path
 ) -> None:
     """Link a part from a neighbour, or let `write` create it in a directory like an environment."""
-    if not _link(shared_parts.find(neighbours, key), fresh):
-        write(fresh / ".part")
-        shared_parts.record(fresh / ".part", fresh, key)
-        _move_into(fresh / ".part", fresh)
+    if not _link(shared_parts.find(neighbours, key), assembly):
+        files = assembly.environment / ".part"
+        write(files)
+        assembly.move_in(files, key)
 
 
-def _link(part: shared_parts.Part | None, fresh: pathlib.Path) -> bool:
+def _link(part: shared_parts.Part | None, assembly: shared_parts.Assembly) -> bool:
     """Return False if there is no part, or if another process removes its environment just now."""
     if part is None:
         return False
     try:
-        part.link_into(fresh)
+        assembly.link(part)
     except (FileNotFoundError, PermissionError):  # Linux lets nobody link another user's read-only file
         return False
     return True
@@ -134,7 +135,7 @@ class _Unpacking:
         maximum_bytes: int,
     ) -> None:
         self._python, self._blobs, self._maximum_bytes = contents.python, blobs, maximum_bytes
-        self._fresh, self._neighbours = fresh, neighbours
+        self._neighbours = neighbours
         self._shared: dict[locks.Blob, shared_parts.Part] = {}
         self._parts = {package.wheels[0]: fresh / f".{package.name}" for package in contents.packages}
         self._threads = concurrent.futures.ThreadPoolExecutor(min(os.cpu_count() or 1, MAXIMUM_WORKERS))
@@ -147,7 +148,7 @@ class _Unpacking:
         if blob in self._parts and blob not in self._wheels:
             self._wheels[blob] = self._threads.submit(self._prepare, blob)
 
-    def finish(self, show: Callable[[str], None]) -> None:
+    def finish(self, assembly: shared_parts.Assembly, show: Callable[[str], None]) -> None:
         for wheel in self._parts:
             self.start(wheel)
         done, total = sum(self._read_bytes.values()), sum(wheel.size for wheel in self._parts)
@@ -166,19 +167,18 @@ class _Unpacking:
             counter.advance(count)
         for wheel, part in self._parts.items():
             try:
-                self._join(wheel, part)
+                self._join(wheel, part, assembly)
             except wheel_files.CLASHES as error:
                 raise wheel_files.unusable(wheel.name, error) from error
 
-    def _join(self, wheel: locks.Blob, part: pathlib.Path) -> None:
-        if _link(shared := self._shared.get(wheel), self._fresh):
+    def _join(self, wheel: locks.Blob, part: pathlib.Path, assembly: shared_parts.Assembly) -> None:
+        if _link(shared := self._shared.get(wheel), assembly):
             return
         if shared is not None:  # it cannot be linked after all
             self._admit(wheel, -len(shared.files), -shared.size)
             self._unpack(wheel)
             concurrent.futures.wait([future for _, future in self._batches])
-        shared_parts.record(part, self._fresh, self._make_key(wheel))
-        _move_into(part, self._fresh)
+        assembly.move_in(part, self._make_key(wheel))
 
     def _make_key(self, wheel: locks.Blob) -> str:
         """A wheel's scripts name this Python, and its modules are compiled for it."""
@@ -220,16 +220,6 @@ class _Unpacking:
             for first in range(0, len(modules), MODULES_IN_A_BATCH):
                 batch = modules[first : first + MODULES_IN_A_BATCH]
                 self._batches.append((len(batch), self._threads.submit(_compile, batch)))
-
-
-def _move_into(source: pathlib.Path, target: pathlib.Path) -> None:
-    """Move a directory's content into another. As with pip, a later wheel's file replaces an earlier one."""
-    for child in list(source.iterdir()):
-        if child.is_dir() and (target / child.name).is_dir():
-            _move_into(child, target / child.name)
-        else:
-            child.replace(target / child.name)
-    source.rmdir()
 
 
 @contextlib.contextmanager

@@ -2,7 +2,8 @@
 
 A *part* is an unpacked wheel, a pretrained model or a declared file. An environment lists the files of each:
 
-    ENVIRONMENT/parts/KEY    first line: the part's bytes; second line: each file's path, size and time
+    ENVIRONMENT/parts/KEY        first line: the part's bytes; second line: each file's path, size and time
+    ENVIRONMENT/replaced/KEY/    the part's files whose place a later part has taken
 
 A new environment links a part's files, and this list, from a neighbour that has them. So there is no further
 store to clean, and the links of a list count the environments that share its part.
@@ -20,36 +21,65 @@ import json
 import os
 import pathlib
 import stat
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 DIRECTORY = "parts"
+REPLACED = "replaced"
+"""Many wheels may have one file, as those of CUDA have `nvidia/__init__.py`. Each stays complete this way."""
 
 _READ_BY_ALL, _WRITTEN_BY_ANYBODY = 0o444, 0o222
 
 
 @dataclasses.dataclass(frozen=True)
 class Part:
-    """A part of an existing environment. files: each one's path there, its bytes, and its time in ns."""
+    """A part of an existing environment. files: for each path in an environment, where the file is now."""
 
     listing: pathlib.Path
     size: int
-    files: list[tuple[str, int, int]]
+    files: dict[str, str]
 
-    def link_into(self, environment: pathlib.Path) -> None:
-        """Give another environment these files. As with pip, they replace those of an earlier wheel.
+
+class Assembly:
+    """Puts parts into a new environment. As with pip, a later part's file replaces an earlier one."""
+
+    def __init__(self, environment: pathlib.Path) -> None:
+        self.environment = environment
+        self._key_by_path: dict[str, str] = {}
+
+    def link(self, part: Part) -> None:
+        """Add the part of another environment. After a failure, `move_in` can still add it.
 
         Raises: OSError.
         """
-        source, target = os.fspath(self.listing.parents[1]), os.fspath(environment)
-        for directory in sorted({path.rpartition("/")[0] for path, _, _ in self.files}):
-            pathlib.Path(target, directory).mkdir(parents=True, exist_ok=True)
-        for path, _, _ in self.files:
+        self._make_room(part.listing.name, part.files)
+        for directory in sorted({path.rpartition("/")[0] for path in part.files}):
+            (self.environment / directory).mkdir(parents=True, exist_ok=True)
+        for path, source in part.files.items():
+            target = f"{self.environment}/{path}"
             try:
-                os.link(f"{source}/{path}", f"{target}/{path}")
-            except FileExistsError:
-                (environment / path).unlink()
-                os.link(f"{source}/{path}", f"{target}/{path}")
-        (environment / DIRECTORY / self.listing.name).hardlink_to(self.listing)
+                os.link(source, target)
+            except FileExistsError:  # on macOS, two names may differ only in case
+                pathlib.Path(target).unlink()
+                os.link(source, target)
+        (self.environment / DIRECTORY / part.listing.name).hardlink_to(part.listing)
+
+    def move_in(self, files: pathlib.Path, key: str) -> None:
+        """Add a new part, read-only. files: a directory with only this part, in an environment's layout.
+
+        Raises: OSError.
+        """
+        self._make_room(key, _record(files, self.environment / DIRECTORY / key))
+        _move_into(files, self.environment)
+
+    def _make_room(self, key: str, paths: Iterable[str]) -> None:
+        """Move the files of earlier parts from these paths to `REPLACED`."""
+        for path in paths:
+            earlier_key = self._key_by_path.get(path, key)
+            if earlier_key != key:
+                kept = self.environment / REPLACED / earlier_key / path
+                kept.parent.mkdir(parents=True, exist_ok=True)
+                (self.environment / path).replace(kept)
+            self._key_by_path[path] = key
 
 
 def make_key(*facts: object) -> str:
@@ -61,11 +91,27 @@ def find(environments: pathlib.Path, key: str) -> Part | None:
     """Return the part from an environment in which its files are as they were unpacked."""
     for listing in sorted(environments.glob(f"[!.]*/{DIRECTORY}/{key}")):
         with contextlib.suppress(OSError, ValueError):  # a file is gone, or the environment is being removed
-            size, files = map(json.loads, listing.read_bytes().splitlines())
-            root = os.fspath(listing.parents[1])
-            if all(_describe(f"{root}/{path}") == stamp for path, *stamp in files):
+            size, entries = map(json.loads, listing.read_bytes().splitlines())
+            files = _locate(listing, (path for path, _, _ in entries))
+            if all(_describe(files[path]) == stamp for path, *stamp in entries):
                 return Part(listing, size, files)
     return None
+
+
+def _locate(listing: pathlib.Path, paths: Iterable[str]) -> dict[str, str]:
+    """Return where each file of a part is."""
+    environment = listing.parents[1]
+    files = {path: f"{environment}/{path}" for path in paths}
+    replaced = environment / REPLACED / listing.name
+    for file in _list_files(replaced):
+        files[file.relative_to(replaced).as_posix()] = os.fspath(file)
+    return files
+
+
+def _list_files(directory: pathlib.Path) -> Iterator[pathlib.Path]:
+    for parent, _, names in os.walk(directory):
+        for name in names:
+            yield pathlib.Path(parent, name)
 
 
 def _describe(path: str | pathlib.Path) -> list[int]:
@@ -73,20 +119,26 @@ def _describe(path: str | pathlib.Path) -> list[int]:
     return [status.st_size, status.st_mtime_ns]
 
 
-def record(files: pathlib.Path, environment: pathlib.Path, key: str) -> None:
-    """Make a new part read-only, and list it in its environment. Raises: OSError.
-
-    files: a directory with only this part, in the layout of an environment.
-    """
+def _record(files: pathlib.Path, listing: pathlib.Path) -> list[str]:
+    """Make a new part read-only, and write its list. Return the paths of its files."""
     entries = []
-    for parent, _, names in os.walk(files):
-        for path in (pathlib.Path(parent, name) for name in names):
-            path.chmod((stat.S_IMODE(path.stat().st_mode) | _READ_BY_ALL) & ~_WRITTEN_BY_ANYBODY)
-            size, modified = _describe(path)
-            entries.append((path.relative_to(files).as_posix(), size, modified))
-    listing = environment / DIRECTORY / key
+    for path in _list_files(files):
+        path.chmod((stat.S_IMODE(path.stat().st_mode) | _READ_BY_ALL) & ~_WRITTEN_BY_ANYBODY)
+        size, modified = _describe(path)
+        entries.append((path.relative_to(files).as_posix(), size, modified))
     listing.write_text(f"{sum(size for _, size, _ in entries)}\n{json.dumps(entries)}\n", "ascii")
     listing.chmod(_READ_BY_ALL)
+    return [path for path, _, _ in entries]
+
+
+def _move_into(source: pathlib.Path, target: pathlib.Path) -> None:
+    """Move a directory's content into another."""
+    for child in list(source.iterdir()):
+        if child.is_dir() and (target / child.name).is_dir():
+            _move_into(child, target / child.name)
+        else:
+            child.replace(target / child.name)
+    source.rmdir()
 
 
 def count_fair_share(environment: pathlib.Path, size: int) -> int:

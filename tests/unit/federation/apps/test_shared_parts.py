@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from federation.apps import contents, errors, installing, package_store
+from federation.apps import contents, errors, installing, package_store, shared_parts
 from federation.apps import lock as locks
 from tests.fakes import wheels
 
@@ -53,9 +53,60 @@ def test_a_wheel_that_replaces_anothers_file_changes_no_other_environment(tmp_pa
     large = package(tmp_path, "large", {"large/core.py": "X = 1"})
     first = build(tmp_path, large)
     second = build(tmp_path, large, package(tmp_path, "patch", {"large/core.py": "X = 22"}))
-    assert (find(first, "core.py").read_text(), find(second, "core.py").read_text()) == ("X = 1", "X = 22")
+    assert find(first, "core.py").read_text() == "X = 1"
+    assert find(second / "python", "core.py").read_text() == "X = 22"
     shutil.rmtree(first)
     assert find(build(tmp_path, large, package(tmp_path, "small")), "core.py").read_text() == "X = 1"
+
+
+def make_wheels_with_one_common_file(store: Path) -> list[locks.Package]:
+    """As the wheels of CUDA have `nvidia/__init__.py`. Here its content differs, but not its size."""
+    return [
+        package(store, name, {"vendor/__init__.py": f"X = '{name}'", f"vendor/{name}.so": name})
+        for name in ("blas", "dnns", "ffts")
+    ]
+
+
+def test_wheels_with_a_common_file_are_shared(tmp_path: Path) -> None:
+    blas, dnns, ffts = make_wheels_with_one_common_file(tmp_path)
+    first = build(tmp_path, blas, dnns, ffts)
+    inodes = {name: find(first, name).stat().st_ino for name in ("blas.so", "dnns.so", "ffts.so")}
+    second = build(tmp_path, blas, dnns, ffts, package(tmp_path, "small"))
+    shutil.rmtree(first)
+    third = build(tmp_path, blas, dnns)
+    assert {name: find(second, name).stat().st_ino for name in inodes} == inodes
+    assert all(find(third, name).samefile(find(second, name)) for name in ("blas.so", "dnns.so"))
+    assert find(second, "blas.so").with_name("__init__.py").read_text() == "X = 'ffts'"
+    assert find(third, "blas.so").with_name("__init__.py").read_text() == "X = 'dnns'"
+
+
+def test_an_older_environment_without_the_replaced_files_shares_its_complete_wheels(tmp_path: Path) -> None:
+    large = package(tmp_path, "large", {"large/core.py": "X = 1"})
+    patch = package(tmp_path, "patch", {"large/core.py": "X = 22"})
+    older = build(tmp_path, large, patch)
+    shutil.rmtree(older / shared_parts.REPLACED)
+    assert find(build(tmp_path, patch), "core.py").samefile(find(older, "core.py"))
+    assert find(build(tmp_path, large), "core.py").read_text() == "X = 1"
+
+
+def test_a_wheel_is_unpacked_if_its_neighbour_goes_while_it_is_linked(tmp_path: Path) -> None:
+    blas, dnns, _ = make_wheels_with_one_common_file(tmp_path)
+    neighbour, new = build(tmp_path, dnns), tmp_path / "new"
+    (listing,) = (neighbour / shared_parts.DIRECTORY).iterdir()
+    part = shared_parts.find(neighbour.parent, listing.name)
+    (new / shared_parts.DIRECTORY).mkdir(parents=True)
+    shutil.copytree(neighbour / "python", tmp_path / "unpacked/python")
+    shutil.copytree(build(tmp_path, blas) / "python", tmp_path / "earlier/python")
+    assembly = shared_parts.Assembly(new)
+    assembly.move_in(tmp_path / "earlier", "earlier")
+
+    find(neighbour, "dnns.so").unlink()
+    with pytest.raises(FileNotFoundError):
+        assembly.link(part)
+    assembly.move_in(tmp_path / "unpacked", listing.name)
+
+    assert find(new, "dnns.so").with_name("__init__.py").read_text() == "X = 'dnns'"
+    assert find(new / shared_parts.REPLACED, "__init__.py").read_text() == "X = 'blas'"
 
 
 def test_linked_files_count_for_the_limit_of_an_environment(tmp_path: Path) -> None:
