@@ -170,6 +170,11 @@ class Client:
         self._thread.start()
         return self
 
+    @property
+    def has_a_part(self) -> bool:
+        """Whether some bytes of an unfinished download have arrived."""
+        return bool(self.link._incoming.arrived_bytes)
+
     def end(self) -> link.End:
         """Wait until the conversation is over."""
         return self.ended.result()
@@ -447,6 +452,11 @@ class Federation:
 
     def cluster_progress(self, cluster: str) -> hub_messages.ClusterProgress:
         return self.progress.report().clusters.get(cluster, hub_messages.ClusterProgress(""))
+
+    def sends_to(self, cluster: str) -> bool:
+        """Whether the aggregator still has to send a message to this connected cluster."""
+        outbox = self.driver.sessions[node(cluster)]._client.outbox
+        return self.on_loop(lambda: any(map(outbox.is_needed, outbox.waiting)))
 
     def until_state(self, cluster: str, state: str) -> None:
         """Wait until status shows the cluster in this state."""

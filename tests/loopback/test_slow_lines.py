@@ -5,7 +5,6 @@ from __future__ import annotations
 import concurrent.futures
 import dataclasses
 import threading
-import time
 from fractions import Fraction
 
 import numpy as np
@@ -18,13 +17,14 @@ from edge_agent.gate import local_certificates
 from federation.api import training
 from federation.audit import events
 from federation.flower import messages
-from federation.wire import exchange_call, frames
+from federation.wire import exchange_call, frames, limits
 from federation.wire import hanse_pb2 as pb
 from tests.fakes import exchange as fakes
 from tests.fakes import gated_edge, waiting
 from tests.fakes.fine_tuning import content, one_round, train, tuned, values_of, weights
 
 MB = 1_000_000
+SOME_CHUNKS_BYTES, HALF_A_CHUNK_BYTES = 4 * limits.CHUNK_BYTES, limits.CHUNK_BYTES // 2
 BOTH = ("geneva", "zurich")
 proxy = fakes.proxy
 edge = gated_edge.edge
@@ -154,11 +154,11 @@ def test_a_slow_cluster_finishes_its_download_or_gets_no_more_of_it(federation, 
     geneva = federation.client("geneva", slow, address=proxy.address)
     federation.client("zurich", train)
     federation.started()
-    federation.on_loop(lambda: proxy.freeze_after(downward=MB))
+    federation.on_loop(lambda: proxy.freeze_after(downward=SOME_CHUNKS_BYTES))
     for values, kind in ((model, "train"), (small, "evaluate"), (small, "train"), (small, "evaluate")):
         assert list(one_round(federation, values, BOTH, kind)) == ["zurich"]
     federation.call(federation.driver.written())
-    waiting.until(lambda: proxy.is_frozen)
+    waiting.until(lambda: proxy.is_frozen and geneva.has_a_part)
     if is_cut:
         federation.after("geneva", lambda: (proxy.cut(), proxy.thaw()))
     else:
@@ -172,8 +172,17 @@ def test_a_slow_cluster_finishes_its_download_or_gets_no_more_of_it(federation, 
     assert (proxy.carried["downward"] > model.nbytes) == finishes
 
 
-@pytest.mark.parametrize("federation", [first_reply_counts(training.LateReplies.DISCARD)], indirect=True)
-def test_a_download_stops_if_its_round_closes_while_the_link_is_down(federation, proxy, pool):
+@pytest.mark.parametrize(
+    ("federation", "has_a_part", "finishes"),
+    [
+        (first_reply_counts(training.LateReplies.DISCARD), True, False),
+        (first_reply_counts(training.LateReplies.NEXT_ROUND), True, True),
+        (first_reply_counts(training.LateReplies.NEXT_ROUND), False, False),
+    ],
+    indirect=["federation"],
+)
+def test_a_round_closes_while_the_link_is_down(federation, proxy, pool, has_a_part, finishes):
+    """After the reconnect, a download continues only if it has begun, and if a late reply counts."""
     model, small, is_down = weights(30 * MB), weights(100), threading.Event()
 
     def after_the_cut(message, _):
@@ -181,12 +190,13 @@ def test_a_download_stops_if_its_round_closes_while_the_link_is_down(federation,
         return train(message)
 
     federation.expect(*BOTH)
-    federation.client("geneva", train, address=proxy.address)
+    geneva = federation.client("geneva", train, address=proxy.address)
     federation.client("zurich", after_the_cut)
     federation.started()
-    federation.on_loop(lambda: proxy.freeze_after(downward=MB))
+    passing_bytes = SOME_CHUNKS_BYTES if has_a_part else HALF_A_CHUNK_BYTES
+    federation.on_loop(lambda: proxy.freeze_after(downward=passing_bytes))
     replies = pool.submit(one_round, federation, model, BOTH)
-    waiting.until(lambda: proxy.is_frozen)
+    waiting.until(lambda: proxy.is_frozen and geneva.has_a_part == has_a_part)
     federation.on_loop(proxy.cut)
     federation.until(lambda: fakes.node("geneva") not in federation.driver.sessions)
     is_down.set()
@@ -195,11 +205,13 @@ def test_a_download_stops_if_its_round_closes_while_the_link_is_down(federation,
 
     federation.on_loop(proxy.thaw)
     federation.until(lambda: fakes.node("geneva") in federation.driver.sessions)
-    time.sleep(1)  # a download that went on would end in this time; the next message would stop it
+    waiting.until(lambda: not federation.sends_to("geneva"))  # the next message would stop any download
+    if finishes:
+        federation.until(lambda: fakes.node("geneva") in federation.driver.replied_by)
 
     update = one_round(federation, small, ("geneva",))["geneva"]
-    assert np.array_equal(update, tuned(small))
-    assert proxy.carried["downward"] < model.nbytes
+    assert np.array_equal(update, tuned(model if finishes else small))
+    assert (proxy.carried["downward"] > model.nbytes) == finishes
 
 
 def test_a_gate_counts_and_audits_the_bytes_that_leave(federation, edge, monkeypatch):
