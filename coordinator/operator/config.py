@@ -132,7 +132,7 @@ class KubernetesConfig(_Model):
     """The StorageClass of this claim; empty: the cluster's default."""
 
     package_indexes: Indexes = ()
-    """Where the hub fetches an app's wheels if nobody uploads them, in this order; empty: nowhere."""
+    """The indexes, in order, from which the hub fetches wheels that `hanse apply` has not uploaded."""
     package_fetch_size: meta.Quantity = "10Gi"
     """How many bytes the wheels of one app may have for that."""
 

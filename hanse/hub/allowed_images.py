@@ -27,8 +27,8 @@ async def warnings(session: Session, specs: Sequence[Mapping[str, Any]]) -> list
         deployment = await session.api.get("Deployment", kube_api.COORDINATOR, kube_api.HUB_NAMESPACE)
         container = deployment["spec"]["template"]["spec"]["containers"][0]
         variables = {variable["name"]: variable.get("value", "") for variable in container.get("env", ())}
-        written = await hub_settings.read(session.api, kube_api.HUB_NAMESPACE)
-        settings = config.KubernetesConfig.model_validate(written["kubernetes"]).completed(variables, "")
+        hub_config = await hub_settings.read(session.api, kube_api.HUB_NAMESPACE)
+        settings = config.KubernetesConfig.model_validate(hub_config["kubernetes"]).completed(variables, "")
     except (KubernetesError, Refused, LookupError, TypeError, ValueError):
         return [
             f"not checked: whether the hub allows {', '.join(images)}, because its settings cannot be read; "

@@ -23,8 +23,8 @@ def neighbours(draw: st.DrawFn) -> list[float]:
 @hypothesis.settings(max_examples=300)
 @hypothesis.example([[-1.7e308, 1.7e308]], [])
 @hypothesis.given(st.lists(neighbours(), max_size=4), st.lists(st.sampled_from((None, "01", "Yes", "yes"))))
-def test_the_indices_are_those_of_the_named_categories(numbers: list[list[float]], others: list) -> None:
-    column = cells.Column.of([*(number for group in numbers for number in group), *others])
+def test_the_indices_are_those_of_the_named_categories(numbers: list[list[float]], texts: list) -> None:
+    column = cells.Column.of([*(number for group in numbers for number in group), *texts])
     names, indices = column.categories()
 
     assert np.array_equal(column.category_indices(), indices)
