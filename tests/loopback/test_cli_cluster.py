@@ -727,6 +727,48 @@ def test_the_proxys_password_of_an_installed_edge_moves_into_a_secret(cluster: T
     assert cluster.get("Secret", "hanse-proxy", "proxied") is None
 
 
+@pytest.fixture
+def api_server_on_8443(cluster: Terminal) -> Iterator[None]:
+    """As on minikube. The tests' API server does not list its own endpoints."""
+    cluster.put(
+        {
+            "apiVersion": "discovery.k8s.io/v1",
+            "kind": "EndpointSlice",
+            "metadata": {"name": "kubernetes", "namespace": "default"},
+            "addressType": "IPv4",
+            "endpoints": [{"addresses": ["192.0.2.1"]}],
+            "ports": [{"name": "https", "port": 8443}],
+        }
+    )
+    yield
+    cluster.do(lambda api: api.delete("EndpointSlice", "kubernetes", "default"))
+
+
+@pytest.mark.usefixtures("api_server_on_8443")
+def test_the_agent_may_reach_an_api_server_on_another_port(cluster: Terminal) -> None:
+    """An upgrade keeps the port, also with printed manifests. It does not widen the owner's own rule."""
+    joining = (*JOIN[:-1], "minikube")
+
+    def list_ports(policy: dict[str, Any]) -> list[int]:
+        return [entry["port"] for rule in policy["spec"]["egress"] for entry in rule["ports"]]
+
+    def join() -> list[int]:
+        assert "objects applied" in cluster.hanse(*joining, "--apply", "--timeout", "1").stderr
+        return list_ports(cluster.get("NetworkPolicy", "hanse-agent", "minikube"))
+
+    assert join() == [443, 6443, 16443, 8443]
+    printed = {
+        (manifest["kind"], manifest["metadata"]["name"]): manifest
+        for manifest in yaml.safe_load_all(cluster.hanse(*joining).stdout)
+    }
+    assert list_ports(printed["NetworkPolicy", "hanse-agent"]) == join() == [443, 6443, 16443, 8443]
+
+    narrowed = [{"op": "replace", "path": "/spec/egress/0/ports", "value": [{"port": 443}]}]
+    cluster.do(lambda api: api.patch("NetworkPolicy", "hanse-agent", "minikube", narrowed))
+    assert join() == [443]
+    delete_edge(cluster, "minikube")
+
+
 CONTAINER = "/spec/template/spec/containers/0"
 
 

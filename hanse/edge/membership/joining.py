@@ -12,7 +12,15 @@ from federation.api.text import typing_slips
 from federation.kube import errors
 from federation.system import version
 from federation.wire import proxies
-from hanse.edge.membership import applying, checks, edge_manifests, gate_mounts, installed, join_progress
+from hanse.edge.membership import (
+    api_server_ports,
+    applying,
+    checks,
+    edge_manifests,
+    gate_mounts,
+    installed,
+    join_progress,
+)
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
 
@@ -156,7 +164,7 @@ def plan_for_printing(session: Session, request: Request) -> JoinPlan:
             if installation.cluster != fresh.invitation.cluster:
                 return fresh
             planned = plan(request, installation)
-            manifests = await _with_owners_changes(connected, planned, planned.manifests)
+            manifests = await _fit_to_cluster(connected, planned, planned.manifests)
             return dataclasses.replace(planned, manifests=manifests)
 
     with contextlib.suppress(Refused, TimeoutError, errors.NotConfigured, errors.KubernetesError):
@@ -205,9 +213,12 @@ def _changes_proxy(planned: JoinPlan) -> bool:
     )
 
 
-async def _with_owners_changes(
+async def _fit_to_cluster(
     session: Session, planned: JoinPlan, manifests: Sequence[edge_manifests.Manifest]
 ) -> list[edge_manifests.Manifest]:
+    """Return the manifests with the API server's port and with the owner's changes, which take precedence."""
+    ports = await api_server_ports.find(session.api)
+    manifests = [api_server_ports.allow(manifest, ports) for manifest in manifests]
     has_moved = planned.invitation.hub != planned.installation.hub or _changes_proxy(planned)
     replaced = [edge_manifests.DOOR_POLICY] if has_moved else []
     return [await applying.as_owner_has_it(session.api, manifest, replaced) for manifest in manifests]
@@ -215,7 +226,7 @@ async def _with_owners_changes(
 
 async def _apply(session: Session, planned: JoinPlan, *, skip_checks: bool) -> None:
     api, request, installation = session.api, planned.request, planned.installation
-    objects = await _with_owners_changes(session, planned, planned.all_manifests)
+    objects = await _fit_to_cluster(session, planned, planned.all_manifests)
     is_checked = not (request.only_invitation or skip_checks)
     if is_checked and (obstacles := await checks.obstacles(api, objects, request.namespace)):
         raise Refused(
