@@ -19,13 +19,13 @@ from federation.kube import connection
 @kopf.on.event(meta.GROUP, meta.VERSION, "federatedtrainings")
 async def on_federated_training(event: Any, memo: Any, **_: Any) -> None:
     """A training was applied, changed or deleted. The controller plans it again."""
-    memo.on_event(event["type"], copy.deepcopy(event["object"]))
+    memo.notify_informer(event["type"], copy.deepcopy(event["object"]))
 
 
 @kopf.on.event(meta.GROUP, meta.VERSION, "edgeclusters")
 async def on_edge_cluster(event: Any, memo: Any, **_: Any) -> None:
     """An edge has joined, changed or left. The controller plans the trainings that it concerns again."""
-    memo.on_event(event["type"], copy.deepcopy(event["object"]))
+    memo.notify_informer(event["type"], copy.deepcopy(event["object"]))
 
 
 @kopf.on.startup()

@@ -42,7 +42,7 @@ class Size:
 class _Launcher:
     """Its aggregators have a name only."""
 
-    async def launch(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
+    async def prepare_workload(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
         name = aggregator_workloads.workload_name(training.uid)
         return runtimes.Workload(name, ("aggregator",), pathlib.PurePath("/nowhere"))
 

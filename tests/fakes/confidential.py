@@ -71,7 +71,7 @@ async def pod(image: str = f"registry.example/hanse@{IMAGE}", runtime_classes=()
     training = snapshot.Training(
         "demo", "hospitals", "u", 1, spec, read_status({}), snapshot.App("", "heart:app")
     )
-    return pods.pod(await launcher.launch(training, 3), pods.Platform(runtime_class="gvisor"))
+    return pods.pod(await launcher.prepare_workload(training, 3), pods.Platform(runtime_class="gvisor"))
 
 
 def policy_of(pod: dict[str, Any]) -> str:

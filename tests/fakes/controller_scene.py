@@ -213,7 +213,7 @@ class Scene:
             hub_namespace=hub_namespace,
         )
 
-    async def launch(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
+    async def prepare_workload(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
         return runtimes.Workload(
             aggregator_workloads.workload_name(training.uid), ("aggregator",), pathlib.PurePath("/nowhere")
         )

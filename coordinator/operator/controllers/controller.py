@@ -180,7 +180,7 @@ class Controller:
         self._workloads = aggregator_workloads.Workloads(
             runtime=runtime,
             sessions=aggregators,
-            launch=launcher.launch,
+            prepare_workload=launcher.prepare_workload,
             renew=launcher.renew,
             now=now,
             stop_grace_seconds=stop_grace_seconds,

@@ -97,7 +97,7 @@ class Informer:
         self._restart.clear()
         memo = kopf.Memo(
             kubeconfig=self._kubeconfig,
-            on_event=functools.partial(call, self._observe),
+            notify_informer=functools.partial(call, self._observe),
             on_exit=functools.partial(call, self._restart.set),
         )
         thread = threading.Thread(target=asyncio.run, args=[_operate(memo, stop)], name="kopf", daemon=True)

@@ -58,14 +58,14 @@ of strings in the same order.
 NAME_PREFIX = "aggregator-"
 CLEANUP_PREFIX = "tidy-"
 
-Launch = Callable[[snapshot.Training, int], Coroutine[Any, Any, runtimes.Workload]]
+PrepareWorkload = Callable[[snapshot.Training, int], Coroutine[Any, Any, runtimes.Workload]]
 """Writes the aggregator's credentials and returns its workload, for a number of clusters."""
 
 
 class Launcher(Protocol):
     """Prepares the start of aggregators for one kind of runtime."""
 
-    async def launch(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
+    async def prepare_workload(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
         """Write the aggregator's credentials, and return its workload."""
         ...
 
@@ -103,7 +103,7 @@ class Workloads:
         *,
         runtime: runtimes.Runtime,
         sessions: links.AggregatorLinks,
-        launch: Launch,
+        prepare_workload: PrepareWorkload,
         now: Callable[[], float],
         stop_grace_seconds: float,
         on_change: Callable[[str], None],
@@ -121,7 +121,7 @@ class Workloads:
         self._fetches = fetches
         self._runtime = runtime
         self._sessions = sessions
-        self._launch = launch
+        self._prepare_workload = prepare_workload
         self._renew = renew
         self._now = now
         self._stop_grace_seconds = stop_grace_seconds
@@ -265,7 +265,7 @@ class Workloads:
                 self._sessions.expect(training.uid, training.namespace, training.name)
                 failpoints.reach("coordinator.aggregator-starts")
                 with process.launch():
-                    await self._runtime.start(await self._launch(training, clusters))
+                    await self._runtime.start(await self._prepare_workload(training, clusters))
                 failpoints.reach("coordinator.aggregator-started")
                 process.ran, process.began_at = True, self._now()
                 _log.info("aggregator started", training=title, uid=training.uid)
@@ -299,7 +299,7 @@ class Workloads:
             with process.launch():
                 await self._remove(process)
                 self._sessions.expect_again(training.uid)
-                await self._runtime.start(await self._launch(training, clusters))
+                await self._runtime.start(await self._prepare_workload(training, clusters))
             process.began_at, process.adopted_at = self._now(), None
             _log.info("aggregator started again", training=f"{training.namespace}/{training.name}")
         except (runtimes.RuntimeFailure, errors.KubernetesError, OSError) as error:

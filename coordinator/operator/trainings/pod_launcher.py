@@ -76,7 +76,7 @@ class PodLauncher:
     )
     """OpenTelemetry's variables for aggregators. Users' apps must not get the collector's credentials."""
 
-    async def launch(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
+    async def prepare_workload(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
         """Create the objects that a training's aggregator needs besides its Job, and return its workload.
 
         clusters: how many take part now; more may join later.

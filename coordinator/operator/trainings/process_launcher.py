@@ -28,7 +28,7 @@ class Launcher:
     bundles: app_store.BundleDirectory
     control_address: Callable[[], str]
 
-    async def launch(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
+    async def prepare_workload(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
         """Write the credentials of a training's aggregator, and return its workload.
 
         clusters: how many take part now; more may join later.

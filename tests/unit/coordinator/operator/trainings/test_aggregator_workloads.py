@@ -60,7 +60,7 @@ class Scene:
         self.workloads = aggregator_workloads.Workloads(
             runtime=self.runtime,
             sessions=self.sessions,
-            launch=self.launch,
+            prepare_workload=self.prepare_workload,
             renew=self.renew,
             now=lambda: 5000.0,
             stop_grace_seconds=0.0,
@@ -70,7 +70,7 @@ class Scene:
     async def renew(self, training: snapshot.Training) -> None:
         self.renewed.append(training.uid)
 
-    async def launch(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
+    async def prepare_workload(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
         self.launched += 1
         return runtimes.Workload(NAME, ("aggregator",), pathlib.PurePath("/nowhere"))
 
@@ -87,7 +87,7 @@ async def scene() -> AsyncIterator[Scene]:
 
 async def test_what_runs_is_taken_over_with_its_credentials(scene: Scene) -> None:
     """No new credentials are issued. The certificate's lifetime counts from the training's creation."""
-    await scene.runtime.start(await scene.launch(TRAINING, 1))
+    await scene.runtime.start(await scene.prepare_workload(TRAINING, 1))
     await scene.workloads.start(TRAINING, 1)
     process = scene.workloads.find("u1")
     assert process is not None
@@ -104,7 +104,7 @@ async def test_without_its_app_an_aggregator_is_taken_over_but_not_started(scene
     lacking = dataclasses.replace(TRAINING, app=snapshot.App("sha256:1", trouble=trouble, startable=False))
     await scene.workloads.start(lacking, 1)
     assert (scene.workloads.find("u1"), scene.launched) == (None, 0)
-    await scene.runtime.start(await scene.launch(TRAINING, 1))
+    await scene.runtime.start(await scene.prepare_workload(TRAINING, 1))
     await scene.workloads.start(lacking, 1)
     process = scene.workloads.find("u1")
     assert process is not None
@@ -113,7 +113,7 @@ async def test_without_its_app_an_aggregator_is_taken_over_but_not_started(scene
 
 async def test_what_nobody_wants_is_ended(scene: Scene) -> None:
     """A training that was deleted while no coordinator ran leaves nothing."""
-    await scene.runtime.start(await scene.launch(TRAINING, 1))
+    await scene.runtime.start(await scene.prepare_workload(TRAINING, 1))
     await asyncio.sleep(1)
     scene.workloads.sweep({"u1"})
     await asyncio.sleep(1)
@@ -146,7 +146,7 @@ async def test_one_that_was_started_for_a_deleted_training_is_ended(scene: Scene
 async def test_what_waits_for_a_node_is_swept_too(scene: Scene) -> None:
     """A Job of a training that is gone, whose pod never ran, is found by the first list."""
     late = Scene()
-    late.runtime.running[NAME] = await scene.launch(TRAINING, 1)  # no event reports it
+    late.runtime.running[NAME] = await scene.prepare_workload(TRAINING, 1)  # no event reports it
     watching = asyncio.create_task(late.workloads.watch())
     await asyncio.sleep(1)
     late.workloads.sweep(set())
@@ -170,7 +170,7 @@ async def test_one_that_finished_while_nobody_led_is_not_started_again(scene: Sc
     for wanted_first in (True, False):
         successor = Scene()
         if wanted_first:
-            successor.runtime.running[NAME] = await scene.launch(TRAINING, 1)
+            successor.runtime.running[NAME] = await scene.prepare_workload(TRAINING, 1)
         else:
             successor.runtime.happened.put_nowait(runtimes.Started(NAME, "1"))
         successor.runtime.happened.put_nowait(
@@ -255,7 +255,7 @@ async def test_the_end_of_one_before_is_not_taken_for_the_end_of_the_one_that_st
 
 async def test_a_queued_aggregator_is_taken_over_gets_a_certificate_and_follows_its_label() -> None:
     scene = Scene(links.AggregatorLinks(lambda uid: None))
-    scene.runtime.running[NAME] = await scene.launch(TRAINING, 1)
+    scene.runtime.running[NAME] = await scene.prepare_workload(TRAINING, 1)
     scene.runtime.happened.put_nowait(runtimes.Waiting(NAME, "WaitingForQuota", "It waits."))
     watching = asyncio.create_task(scene.workloads.watch())
     await asyncio.sleep(1)

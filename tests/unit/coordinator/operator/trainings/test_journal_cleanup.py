@@ -46,7 +46,7 @@ async def hub(runtime: Refusing) -> AsyncIterator[aggregator_workloads.Workloads
     aggregators = aggregator_workloads.Workloads(
         runtime=runtime,
         sessions=test_aggregator_workloads.Sessions(),  # type: ignore[arg-type]
-        launch=lambda training, clusters: pytest.fail("nothing is launched"),
+        prepare_workload=lambda training, clusters: pytest.fail("nothing is launched"),
         now=lambda: 5000.0,
         stop_grace_seconds=0.0,
         on_change=lambda uid: None,

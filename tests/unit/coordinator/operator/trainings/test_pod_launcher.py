@@ -40,7 +40,7 @@ async def test_no_app_runs_beside_the_federations_keys(namespace: str) -> None:
         namespace, "thief", "uid", 1, spec, read_status({}), snapshot.App("sha256:" + "0" * 64)
     )
     with pytest.raises(interface.WorkloadNotStarted, match=f"namespace {namespace} is not for trainings"):
-        await launcher().launch(training, 1)
+        await launcher().prepare_workload(training, 1)
 
 
 def test_the_next_aggregator_counts_on() -> None:
