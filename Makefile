@@ -56,7 +56,7 @@ lanes:
 	@$(if $(filter test-conformance,$(LANES)),$(ENVIRONMENT) .venv-real-tables base real-tables)
 	@$(BIN)/python tools/run_tests.py --lanes "$(LANES)" --checks "$(CHECKS)" --clusters "$(CLUSTERS)" $(ARGS)
 
-test-all:  ## run every test, on two versions of Kubernetes and with torch
+test-all:  ## run every test, with torch and on the newest versions of Kubernetes
 	@$(ENVIRONMENT) .venv base dev
 	@$(ENVIRONMENT) .venv-s3-server s3-server
 	@$(ENVIRONMENT) .venv-real-tables base real-tables

@@ -93,6 +93,18 @@ def install_hub(operator: Shell) -> None:
     """)
 
 
+def add_registry_password(operator: Shell) -> None:
+    """The nodes already have the images, so no registry checks the password."""
+    (commands,) = blocks("reference/details/installation.md", "A registry with a password")
+    edit = 's/"kubernetes": {}/"kubernetes": {"image_pull_secrets": ["registry"]}/'
+    (operator.directory / "edit.sed").write_text(edit)
+    operator.type(f"export KUBE_EDITOR='sed -i -f edit.sed'\n{commands}")
+    settings = json.loads(operator.type("kubectl -n hanse-system get configmap hanse-coordinator -o json"))
+    assert json.loads(settings["data"]["config.json"])["kubernetes"] == {"image_pull_secrets": ["registry"]}
+    pods = json.loads(operator.type("kubectl -n hanse-system get pods -o json"))["items"]
+    assert [{"name": "registry"}] in [pod["spec"].get("imagePullSecrets") for pod in pods]
+
+
 def change_trust_domain(operator: Shell) -> None:
     (commands,) = blocks("operate/install.md", "Another trust domain")
     operator.type(f"export KUBE_EDITOR='sed -i s/hanse.local/{TRUST_DOMAIN}/'\n{commands}")
@@ -128,6 +140,7 @@ def copy_model_with_kubectl(operator: Shell) -> bytes:
 def test_the_files_train_on_two_clusters_and_a_machine(operator: Shell, dist: Path, place: Path) -> None:
     operator.type(f"hanse lab up --provider kind --edge {BY_MANIFEST} --edge {BY_CHART}")
     install_hub(operator)
+    add_registry_password(operator)
     change_trust_domain(operator)
     join_cluster(operator, BY_MANIFEST, "kubectl apply --server-side -f dist/edge-install.yaml")
     join_cluster(
