@@ -8,6 +8,7 @@ An assignment passes through these modules in order:
    such as "start the client".
 4. `agent` carries out the instructions through a backend in `platforms`: `process_backend` starts local
    processes, `machine` starts them in sandboxes, and `kubernetes_backend` starts Jobs in one namespace.
+5. `client_supervisor` starts and stops the workload that the backend has prepared.
 
 `membership` joins the federation and renews certificates. `owner` reads the owner's data sets and
 policies, and `gate_control` tells the gate what may pass. Start reading in `app` and `lifecycle`.

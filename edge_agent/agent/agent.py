@@ -19,13 +19,13 @@ from typing import TypeVarTuple
 
 import pydantic
 
-from edge_agent.agent import credentials, events, instructions, lifecycle
+from edge_agent.agent import client_supervisor, credentials, events, instructions, lifecycle
 from edge_agent.agent import hub_link as links
 from edge_agent.agent.clients import app_downloads, client_workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.owner import decision_log, owner_files
 from edge_agent.agent.platforms import backends
-from edge_agent.agent.sample_and_aggregate import admission, supervisor
+from edge_agent.agent.sample_and_aggregate import admission
 from edge_agent.client import config as client_config
 from edge_agent.gate import routes
 from edge_agent.policy import decision, reviews, rules
@@ -101,7 +101,7 @@ class Agent:
         """The assignments, by uid, whose client stores a model for a model service."""
         self._unwanted: set[str] = set()
         """Assignments that are to be stopped while their client is still being started."""
-        self._supervisor = supervisor.Supervisor(self._backend, self._tasks.create_task)
+        self._supervisor = client_supervisor.Supervisor(self._backend, self._tasks.create_task)
         self._admission = admission.Admission(
             self._backend.gate.state_directory,
             self._backend.witnessed_budgets,

@@ -7,10 +7,11 @@ import dataclasses
 
 import pytest
 
+from edge_agent.agent import client_supervisor
 from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.platforms import process_backend
-from edge_agent.agent.sample_and_aggregate import copy_workloads, supervisor
+from edge_agent.agent.sample_and_aggregate import copy_workloads
 from edge_agent.gate import routes
 from edge_agent.gate.privacy import notes
 from edge_agent.parts import division_files
@@ -84,7 +85,7 @@ async def started(tmp_path, request):
     client = dataclasses.replace(client, pod=interface.Pod(queue_labels=getattr(request, "param", {})))
     backend.runtime.running[copy_workloads.name_of(client.name, 2)] = client  # of an earlier agent
     running = []
-    copies = supervisor.Supervisor(backend, lambda work: running.append(asyncio.create_task(work)))
+    copies = client_supervisor.Supervisor(backend, lambda work: running.append(asyncio.create_task(work)))
     running.append(asyncio.create_task(copies.run()))
     await copies.start(client, ASSIGNMENT, offer)
     yield copies, backend, client.name

@@ -1,5 +1,6 @@
-"""Runs the copies of private trainings. To the rest of the agent, the copies of one training are one client.
+"""Starts and stops clients. An ordinary client is one workload, which goes straight to the runtime.
 
+On a private data set, copies of the app run. To the rest of the agent, a training's copies are one client.
 That client has started once the data are divided, and ends only when it is stopped. Whether a copy starts,
 fails or ends may depend on a person, so only the owner's log shows it. In a queue, the client waits
 whenever its reservation has no quota. A reviewed trainer is a group of one copy.
