@@ -41,7 +41,7 @@ from flwr.supercore.task_identity import TaskIdentity
 
 from coordinator.aggregator import driver as driver_module
 from coordinator.aggregator import progress_collector, service
-from coordinator.aggregator.exchange import servicer, traffic
+from coordinator.aggregator.exchange import client_sessions, servicer, traffic
 from coordinator.aggregator.journal import database, replay
 from coordinator.aggregator.packages import sending
 from coordinator.aggregator.rounds import events
@@ -455,7 +455,9 @@ class Federation:
 
     def sends_to(self, cluster: str) -> bool:
         """Whether the aggregator still has to send a message to this connected cluster."""
-        outbox = self.driver.sessions[node(cluster)]._client.outbox
+        session = self.driver.sessions[node(cluster)]
+        assert isinstance(session, client_sessions.Session)
+        outbox = session._client.outbox
         return self.on_loop(lambda: any(map(outbox.is_needed, outbox.waiting)))
 
     def until_state(self, cluster: str, state: str) -> None:

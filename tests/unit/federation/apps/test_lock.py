@@ -210,7 +210,8 @@ def test_a_wheel_is_unpacked_while_others_arrive_and_the_order_of_the_lock_decid
 
     chosen = contents.Contents(HERE.python, (first, last))
     installing.build(chosen, tmp_path / "blobs", tmp_path / "environment", synced=False, fetch=fetch)
-    assert [path.read_text() for path in tmp_path.glob("environment/**/a.txt")] == ["b"]
+    assert [path.read_text() for path in tmp_path.glob("environment/python/**/a.txt")] == ["b"]
+    assert [path.read_text() for path in tmp_path.glob("environment/replaced/**/a.txt")] == ["a"]
 
 
 def test_progress_tells_the_amount_and_the_time_left(monkeypatch: pytest.MonkeyPatch) -> None:
