@@ -184,7 +184,7 @@ class Builder:
         place = site_packages(python).lstrip("/")
 
         def fill(scratch: Path) -> list[Component]:
-            self._on_progress(f"installing the {comment}")
+            self._on_progress(f"installing {comment}")
             root = scratch / "root"
             target, commands = root / place, root / PROGRAMS.lstrip("/")
             wheels.install(lock, target, python, self._on_progress)
