@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
-.PHONY: help simulate test test-all test-fast test-torch lint generate docs pictures flower-examples promises bench chaos sequences fuzz lock clean
+.PHONY: help simulate test test-all test-fast test-torch lint generate docs pictures flower-examples promises bench chaos sequences mutants fuzz lock clean
 .PHONY: test-slow test-conformance test-machine test-kubernetes lanes lint-alone docs-alone real-tables real-models
 .PHONY: dist dist-notes dist-wheel dist-site dist-manifests dist-charts dist-images test-dist push-images push-charts sign
 
@@ -57,7 +57,7 @@ lanes:
 	@$(BIN)/python tools/run_tests.py --lanes "$(LANES)" --checks "$(CHECKS)" --clusters "$(CLUSTERS)" $(ARGS)
 
 test-all:  ## run every test, with torch and on the newest versions of Kubernetes
-	@$(ENVIRONMENT) .venv base dev
+	@$(ENVIRONMENT) .venv base dev mutants
 	@$(ENVIRONMENT) .venv-s3-server s3-server
 	@$(ENVIRONMENT) .venv-real-tables base real-tables
 	@$(ENVIRONMENT) .venv-mlflow-server mlflow-server
@@ -139,6 +139,10 @@ chaos:  ## run small federations with random faults (ARGS='--seed 17 --runs 1'; 
 sequences:  ## try sequences of operations on the operator, with a virtual clock (SEQUENCES=2000)
 	@$(ENVIRONMENT) .venv base dev
 	HANSE_TEST_SEQUENCES=$(SEQUENCES) $(PYTEST) $(ARGS) tests/sequences
+
+mutants:  ## plant small bugs, and check that tests catch them (ARGS='deletion', ARGS=FILE, ARGS=--changed)
+	@$(ENVIRONMENT) .venv base dev mutants
+	$(BIN)/python -m tools.mutants $(ARGS)
 
 fuzz:  ## give changed inputs to each parser for ten minutes (ARGS='signatures --seconds 60')
 	@$(ENVIRONMENT) .venv-fuzz base dev fuzz

@@ -31,6 +31,7 @@ compile nvflare requirements/nvflare.in requirements/build.in -c requirements/to
 compile real-tables requirements/real-tables.in requirements/build.in -c requirements/torch.txt -c requirements/xgboost.txt "$@"
 compile real-models requirements/real-models.in requirements/build.in -c requirements/lora.txt -c requirements/real-tables.txt "$@"
 compile fuzz requirements/fuzz.in requirements/build.in -c requirements/dev.txt "$@"
+compile mutants requirements/mutants.in requirements/build.in -c requirements/dev.txt "$@"
 # The S3 server of the tests needs an older python-dateutil than the Kubernetes client does.
 compile s3-server requirements/s3-server.in requirements/build.in "$@"
 compile model-clients requirements/model-clients.in requirements/build.in "$@"

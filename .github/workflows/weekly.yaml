@@ -26,6 +26,7 @@ jobs:
           - test-torch
           - chaos
           - sequences
+          - mutants
           - fuzz
           - real-tables
           - flower-examples

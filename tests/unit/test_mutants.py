@@ -1,0 +1,52 @@
+"""`make mutants` on a project with one function. It needs requirements/mutants.txt."""
+
+import os
+import pathlib
+import subprocess
+import sys
+
+import pytest
+
+pytestmark = pytest.mark.full
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+CODE = """
+class Shelf:
+    @property
+    def limit(self):
+        return 2
+
+    def surplus(self, count):
+        return count > self.limit
+"""
+TEST = "from shelf import Shelf\n\ndef test_surplus():\n    assert Shelf().surplus(3)\n"
+SURVIVOR = '["shelf.py::Shelf.surplus"]\n"return count << > => >= >> self.limit" = "{}"'
+
+
+def run(project: pathlib.Path) -> subprocess.CompletedProcess[str]:
+    variables = os.environ | {"PYTHONPATH": str(ROOT)}
+    command = [sys.executable, "-m", "tools.mutants"]
+    return subprocess.run(command, cwd=project, env=variables, capture_output=True, text=True)
+
+
+def test_a_survivor_fails_the_run_until_it_is_explained_or_caught(tmp_path: pathlib.Path) -> None:
+    tables = tmp_path / "tools/mutants"
+    tables.mkdir(parents=True)
+    (tables / "groups.toml").write_text('[[deletion]]\ncode = ["shelf.py"]\ntests = ["test_shelf.py"]')
+    (tables / "explained.toml").write_text("")
+    (tmp_path / "shelf.py").write_text(CODE)
+    (tmp_path / "test_shelf.py").write_text(TEST)
+
+    first = run(tmp_path)
+    assert first.returncode == 1 and SURVIVOR.format("") in first.stdout, first
+    assert "2 mutants, 1 caught, 0 explained, 1 unexplained" in first.stdout
+
+    (tables / "explained.toml").write_text(SURVIVOR.format("A reason."))
+    (tmp_path / "shelf.py").write_text(f"# The lines move.\n{CODE}")
+    second = run(tmp_path)
+    assert second.returncode == 0 and "0 have no verdict" in second.stdout, second
+
+    (tmp_path / "test_shelf.py").write_text(f"{TEST}    assert not Shelf().surplus(2)\n")
+    third = run(tmp_path)
+    assert third.returncode == 1 and "No survivor needs this entry" in third.stdout, third
+    assert "2 mutants, 2 caught" in third.stdout

@@ -1,0 +1,87 @@
+"""Reads `groups.toml`, and chooses the mutants of a run."""
+
+from __future__ import annotations
+
+import dataclasses
+import functools
+import re
+import subprocess
+import tomllib
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from tools.mutants import mutations
+
+_HUNK = re.compile(r"^@@ \S+ \+(\d+)(?:,(\d+))? @@", re.MULTILINE)
+
+
+class TableError(Exception):
+    """The table or the command line names something that does not exist."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Row:
+    group: str
+    code: tuple[str, ...]
+    """Each is `FILE`, `FILE::FUNCTION`, `FILE::CLASS` or `FILE::CLASS.METHOD`."""
+    tests: tuple[str, ...]
+    """Files or directories."""
+
+
+def read_rows(table: Path) -> list[Row]:
+    groups = tomllib.loads(table.read_text("utf-8"))
+    return [Row(group, tuple(row["code"]), tuple(row["tests"])) for group in groups for row in groups[group]]
+
+
+def covers(name: str, place: str) -> bool:
+    """Return whether a directory, file, class or function is or contains the function `FILE::NAME`."""
+    return place == name or place.startswith((f"{name.rstrip('/')}/", f"{name}::", f"{name}."))
+
+
+def choose(
+    root: Path, rows: Sequence[Row], names: Sequence[str], base: str | None
+) -> Iterator[tuple[Row, mutations.Mutant]]:
+    """Yield the mutants in the named groups or code, or all. With `base`, only those in changed lines."""
+    for name in names:
+        if not any(_is_named(row, code, name) for row in rows for code in row.code):
+            raise TableError(f"{name} is no group and no code in tools/mutants/groups.toml; add a row there")
+    for row in rows:
+        for code in row.code:
+            if names and not any(_is_named(row, code, name) for name in names):
+                continue
+            path = code.partition("::")[0]
+            changed_lines = None if base is None else _changed_lines(root, base, path)
+            if changed_lines == set():
+                continue
+            mutants = [mutant for mutant in _mutants_in(root, path) if covers(code, mutant.place)]
+            if not mutants:
+                raise TableError(f"{code} does not exist or has no mutant; correct tools/mutants/groups.toml")
+            for mutant in mutants:
+                is_named = not names or any(name == row.group or covers(name, mutant.place) for name in names)
+                if is_named and (changed_lines is None or changed_lines.intersection(mutant.lines)):
+                    yield row, mutant
+
+
+def _is_named(row: Row, code: str, name: str) -> bool:
+    return name == row.group or covers(name, code) or covers(code, name)
+
+
+@functools.cache
+def _mutants_in(root: Path, path: str) -> list[mutations.Mutant]:
+    if not (root / path).is_file():
+        return []
+    return list(mutations.mutants_of(path, (root / path).read_text("utf-8")))
+
+
+@functools.cache
+def _changed_lines(root: Path, base: str, path: str) -> set[int]:
+    """Return the lines of a file that differ from where the branch left `base`, committed or not."""
+    command = ["git", "diff", "--merge-base", "--unified=0", "--no-color", base, "--", path]
+    diff = subprocess.run(command, cwd=root, capture_output=True, text=True)
+    if diff.returncode != 0:
+        raise TableError(f"git cannot compare with {base}: {diff.stderr.strip()}")
+    return {
+        line
+        for start, count in _HUNK.findall(diff.stdout)
+        for line in range(int(start), int(start) + max(int(count or 1), 1))
+    }
