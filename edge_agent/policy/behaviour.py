@@ -59,6 +59,7 @@ HARMLESS: Mapping[str, str] = {
     "requests": _RESOURCES,
     "maximum_restarts": "It only repeats the same client. A private data set's copies ignore it.",
     "on_hold": "It stops the client. A turn that it interrupts begins again.",
+    "failed": "It only limits how long the saved state of a client on hold is kept.",
     "generation": "It only tells a resumed training from a suspended one.",
     "signatures": "The edge verifies them against the digest and the owner's keys.",
     "confidential": "It only makes the gate verify more.",

@@ -53,6 +53,8 @@ class Assignment:
     signatures: of the app, as received.
     packages: what the app's lock brings, as the hub says; None if it brings nothing.
     purpose, creator: as the hub says; empty if it does not.
+    failed: the training has failed, and a user may continue it. It is on hold too. The owner limits how long
+        the saved state is kept.
     """
 
     uid: str
@@ -79,6 +81,7 @@ class Assignment:
     packages: app_packages.Summary | None = None
     purpose: str = ""
     creator: str = ""
+    failed: bool = False
 
     @property
     def has_gpu(self) -> bool:

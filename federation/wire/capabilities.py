@@ -27,6 +27,7 @@ class Ability(enum.Enum):
     EDITIONS = "python", "0.4.0", "take a lock's wheels for another Python, or for no GPU"
     SCRIPTS = "runs_scripts", "0.5.0", "run Flower scripts, or show its data at a path that the app names"
     SCRIPT_CHOICE = "chooses_scripts", "0.6.0", "run its own script of several, or follow `cd` or PYTHONPATH"
+    FAILED_TRAININGS = "keeps_failed_trainings", "0.7.0", "keep the saved state of a failed training"
 
     QUOTA = "knows_quota", "0.2.0", "show that a client waits for quota"
     EVICTION = "knows_eviction", "0.3.0", "show that an agent was evicted"

@@ -27,6 +27,7 @@ OF_THE_AGENT = {
     "purpose": "the policy",
     "creator": "the policy",
     "on_hold": "the lifecycle",
+    "failed": "the lifecycle",
     "generation": "the lifecycle",
     "evaluates": "the backend, which prepares a claim",
     "packages": "the backend, which prepares an environment",

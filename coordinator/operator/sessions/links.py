@@ -185,8 +185,15 @@ class AgentLinks:
         await self._released.wait()
 
     def assigned(self, cluster: str) -> tuple[assignments.Assignment, ...]:
+        """Return the assignments for the cluster's agent. An older one would keep the saved state of a
+        failed training without a limit, so it does not get those.
+        """
         agent = self._agents.get(cluster)
-        return () if agent is None else agent.assigned
+        if agent is None:
+            return ()
+        if Ability.FAILED_TRAININGS in agent.lacks:
+            return tuple(assignment for assignment in agent.assigned if not assignment.failed)
+        return agent.assigned
 
     def report(self, cluster: str, uid: str, report: snapshot.Report) -> None:
         """Store an edge's report about an assignment. A report about a withdrawn assignment is dropped."""

@@ -31,6 +31,7 @@ ASSIGNMENT = assignments.Assignment(
     confidential=True,
     purpose="Risk study",
     creator="ada",
+    failed=True,
     packages=app_packages.Summary(("numpy",), 1000),
 )
 
