@@ -117,13 +117,16 @@ def pack(directory: pathlib.Path) -> Bundle:
         raise errors.InvalidProject(f"in {directory}, {sentence}")
     sizes = {name: path.stat().st_size for name, path in paths.items()}
     _check_size(directory, sizes)
+    contents = {name: path.read_bytes() for name, path in paths.items()}
+    if sentence := hidden_code.find(contents, names):
+        raise errors.InvalidProject(f"in {directory}, {sentence}")
     buffer = io.BytesIO()
     with zipfile.ZipFile(buffer, "w", zipfile.ZIP_STORED) as archive:
         for name in sorted(paths):
             entry = zipfile.ZipInfo(name, ENTRY_DATE)
             entry.create_system = 3  # Unix, on every platform
             entry.external_attr = (stat.S_IFREG | ENTRY_MODE) << 16
-            archive.writestr(entry, paths[name].read_bytes())
+            archive.writestr(entry, contents[name])
     data = buffer.getvalue()
     return Bundle(data=data, digest=digest(data), left_out=tuple(left_out))
 
@@ -304,7 +307,8 @@ def unpack(data: bytes, directory: pathlib.Path) -> None:
     for name, content in contents.items():
         path = directory.joinpath(*name.split("/"))
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(content)
+        with path.open("xb") as file:  # this file system may take two names for one
+            file.write(content)
 
 
 def read_file(path: pathlib.Path, expected_digest: str) -> bytes:
@@ -346,6 +350,15 @@ def read(data: bytes) -> dict[str, bytes]:
             return _read_entries(archive)
     except _DAMAGED as error:
         raise errors.InvalidBundle(f"the archive is damaged or not a bundle: {error}") from error
+
+
+def check_code(data: bytes) -> None:
+    """Refuse an archive that could run other code than a review shows. An edge calls this for each new app.
+
+    `read` does not, so that the apps of stored models still open. Raises: InvalidBundle, BundleTooLarge.
+    """
+    if sentence := hidden_code.find(read(data)):
+        raise errors.InvalidBundle(f"in the archive, {sentence}")
 
 
 def _read_entries(archive: zipfile.ZipFile) -> dict[str, bytes]:

@@ -206,7 +206,12 @@ def of_bundle(archive: bytes) -> Lock | None:
 def of_files(files: Mapping[str, bytes]) -> Lock | None:
     """As `of_bundle`, for a bundle that was read."""
     lock = parse(files.get(FILE, b""))
-    if lock and (sentence := hidden_code.replacement([*files, *(file.name for file in lock.files)])):
+    if lock is None:
+        return None
+    declared = [file.name for file in lock.files]
+    if sentence := hidden_code.replacement([*files, *declared]) or hidden_code.find_imported_file(
+        files, declared
+    ):
         raise errors.InvalidLock(f"in the app's lock, {sentence}")
     return lock
 

@@ -30,6 +30,10 @@ PARTITION_ID = "partition-id"
 _PLACEHOLDER = re.compile(r"\{([\w.-]+)(?:\+(\d{1,9}))?\}")
 _VARIABLE = re.compile(r"[A-Za-z_]\w*=")
 _MODULE = re.compile(r"\w+(\.\w+)*")
+_LOADS_CODE = frozenset(
+    {"LD_PRELOAD", "LD_AUDIT", "DYLD_INSERT_LIBRARIES", "PYTHONHOME", "PYTHONPLATLIBDIR", "PYTHONUSERBASE"}
+)
+"""With these variables, a script's child processes would run a file that a review takes for data."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -165,6 +169,10 @@ def _parse_command(text: object, key: str) -> Command:
             directory, words = parse_path(path, f"{key} in {TABLE}"), rest
     while words and _VARIABLE.match(words[0]):
         name, _, variables[name] = words.pop(0).partition("=")
+    if refused := sorted(variables.keys() & _LOADS_CODE):
+        raise errors.InvalidProject(
+            f"{key} in {TABLE} sets {refused[0]}, which loads code that no review shows; remove it"
+        )
     match words[1:] if words[:1] in (["python"], ["python3"]) else words:
         case ["-m", module, *arguments] if _MODULE.fullmatch(module):
             return Command(

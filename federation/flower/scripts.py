@@ -30,7 +30,7 @@ from flwr.server import History
 from flwr.server.compat import start_grid
 from flwr.serverapp import Grid, ServerApp
 
-from federation.apps import errors
+from federation.apps import errors, hidden_code
 from federation.apps import scripts as app_scripts
 
 _START_FUNCTIONS: Final = {
@@ -140,7 +140,20 @@ def _prepare(
 ) -> app_scripts.Command:
     for name in scripts.directories:
         (directory / name).mkdir(parents=True, exist_ok=True)
-    return command.fill({**context.run_config, **context.node_config})
+    filled = command.fill({**context.run_config, **context.node_config})
+    _refuse_imported_files(directory / filled.directory, filled)
+    return filled
+
+
+def _refuse_imported_files(start: pathlib.Path, command: app_scripts.Command) -> None:
+    """Raise InvalidProject for a file on PYTHONPATH. The run config may have chosen it.
+
+    Entries outside the app count too, because the script's child processes get them.
+    """
+    for entry in filter(None, command.variables.get("PYTHONPATH", "").split(":")):
+        for path in (start / entry, pathlib.Path(os.path.normpath(start / entry))):
+            if any(place.is_file() for place in (path, *path.parents)):
+                raise errors.InvalidProject(hidden_code.describe_imported_file(entry))
 
 
 class ServerScript(ServerApp):

@@ -74,6 +74,7 @@ class Unpacked:
         return self.path(digest).is_dir()
 
     def put(self, digest: str, data: bytes) -> None:
+        bundle.check_code(data)
         self._directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         with self._putting:
             if not self.holds(digest):
@@ -108,7 +109,7 @@ class Archives:
                 f"{self._maximum_bytes // 2**20} MiB; put large files into the client's image",
                 may_retry=False,
             )
-        bundle.read(data)
+        bundle.check_code(data)
         with self._putting:
             processes.make_private_directory(self._directory)
             newest_first = sorted(

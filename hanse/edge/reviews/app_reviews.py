@@ -89,6 +89,7 @@ def of_archive(archive: bytes, digest: str) -> App | None:
     """Return None if the archive has another digest. Raises: federation.apps.errors.AppError."""
     if bundle.digest(archive) != digest:
         return None
+    bundle.check_code(archive)
     files = bundle.read(archive)
     return App(archive, {path: files[path] for path in sorted(files) if path != bundle.MANIFEST_FILE})
 

@@ -6,7 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from federation.apps import bundle, contents, environment, errors, installing, lock
+from edge_agent.agent.clients import app_downloads
+from federation.apps import bundle, contents, environment, errors, installing, lock, scripts
+from federation.flower import host
 from tests.fakes import wheels
 
 HIDDEN = [
@@ -88,3 +90,73 @@ def test_a_wheel_does_not_replace_a_module_of_the_app(
         environment.link_files(app)
     (app / "study/__init__.py").touch()
     environment.link_files(app)
+
+
+def zipped(files: dict[str, bytes]) -> bytes:
+    buffer = io.BytesIO()
+    with zipfile.ZipFile(buffer, "w") as archive:
+        for name, content in files.items():
+            archive.writestr(name, content)
+    return buffer.getvalue()
+
+
+def project(command: str) -> bytes:
+    return f'[project]\nname = "a"\n[tool.hanse.scripts]\nclient = "{command}"\n'.encode()
+
+
+OTHER_CODE = zipped({"clipping.py": b"raise SystemExit('other code has run')"})
+SCRIPT = {"pyproject.toml": project("client.py"), "client.py": b"import clipping"}
+UNREVIEWABLE = {
+    "archive": ({"limits.yaml": OTHER_CODE}, "zip archive"),
+    "module and archive": ({"tools.py": b"# tools\n" + OTHER_CODE}, "zip archive"),
+    "case": ({"Client.py": b""}, "case or Unicode form"),
+    "directory": ({"Study/a.py": b"", "study/b.py": b""}, "case or Unicode form"),
+    "form": ({"z\u00fcrich.py": b"", "zu\u0308rich.py": b""}, "case or Unicode form"),
+    "ignored character": ({"cli\u200cent.py": b""}, "case or Unicode form"),
+    "path": ({"pyproject.toml": project("PYTHONPATH=a.json/in client.py"), "a.json": b""}, "names the file"),
+}
+
+
+@pytest.mark.promise("No file of an app replaces a module that its owner has read")
+@pytest.mark.parametrize("store", [app_downloads.Archives, app_downloads.Unpacked])
+@pytest.mark.parametrize(("files", "why"), UNREVIEWABLE.values(), ids=UNREVIEWABLE)
+def test_an_edge_refuses_a_bundle_that_hides_code(
+    tmp_path: Path, store: type[app_downloads.Archives], files: dict[str, bytes], why: str
+) -> None:
+    archive = zipped(SCRIPT | files)
+    with pytest.raises(errors.InvalidBundle, match=why):
+        store(tmp_path).put(bundle.digest(archive), archive)
+    assert not store(tmp_path).holds(bundle.digest(archive))
+    assert bundle.read(archive) == SCRIPT | files  # the app of a stored model still opens
+
+
+@pytest.mark.linux
+@pytest.mark.parametrize(("files", "why"), UNREVIEWABLE.values(), ids=UNREVIEWABLE)
+def test_its_author_learns_that_first(tmp_path: Path, files: dict[str, bytes], why: str) -> None:
+    bundle.unpack(zipped(SCRIPT | files), tmp_path)
+    with pytest.raises(errors.InvalidProject, match=why):
+        bundle.pack(tmp_path)
+
+
+def test_a_declared_file_may_not_be_on_the_import_path() -> None:
+    files = SCRIPT | {"pyproject.toml": project("PYTHONPATH=data.zip client.py")}
+    with pytest.raises(errors.InvalidLock, match="names the file"):
+        lock.of_files(files | {lock.FILE: lock_with("data.zip")})
+    assert lock.of_files(SCRIPT | {lock.FILE: lock_with("data.zip")})
+
+
+@pytest.mark.parametrize(
+    "place", ["data.zip", "data.zip/inner", "../app/data.zip", "absent/../data.zip", "/"]
+)
+def test_the_run_config_puts_no_archive_on_the_import_path(tmp_path: Path, place: str) -> None:
+    app = tmp_path / "app"
+    files = SCRIPT | {"pyproject.toml": project("PYTHONPATH={place} client.py"), "data.zip": OTHER_CODE}
+    bundle.unpack(zipped(files), app)
+    context = host.make_context(1, 1, {}, {"place": str(app / "data.zip") if place == "/" else place})
+    with pytest.raises(host.AppNotLoadable, match="names the file"):
+        host.load_client_app(scripts.CLIENT_APP, app, context)
+
+
+def test_a_command_line_preloads_no_library() -> None:
+    with pytest.raises(errors.InvalidProject, match="sets LD_PRELOAD"):
+        scripts.parse({"client": "LD_PRELOAD=weights.bin client.py"})
