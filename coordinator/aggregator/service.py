@@ -14,13 +14,13 @@ import datetime as dt
 import random
 import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator import coordinator_link, final_report, hub_messages, progress_collector
 from coordinator.aggregator import driver as driver_module
-from coordinator.aggregator.exchange import servicer, traffic
+from coordinator.aggregator.exchange import admission, servicer, traffic
 from coordinator.aggregator.journal import database
 from coordinator.aggregator.packages import sending
 from coordinator.aggregator.rounds import events, round_rules
@@ -340,7 +340,7 @@ class Service:
             case "roster":
                 roster = directive.roster.members
                 self._exchange.expect(entry.cluster for entry in roster if entry.expected)
-                self._guard.revoke(_revoked(roster))
+                self._guard.revoke(admission.revocations(roster))
                 self.driver.handle(
                     events.RosterChanged(
                         tuple(
@@ -399,14 +399,3 @@ class Service:
 
     def _node_of(self, cluster: str) -> int:
         return node_ids.node_id(self._config.namespace, self._config.name, cluster)
-
-
-def _revoked(roster: Iterable[pb.RosterMember]) -> authorisation.Revocations:
-    """Return the revocations: clusters that were expelled or have left."""
-    by_reason: dict[str, set[str]] = {}
-    for entry in roster:
-        by_reason.setdefault(entry.reason, set()).add(entry.cluster)
-    return authorisation.Revocations(
-        clusters=frozenset(by_reason.get(reasons.ClusterReason.EXPELLED, ())),
-        left=frozenset(by_reason.get(reasons.ClusterReason.CLUSTER_LEFT, ())),
-    )

@@ -34,7 +34,7 @@ CHANNEL_OPTIONS = (
 """Keepalive pings detect a connection that was lost silently (NAT, a pulled cable) within half a minute."""
 
 
-_NEEDS_A_TOKEN = (denials.Reason.UNKNOWN_IDENTITY, denials.Reason.REVOKED)
+_NEEDS_A_TOKEN = (denials.Reason.UNKNOWN_IDENTITY, denials.Reason.REVOKED, denials.Reason.EXPELLED)
 """Denials of a certificate that is still valid. The owner may have restarted the agent with a new token."""
 
 

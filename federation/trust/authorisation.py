@@ -6,6 +6,7 @@ without an entry is denied to all callers.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
@@ -91,18 +92,21 @@ class Revocations:
     clusters: names of expelled clusters. Their clients are denied too.
     trainings: (namespace, name) of trainings whose aggregator and clients are denied.
     left: names of clusters that have left the federation. Their clients are denied too.
+    joined_at: when each cluster last joined, in Unix seconds. A client's certificate from before that belongs
+        to an earlier holder of the name, or to a copy of its key.
     """
 
     clusters: frozenset[str] = field(default_factory=frozenset)
     trainings: frozenset[tuple[str, str]] = field(default_factory=frozenset)
     left: frozenset[str] = field(default_factory=frozenset)
+    joined_at: Mapping[str, float] = field(default_factory=dict)
 
-    def find(self, identity: identities.Identity) -> denials.Denial | None:
-        """Return the denial for this identity; None if it is not revoked."""
+    def find(self, identity: identities.Identity, issued_at: float = 0.0) -> denials.Denial | None:
+        """Return the denial for this identity; None if it is not revoked. issued_at: of its certificate."""
         if isinstance(identity, identities.ClusterIdentity | identities.ClientIdentity):
             if identity.cluster in self.clusters:
                 return denials.denial(denials.Reason.EXPELLED, cluster=identity.cluster)
-            if identity.cluster in self.left:
+            if identity.cluster in self.left or issued_at < self.joined_at.get(identity.cluster, 0.0):
                 return denials.denial(denials.Reason.REVOKED, identity=identity.uri)
         if (
             isinstance(identity, identities.AggregatorIdentity | identities.ClientIdentity)
@@ -120,10 +124,11 @@ def authorise(
     identity: identities.Identity | None,
     revocations: Revocations,
     scope: Scope,
+    issued_at: float = 0.0,
 ) -> denials.Denial | None:
     """Decide whether the caller may call `method` (/package.Service/Method) on a server with this scope.
 
-    identity: from the verified certificate; None without one.
+    identity: from the verified certificate; None without one. issued_at: of that certificate.
     Returns None if it may, otherwise the first denial. The order of the checks is listener, identity, trust
     domain, revocation, kind, training.
     """
@@ -142,7 +147,7 @@ def authorise(
             denials.Reason.UNKNOWN_IDENTITY,
             detail=f"it is of trust domain {identity.trust_domain} and this is {scope.trust_domain}",
         )
-    revoked = revocations.find(identity)
+    revoked = revocations.find(identity, issued_at)
     if revoked is not None:
         return revoked
     if identity.kind not in rule.kinds:

@@ -98,7 +98,7 @@ class Guard(grpc.aio.ServerInterceptor):  # type: ignore[misc]  # grpc has no ty
         count = 0
         for call in tuple(self._open):
             if call.peer is not None:
-                denied = revocations.find(call.peer.identity)
+                denied = revocations.find(call.peer.identity, certificates.issued_at(call.peer))
                 count += denied is not None and _cut(call, denied)
         return count
 
@@ -170,6 +170,7 @@ class Guard(grpc.aio.ServerInterceptor):  # type: ignore[misc]  # grpc has no ty
             caller.identity if caller else None,
             self._revocations,
             self._scope,
+            certificates.issued_at(caller) if caller else 0.0,
         )
         if denied is not None:
             raise denials.Denied(denied)

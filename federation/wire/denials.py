@@ -93,7 +93,7 @@ CATALOGUE: Final[dict[Reason, Entry]] = {
     ),
     Reason.EXPELLED: Entry(
         "PERMISSION_DENIED",
-        "cluster {cluster} is expelled from the federation; ask the hub's operator to accept it again",
+        "cluster {cluster} is expelled from the federation; ask the hub's operator for a new token",
     ),
     Reason.CERTIFICATE_EXPIRED: Entry(
         "UNAUTHENTICATED", "the certificate of {identity} expired at {expired_at}; connect with a renewed one"

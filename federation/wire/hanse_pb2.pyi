@@ -673,18 +673,20 @@ class Roster(_message.Message):
     def __init__(self, members: _Optional[_Iterable[_Union[RosterMember, _Mapping]]] = ...) -> None: ...
 
 class RosterMember(_message.Message):
-    __slots__ = ("cluster", "expected", "reason", "message", "agent_lost")
+    __slots__ = ("cluster", "expected", "reason", "message", "agent_lost", "joined_at")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     EXPECTED_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
     AGENT_LOST_FIELD_NUMBER: _ClassVar[int]
+    JOINED_AT_FIELD_NUMBER: _ClassVar[int]
     cluster: str
     expected: bool
     reason: str
     message: str
     agent_lost: bool
-    def __init__(self, cluster: _Optional[str] = ..., expected: _Optional[bool] = ..., reason: _Optional[str] = ..., message: _Optional[str] = ..., agent_lost: _Optional[bool] = ...) -> None: ...
+    joined_at: float
+    def __init__(self, cluster: _Optional[str] = ..., expected: _Optional[bool] = ..., reason: _Optional[str] = ..., message: _Optional[str] = ..., agent_lost: _Optional[bool] = ..., joined_at: _Optional[float] = ...) -> None: ...
 
 class StopTraining(_message.Message):
     __slots__ = ("reason", "message")

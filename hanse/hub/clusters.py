@@ -84,6 +84,7 @@ def runs_at(training: training_view.Training, cluster: str) -> bool:
 async def set_acceptance(session: Session, name: str, acceptance: api_cluster.Acceptance) -> None:
     """Approve or expel a cluster. Raises: Refused if it has not joined."""
     try:
+        before = (await session.api.get(KIND, name))["spec"].get("acceptance")
         await session.api.patch(KIND, name, "", {"spec": {"acceptance": str(acceptance)}})
     except errors.NotFound as error:
         names = [cluster["metadata"]["name"] for cluster in await listed(session)]
@@ -92,3 +93,8 @@ async def set_acceptance(session: Session, name: str, acceptance: api_cluster.Ac
             f"{name} has not joined yet, or under another name: {choices}; see in `hanse token list` "
             "whether its token was used, and in `hanse clusters list` who has joined"
         ) from error
+    if (before, acceptance) == (api_cluster.Acceptance.EXPELLED, api_cluster.Acceptance.ACCEPTED):
+        session.note(
+            f"the old certificate of {name} is valid again, also for a copy of its key; after a leak, "
+            f"expel {name} again, and approve it only after it has joined with a new token"
+        )

@@ -15,8 +15,9 @@ import numpy as np
 import pytest
 from flwr.app import Array, ArrayRecord, Message, MetricRecord, RecordDict
 
+from coordinator.aggregator.exchange import admission
 from federation.flower import messages as flower_messages
-from federation.trust import authorisation, calls, credentials
+from federation.trust import authorisation, calls, certificates, credentials
 from federation.wire import codec, denials, digests, frames, outbox, protocol
 from federation.wire import hanse_pb2 as pb
 from tests.fakes import exchange as fakes
@@ -141,6 +142,23 @@ def test_a_client_of_a_cluster_that_is_out_is_cut_at_once(
     federation.on_loop(lambda: federation.guard.revoke(out))
     end = client.end()
     assert (end.reason, end.failed) == (reason, True)
+
+
+def test_a_copy_of_a_clients_key_is_cut_when_its_cluster_joins_again(federation: fakes.Federation) -> None:
+    federation.expect("zurich", "geneva")
+    copy, neighbour = federation.client("zurich"), federation.client("geneva")
+    federation.until_state("zurich", "Ready")
+    federation.until_state("geneva", "Ready")
+    old_key = federation.credentials_of(fakes.identity("zurich"))
+    joined_at = certificates.issued_at(old_key.summary())
+    roster = [
+        pb.RosterMember(cluster="zurich", expected=True, joined_at=joined_at + 1),
+        pb.RosterMember(cluster="geneva", expected=True, joined_at=joined_at),
+    ]
+    federation.on_loop(lambda: federation.guard.revoke(admission.revocations(roster)))
+    assert copy.end().reason == "Revoked"
+    assert federation.call(denied(federation, old_key, HELLO)).reason is denials.Reason.REVOKED
+    assert not neighbour.ended.done()
 
 
 def test_a_removed_cluster_is_told_why(federation: fakes.Federation) -> None:

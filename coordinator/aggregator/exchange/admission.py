@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Any
 
-from federation.trust import certificates, interceptors
+from federation.api import reasons
+from federation.trust import authorisation, certificates, interceptors
 from federation.trust import identity as identities
 from federation.wire import denials
+from federation.wire import hanse_pb2 as pb
 
 
 class Roster:
@@ -40,3 +42,16 @@ class Roster:
                 training=f"{identity.namespace}/{identity.training}",
                 detail="the hub has not asked it to, or no longer does",
             )
+
+
+def revocations(roster: Collection[pb.RosterMember]) -> authorisation.Revocations:
+    """Return whose certificates are no longer valid: the cluster was expelled, has left, or joined again."""
+
+    def with_reason(reason: reasons.ClusterReason) -> frozenset[str]:
+        return frozenset(entry.cluster for entry in roster if entry.reason == reason)
+
+    return authorisation.Revocations(
+        clusters=with_reason(reasons.ClusterReason.EXPELLED),
+        left=with_reason(reasons.ClusterReason.CLUSTER_LEFT),
+        joined_at={entry.cluster: entry.joined_at for entry in roster},
+    )

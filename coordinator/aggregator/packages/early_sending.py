@@ -33,13 +33,14 @@ _OPTIONS = (("grpc.http2.max_ping_strikes", 0), ("grpc.so_reuseport", 0))
 
 
 class _Exchange(pb_grpc.ExchangeServicer):
-    def __init__(self, blobs: sending.Blobs, roster: admission.Roster) -> None:
-        self._blobs, self._roster = blobs, roster
+    def __init__(self, blobs: sending.Blobs, roster: admission.Roster, guard: interceptors.Guard) -> None:
+        self._blobs, self._roster, self._guard = blobs, roster, guard
         self._has_roster = asyncio.Event()
 
     def handle(self, directive: pb.AggregatorDirective) -> None:
         if directive.HasField("roster"):
             self._roster.expect(entry.cluster for entry in directive.roster.members if entry.expected)
+            self._guard.revoke(admission.revocations(directive.roster.members))
             self._has_roster.set()
 
     async def FetchBlob(self, request: pb.FetchBlobRequest, context: Any) -> None:
@@ -72,9 +73,10 @@ async def _serving(config: aggregator_config.AggregatorConfig, blobs: sending.Bl
     credential_directory = credentials.CredentialDirectory(
         config.initial_credentials or config.credential_directory
     )
-    exchange = _Exchange(blobs, admission.Roster(config.certified_since))
     scope = authorisation.exchange_scope(config.trust_domain, config.namespace, config.name)
-    server = grpc.aio.server(interceptors=[interceptors.Guard(scope)], options=_OPTIONS)
+    guard = interceptors.Guard(scope)
+    exchange = _Exchange(blobs, admission.Roster(config.certified_since), guard)
+    server = grpc.aio.server(interceptors=[guard], options=_OPTIONS)
     pb_grpc.add_ExchangeServicer_to_server(exchange, server)
     port = server.add_secure_port(config.listen_address, credential_directory.server_credentials())
     await server.start()

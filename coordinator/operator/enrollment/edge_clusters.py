@@ -58,6 +58,13 @@ class EdgeClusters:
             return await self._store.patch(*key(name), {"spec": {"acceptance": str(acceptance)}})
         return resource
 
+    async def end_expulsion(self, name: str) -> None:
+        """Let an expelled cluster, which has joined again, wait for the operator's approval."""
+        resource = await self.find(name)
+        if resource is not None and resource["spec"].get("acceptance") == cluster.Acceptance.EXPELLED:
+            await self._store.patch(*key(name), {"spec": {"acceptance": str(cluster.Acceptance.PENDING)}})
+            await self.update(name, lambda status: self.set_joined(status, name, is_pending=True))
+
     async def update(self, name: str, change: Callable[[Status], None]) -> None:
         """Change a part of the cluster's status. Nothing is written if it is unchanged, or the cluster was
         deleted.
@@ -221,10 +228,7 @@ def certificate_condition(
     if not expires:
         return None
     if spec.get("acceptance") == cluster.Acceptance.EXPELLED:
-        message = (
-            "The certificate is revoked, since the cluster was expelled. To let it back in, approve it with "
-            f"`hanse clusters approve {name}`."
-        )
+        message = f"The certificate is revoked, since the cluster was expelled. {snapshot.way_back(name)}"
         return Certificate(valid=False, reason=Reason.EXPELLED, message=message)
     if snapshot.has_left(status):
         return Certificate(

@@ -5,6 +5,9 @@ A cluster whose certificate has expired, or whose CA was replaced, joins with it
 If an edge did not receive the answer, it repeats the request with the same key and gets the same result,
 because the token and the name are bound to that key. If the cluster was removed or has left, or its name now
 belongs to another key, the token counts as used.
+
+An expelled cluster returns with a new key and a token for its name. That revokes all its earlier certificates
+before the operator approves it again, so a copy of its old key never gets back in.
 """
 
 from __future__ import annotations
@@ -94,6 +97,8 @@ class Enrollment(pb_grpc.EnrollmentServicer):
             failpoints.reach("coordinator.member-written")
             await self._tokens.certify(used)
             failpoints.reach("coordinator.member-certified")
+            # Last, so that a repeated join cannot apply the approval of a token from before the expulsion.
+            await self._cluster_store.end_expulsion(name)
         _log.info("cluster joined", cluster=name, token_id=used.token_id, peer=identity.uri)
         return self._reply(issued)
 
@@ -235,7 +240,9 @@ def check_name_available(edge_cluster: stores.Object | None, used: tokens.TokenR
     name = used.used_by
     status = {} if edge_cluster is None else edge_cluster.get("status") or {}
     if edge_cluster is not None and edge_cluster["spec"].get("acceptance") == api.Acceptance.EXPELLED:
-        raise denials.Denied(denials.Reason.EXPELLED, cluster=name)
+        old_keys = certificate_records.own_keys(certificate_records.read_status(status))
+        if used.cluster != name or used.is_certified or used.used_key_sha256 in old_keys:
+            raise denials.Denied(denials.Reason.EXPELLED, cluster=name)
     certified = (status.get("certificate") or {}).get("keySha256")
     if certified == used.used_key_sha256 and not snapshot.has_left(status):
         return  # this is the same member, which did not receive the answer

@@ -50,6 +50,7 @@ class RosterMember:
     reason: str = ""
     message: str = ""
     agent_lost: bool = False
+    joined_at: float = 0.0
 
 
 @dataclasses.dataclass(frozen=True)
@@ -106,6 +107,7 @@ def plan(snap: snapshot.Snapshot) -> DesiredState:
         cluster.name for cluster in snap.clusters if selection.has_valid_report(cluster, snap)
     }
     connected = {cluster.name for cluster in snap.clusters if cluster.connected}
+    joined_at = {cluster.name: cluster.joined_at for cluster in snap.clusters}
     quorum = selection.quorum_reached(snap, memberships)
     obstacle = obstacles.find(snap, memberships, has_quorum=quorum[0]) if stage in ACTIVE else None
     timers = (grace_ends if stage is Stage.WAITING else None, obstacle.shown_at if obstacle else None)
@@ -120,11 +122,16 @@ def plan(snap: snapshot.Snapshot) -> DesiredState:
             if assigns_clusters and (membership.assigned or _keeps_saved_state(snap, stage, membership))
         },
         roster=tuple(
-            _roster_member(
-                membership,
-                snap.reports.get(membership.cluster) if membership.cluster in reporting_clusters else None,
-                stage,
-                agent_lost=membership.cluster not in connected,
+            dataclasses.replace(
+                _roster_member(
+                    membership,
+                    snap.reports.get(membership.cluster)
+                    if membership.cluster in reporting_clusters
+                    else None,
+                    stage,
+                    agent_lost=membership.cluster not in connected,
+                ),
+                joined_at=joined_at.get(membership.cluster, 0.0),
             )
             for membership in memberships
             if membership.assigned or membership.state in _OUT

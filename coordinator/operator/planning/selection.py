@@ -97,8 +97,7 @@ def expelled(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding 
     return Finding(
         State.LEFT,
         Reason.EXPELLED,
-        "It was expelled from the federation; to let it back in, approve it with "
-        f"`hanse clusters approve {cluster.name}` and let its operator join again.",
+        f"It was expelled from the federation. {snapshot.way_back(cluster.name)}",
     )
 
 

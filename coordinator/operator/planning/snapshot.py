@@ -201,6 +201,7 @@ class Cluster:
     shown_absent_at: since when its status shows no session. Unlike disconnected_at, it outlasts the hub.
     last_heard_at: the last heartbeat in the status of a disconnected cluster.
     was_evicted: its last session ended because the agent's pod was evicted.
+    joined_at: when it last joined with a token; 0 if that is not known.
     """
 
     name: str
@@ -219,6 +220,7 @@ class Cluster:
     shown_absent_at: float | None = None
     last_heard_at: float | None = None
     was_evicted: bool = False
+    joined_at: float = 0.0
 
 
 @dataclasses.dataclass(frozen=True)
@@ -397,6 +399,14 @@ EVICTED_MESSAGE = (
 )
 
 
+def way_back(name: str) -> str:
+    """Return how an expelled cluster returns. An approval alone would make a stolen key valid again."""
+    return (
+        f"To let it back in, give its owner a token from `hanse token create --cluster {name}`. After the "
+        f"join, run `hanse clusters approve {name}`."
+    )
+
+
 def left_message(name: str) -> str:
     """Return the message about a cluster that has left: what happened, and how it can return."""
     return (
@@ -416,6 +426,8 @@ def cluster_of(
     session = {} if connected else conditions.find(status, reasons.EdgeClusterCondition.CONNECTED) or {}
     ended_at = session.get("lastTransitionTime") if session.get("status") == "False" else None
     heartbeat_at = None if connected else status.get("lastHeartbeatAt")
+    # Without the condition, joinedAt is a guess, and may be later than its clients' certificates.
+    joined_at = conditions.find(status, reasons.EdgeClusterCondition.JOINED) and status.get("joinedAt")
     return Cluster(
         name=metadata["name"],
         labels=selectable(resource),
@@ -432,6 +444,7 @@ def cluster_of(
         processor=(status.get("agent") or {}).get("processor", ""),
         python=(status.get("agent") or {}).get("python", ""),
         shown_absent_at=moment(ended_at) if ended_at else None,
+        joined_at=moment(joined_at) if joined_at else 0.0,
         last_heard_at=moment(heartbeat_at) if heartbeat_at else None,
         was_evicted=session.get("reason") == reasons.EdgeClusterReason.AGENT_EVICTED,
     )

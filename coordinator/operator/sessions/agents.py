@@ -58,11 +58,6 @@ MAXIMUM_SERVING_CHARACTERS = 1000
 _DIGEST = re.compile(meta.DIGEST_PATTERN)
 _MAXIMUM_EXAMPLES = 2**62
 
-_EXPELLED = (
-    "It was expelled: its certificate is revoked. To let it back in, approve it with "
-    "`hanse clusters approve {}` and let its operator join again."
-)
-
 _DUPLICATE = (
     "Two agents use this cluster's certificate, as after copying a virtual machine. The first keeps the "
     "session. Ask the owner to switch one off; if the owner knows of no copy, run `hanse clusters expel {}`."
@@ -459,7 +454,8 @@ class Control(pb_grpc.ControlServicer):
         try:
             edge_cluster = await self._cluster_store.find(name)
             if edge_cluster is not None and edge_cluster["spec"].get("acceptance") == api.Acceptance.EXPELLED:
-                reason, message = Reason.EXPELLED, _EXPELLED.format(name)
+                reason = Reason.EXPELLED
+                message = f"It was expelled: its certificate is revoked. {snapshot.way_back(name)}"
             elif edge_cluster is not None and snapshot.has_left(edge_cluster.get("status") or {}):
                 reason, message = Reason.LEFT, snapshot.left_message(name)
             await self._cluster_store.update(name, change)

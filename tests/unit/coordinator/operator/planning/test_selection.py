@@ -29,8 +29,8 @@ CASES = {
         scene.cluster("zurich", acceptance="Expelled", connected=False),
         "Left",
         "Expelled",
-        "It was expelled from the federation; to let it back in, approve it with `hanse clusters approve "
-        "zurich` and let its operator join again.",
+        "It was expelled from the federation. To let it back in, give its owner a token from `hanse token "
+        "create --cluster zurich`. After the join, run `hanse clusters approve zurich`.",
     ),
     "left": (
         scene.cluster("zurich", left=True, connected=False),
@@ -43,8 +43,8 @@ CASES = {
         scene.cluster("zurich", left=True, acceptance="Expelled"),
         "Left",
         "Expelled",
-        "It was expelled from the federation; to let it back in, approve it with `hanse clusters approve "
-        "zurich` and let its operator join again.",
+        "It was expelled from the federation. To let it back in, give its owner a token from `hanse token "
+        "create --cluster zurich`. After the join, run `hanse clusters approve zurich`.",
     ),
     "never connected": (
         scene.cluster("zurich", connected=False, offered={}),
