@@ -66,6 +66,18 @@ RECORDER_SECONDS = 10.0
 WHY_CHARACTERS = 500
 """The most characters of the detail of an exit status. The status has its own sentence before it."""
 
+_MAY_PASS = frozenset(
+    {
+        reasons.TrainingReason.APP_NOT_LOADABLE,
+        reasons.TrainingReason.FIRST_MODEL_UNUSABLE,
+        reasons.TrainingReason.SERVER_APP_EXITED,
+        reasons.TrainingReason.SERVER_APP_FAILED,
+        reasons.TrainingReason.STRATEGY_PARAMETERS_INVALID,
+        reasons.TrainingReason.STRATEGY_UNKNOWN,
+    }
+)
+"""Failures that an error of a disk or a network can cause while the app is loaded or runs."""
+
 
 class Aggregator:
     """One training, from the first client to the model."""
@@ -164,6 +176,7 @@ class Aggregator:
         else:
             with self._noise.randomness.installed():
                 ended = self._run_server_app()
+        self._restart_if_replay_failed(ended)
         self._progress.app_ended()
         finished = dataclasses.replace(ended, message=sentences.of_error(ended.message))
         as_wanted = finished.outcome in {final_report.Outcome.COMPLETED, final_report.Outcome.STOPPED}
@@ -197,14 +210,21 @@ class Aggregator:
         self._write_result(finished)
         hub_informed = self._service.shut_down(finished)
         failpoints.reach("aggregator.hub-told")
-        # If the hub does not have the result, it starts another aggregator, which needs the arrays to reach
-        # the same result without clients. The termination message may be lost with the pod.
-        if hub_informed and not is_halted:
+        is_replaying = self._history.is_replaying
+        if final_report.may_drop_arrays(finished, is_delivered=hub_informed, is_replaying=is_replaying):
             self._journal.drop_arrays()
             first_model.remove_copy(self._config.journal_path)
         failpoints.reach("aggregator.arrays-dropped")
         self._journal.close()
         return 0 if finished.succeeded else 1
+
+    def _restart_if_replay_failed(self, ended: final_report.Finished) -> None:
+        """Leave the training to another aggregator if the app has failed where it worked before."""
+        if ended.reason in _MAY_PASS and self._history.is_replaying and self._service.driver.over is None:
+            cause = ended.log_tail[-1] if ended.log_tail else ended.message
+            why = f"the ServerApp failed while it repeated its finished rounds: {cause}"
+            log.error("server app failed", detail=why)
+            self._end_at_once(final_report.REPLAY_FAILED, why)
 
     def _about_lost_journal(self) -> str:
         """Return a sentence if finished rounds are repeated. A confidential training never resumes."""

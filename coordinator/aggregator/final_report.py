@@ -34,6 +34,11 @@ BROKEN = 81
 NO_PACKAGES = 82
 """A wheel or a file of the app's lock is missing or cannot be unpacked."""
 
+REPLAY_FAILED = 83
+"""The app failed before it reached the place of an earlier process, so the cause may pass. Unlike the
+statuses above, this one counts as a crash.
+"""
+
 NOT_NOW = "NotNow"
 """The reason in the termination message of an aggregator that ends with one of these statuses. The message
 has the details.
@@ -88,6 +93,20 @@ class Finished:
 def build(reason: str, message: str, log_tail: tuple[str, ...] = ()) -> Finished:
     """Return the end for a reason. The location of the model is added later."""
     return Finished(reason in _SUCCESSES, reason, message, log_tail=log_tail)
+
+
+def may_drop_arrays(finished: Finished, *, is_delivered: bool, is_replaying: bool) -> bool:
+    """Whether the journal's arrays may be deleted. They are the last copy of rounds without a stored model.
+
+    is_delivered: the hub has the result. Otherwise it starts another aggregator, which needs the arrays.
+    is_replaying: the journal has rounds that the app has not reached again, and that its model lacks.
+    """
+    if not is_delivered or is_replaying:
+        return False
+    if finished.outcome is Outcome.STOPPED:
+        return bool(finished.model_uri)
+    # A completed training has stored its model, or has none. A paused or failed one can be continued.
+    return finished.outcome is Outcome.COMPLETED
 
 
 class _TerminationMessage(pydantic.BaseModel):

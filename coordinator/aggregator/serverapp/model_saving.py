@@ -32,6 +32,10 @@ log = logs.get_logger(__name__)
 LONGEST_RETRY_SECONDS = 60.0
 """The longest time between two attempts at an unreachable store."""
 
+RETRIES_AFTER_FAILURE = 5
+"""How often the model of a failed training is offered again, in about half a minute. Users need its
+error, and its journal stays.
+"""
 
 _NO_ROOM_FOR_FILES = "There is no room for the files that the ServerApp wrote."
 
@@ -105,7 +109,7 @@ class ModelSaver:
         """Write the model of this round and its card. Return the training's end with the model's location, or
         with the reason why there is no model.
 
-        If the training has succeeded, this waits for the store without a time limit.
+        If the training has succeeded or was stopped, this waits for the store without a time limit.
         """
         if left_out := self._progress.recorder.left_out:
             finished = _more(finished, left_out)
@@ -121,7 +125,7 @@ class ModelSaver:
         self._changed()
         for attempt in itertools.count():
             try:
-                stored = self._attempt(finished, arrays, number, origin)
+                stored = self._attempt(finished, arrays, number, origin, waits=_waits(finished, attempt))
             except NotNow as later:
                 log.warning("model not stored yet", error=later.sentence)
                 self._progress.set_obstacle(
@@ -143,8 +147,10 @@ class ModelSaver:
         arrays: ArrayRecord,
         number: int,
         origin: Origin,
+        *,
+        waits: bool,
     ) -> final_report.Finished:
-        """Try once to store the model. Raises: NotNow."""
+        """Try once to store the model. Raises: NotNow, only if the caller `waits`."""
         config = self._config
         file = config.work_directory / model_store.MODEL
         archive: dict[str, pathlib.Path] = {}
@@ -169,13 +175,13 @@ class ModelSaver:
         except (OSError, ValueError, model_store.BlobError) as error:
             if archive and durable.is_full(error):  # the model is worth more than these files
                 self._stores_files, self._about_files = False, _NO_ROOM_FOR_FILES
-                return self._attempt(finished, arrays, number, origin)
-            if finished.succeeded and not isinstance(error, ValueError):
+                return self._attempt(finished, arrays, number, origin, waits=waits)
+            if waits and not isinstance(error, ValueError):
                 raise self._not_now(error) from error
             log.exception("model not stored")
-            without = _more(finished, f"The model could not be stored in {self._shown}: {error}")
-            if not finished.succeeded:  # the training was stopped or has failed, so the model is optional
-                return without
+            without = _more(finished, f"The model could not be stored in {self._shown}: {error}.")
+            if not finished.succeeded:
+                return _more(without, "The journal keeps the finished rounds.")
             reason = reasons.TrainingReason.SERVER_APP_FAILED
             return dataclasses.replace(without, succeeded=False, reason=reason)
         self._delete_older_models(number)
@@ -302,6 +308,13 @@ class ModelSaver:
             if directory is None
             else model_store.key_from(directory, endpoint)
         )
+
+
+def _waits(finished: final_report.Finished, attempt: int) -> bool:
+    """Whether another attempt follows this one, which counts from 0."""
+    if finished.outcome is final_report.Outcome.FAILED:
+        return attempt < RETRIES_AFTER_FAILURE
+    return finished.outcome is not final_report.Outcome.PAUSED
 
 
 def _more(finished: final_report.Finished, sentence: str) -> final_report.Finished:

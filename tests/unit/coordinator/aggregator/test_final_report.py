@@ -56,3 +56,23 @@ NONSENSE = {
 def test_nonsense_is_nothing(text: str) -> None:
     """Invalid text is not accepted as a final report."""
     assert final_report.read(text) is None
+
+
+@pytest.mark.parametrize(
+    ("reason", "model_uri", "may_drop"),
+    [
+        ("AllRoundsDone", "s3://models/3", True),
+        ("NoMoreGain", "s3://models/3", True),
+        ("AllRoundsDone", "", True),
+        ("StopRequested", "s3://models/3", True),
+        ("StopRequested", "", False),
+        ("SuspendRequested", "s3://models/3", False),
+        ("QuorumLost", "s3://models/3", False),
+        ("ServerAppFailed", "", False),
+    ],
+)
+def test_arrays_go_only_when_nothing_needs_them(reason: str, model_uri: str, may_drop: bool) -> None:
+    finished = dataclasses.replace(final_report.build(reason, ""), model_uri=model_uri)
+    assert final_report.may_drop_arrays(finished, is_delivered=True, is_replaying=False) is may_drop
+    assert not final_report.may_drop_arrays(finished, is_delivered=False, is_replaying=False)
+    assert not final_report.may_drop_arrays(finished, is_delivered=True, is_replaying=True)

@@ -1,0 +1,69 @@
+"""A store that is unreachable for a while costs no model, however the training ends."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import numpy as np
+import pytest
+from flwr.app import ArrayRecord
+
+from coordinator.aggregator import config, final_report, progress_collector
+from coordinator.aggregator.serverapp import model_saving
+from federation.api import training
+from federation.models import model_store
+
+SPEC = {"app": {"source": {"path": "app"}}, "dataset": "heart"}
+
+
+def store_after(failures: int, reason: str, directory: Path) -> final_report.Finished:
+    """Store a model where the first attempts fail, because a file has the place of a directory."""
+    in_the_way = directory / "models"
+    in_the_way.touch()
+    settings = config.AggregatorConfig(
+        namespace="cardiology",
+        name="hospitals",
+        uid="u1",
+        spec=SPEC,
+        hub_address="127.0.0.1:1",
+        hub_server_name="coordinator.hanse.local",
+        credential_directory=directory / "credentials",
+        trust_domain="hanse.local",
+        work_directory=directory,
+        model_store=in_the_way.as_uri(),
+    )
+    progress, obstacles = progress_collector.Collector(), list[str]()
+
+    def changed() -> None:
+        if reason := progress.report().reason:
+            obstacles.append(reason)
+            if len(obstacles) == failures:
+                in_the_way.unlink()
+
+    spec = training.FederatedTrainingSpec.model_validate(SPEC)
+    saver = model_saving.ModelSaver(settings, spec, progress, changed)
+    ended = final_report.build(reason, "It has ended.")
+    return saver.store(ended, ArrayRecord([np.ones(2)]), 5, model_saving.Origin({}))
+
+
+@pytest.fixture(autouse=True)
+def _without_delays(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(model_saving, "LONGEST_RETRY_SECONDS", 0.0)
+
+
+@pytest.mark.parametrize(
+    ("reason", "failures"), [("AllRoundsDone", 12), ("StopRequested", 12), ("QuorumLost", 5)]
+)
+def test_the_store_is_waited_for(tmp_path: Path, reason: str, failures: int) -> None:
+    finished = store_after(failures, reason, tmp_path)
+    assert (finished.reason, finished.model_round) == (reason, 5)
+    assert (tmp_path / "models/cardiology/hospitals/5" / model_store.MODEL).is_file()
+
+
+@pytest.mark.parametrize(("reason", "failures"), [("QuorumLost", 6), ("SuspendRequested", 1)])
+def test_a_training_that_can_continue_ends_without_its_model(
+    tmp_path: Path, reason: str, failures: int
+) -> None:
+    finished = store_after(failures, reason, tmp_path)
+    assert (finished.reason, finished.model_uri) == (reason, "")
+    assert finished.message.endswith("The journal keeps the finished rounds.")
