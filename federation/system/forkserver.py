@@ -258,6 +258,8 @@ def _prepare_fork(request: _Request) -> None:
     os.environ.update(request.environment)
     sys.orig_argv[:] = request.argv
     failpoints.plan(os.environ)
+    if tls := sys.modules.get("federation.trust.tls"):  # it is not imported again
+        tls.set_variables()
     if numpy := sys.modules.get("numpy"):  # Python itself reseeds only its own generator after a fork
         numpy.random.seed()
 

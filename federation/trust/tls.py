@@ -1,6 +1,8 @@
 """Restricts gRPC to TLS 1.3, for which its Python API has no option.
 
-gRPC reads GRPC_SSL_CIPHER_SUITES once, when the module `grpc` is imported. The list applies only to TLS 1.2.
+gRPC reads GRPC_SSL_CIPHER_SUITES once: up to 1.85 when `grpc` is imported, and from 1.86 on at first use. So
+the variable must stay set. The list applies only to TLS 1.2.
+
 Here it contains one suite that needs an RSA certificate. All certificates of a federation are ECDSA, so every
 TLS 1.2 handshake fails. Child processes inherit the variable. This module does not import grpc, and must be
 imported before it. If that did not happen, the server's interceptor still denies calls over older versions of
@@ -33,16 +35,16 @@ class Tls12NotExcluded(RuntimeError):
     """The process imported grpc before federation.trust, so its channels would accept TLS 1.2."""
 
 
-def _exclude_tls12() -> bool:
-    """Set the variable, and return whether gRPC uses this value."""
-    in_time = "grpc" not in sys.modules or os.environ.get(VARIABLE) == RSA_ONLY_SUITE
+def set_variables() -> None:
+    """Set what gRPC reads. Call it again after replacing the process's environment."""
     os.environ[VARIABLE] = RSA_ONLY_SUITE
-    return in_time
+    os.environ[FORK_VARIABLE] = "0"
+    os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
 
 
-EXCLUDED: Final = _exclude_tls12()
-os.environ[FORK_VARIABLE] = "0"
-os.environ.setdefault("GRPC_VERBOSITY", "ERROR")
+EXCLUDED: Final = "grpc" not in sys.modules or os.environ.get(VARIABLE) == RSA_ONLY_SUITE
+"""Whether the variable was set in time for every version of gRPC."""
+set_variables()
 
 
 def require() -> None:
@@ -50,8 +52,8 @@ def require() -> None:
 
     Raises: Tls12NotExcluded.
     """
-    if not EXCLUDED:
+    if not EXCLUDED or os.environ.get(VARIABLE) != RSA_ONLY_SUITE:
         raise Tls12NotExcluded(
-            "grpc was imported before federation.trust and would accept TLS 1.2; "
+            "grpc would accept TLS 1.2, because it was imported first or its variable was removed; "
             f"import federation.trust first, or start the process with {VARIABLE}={RSA_ONLY_SUITE}"
         )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import subprocess
 import sys
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from federation.system import forks, forkserver
 from federation.trust import tls
 from federation.trust.identity import ClusterIdentity, CoordinatorIdentity
 from tests.fakes import certificates as fakes
@@ -16,9 +18,13 @@ from tests.fakes import certificates as fakes
 # A separate process, because gRPC reads its cipher suites once. It serves mutual TLS, and Python's ssl tries
 # one TLS version at a time with a valid client certificate.
 SERVER = """
-import asyncio, pathlib, socket, ssl, sys
+import asyncio, os, pathlib, socket, ssl, sys
 if sys.argv[2] == "late":
     import grpc.aio
+if sys.argv[2] == "removed":
+    import grpc.aio
+    import federation.trust.tls
+    del os.environ[federation.trust.tls.VARIABLE]
 import federation.trust.credentials as credentials
 import grpc, grpc.aio
 from federation.trust import tls
@@ -88,10 +94,14 @@ os._exit(0)
 """
 
 
-def outcome(tmp_path: Path, order: str, environment: dict[str, str]) -> list[str]:
+def write_credentials(tmp_path: Path) -> None:
     authority = fakes.Authority()
     authority.server(CoordinatorIdentity(fakes.TRUST_DOMAIN)).directory(tmp_path / "hub")
     authority.client(ClusterIdentity(fakes.TRUST_DOMAIN, "zurich")).directory(tmp_path / "edge")
+
+
+def outcome(tmp_path: Path, order: str, environment: dict[str, str]) -> list[str]:
+    write_credentials(tmp_path)
     inherited = {name: value for name, value in os.environ.items() if name != tls.VARIABLE}
     root = Path(__file__).parents[2]
     done = subprocess.run(
@@ -111,14 +121,46 @@ def test_tls_1_2_is_refused_and_1_3_accepted(tmp_path: Path) -> None:
     assert outcome(tmp_path, "early", {}) == ["refused", "TLSv1.3"]
 
 
+@pytest.mark.linux
+@pytest.mark.promise("TLS 1.2 is refused")
+async def test_a_process_of_the_fork_server_refuses_it_too(tmp_path: Path) -> None:
+    """Its caller passes few variables on, and `federation.trust` was imported before the fork."""
+    write_credentials(tmp_path)
+    fork_support = "print(os.environ.get(tls.FORK_VARIABLE), os.getppid())"
+    (tmp_path / "handshakes.py").write_text(SERVER + fork_support)
+    modules = ["federation.trust.credentials", "grpc.aio"]
+    with contextlib.closing(forkserver.Server(modules, os.environ)) as server:
+        server.complete((), {})
+        with open(os.devnull, "r+") as nothing, (tmp_path / "output").open("w") as output:  # noqa: ASYNC230, PTH123
+            process = await forks.start(
+                (sys.executable, "-m", "handshakes", str(tmp_path), "early"),
+                stdin=nothing.fileno(),
+                stdout=output.fileno(),
+                stderr=nothing.fileno(),
+                directory=tmp_path,
+                environment={},
+                server=server.address,
+            )
+        assert await process.wait() == 0
+    *results, parent = (tmp_path / "output").read_text().split()
+    assert int(parent) != os.getpid(), "it was started as usual"
+    assert results == ["refused", "TLSv1.3", "0"]
+
+
 def test_the_environment_does_it_as_well(tmp_path: Path) -> None:
     """A child process inherits the variable, and the order of its imports no longer matters."""
     assert outcome(tmp_path, "late", {tls.VARIABLE: tls.RSA_ONLY_SUITE}) == ["refused", "TLSv1.3"]
 
 
 def test_without_it_tls_1_2_would_be_accepted_and_require_says_so(tmp_path: Path) -> None:
-    """The control: grpc imported first accepts TLS 1.2, and a process that calls `require` does not start."""
-    assert outcome(tmp_path, "late", {}) == ["TLSv1.2", "TLSv1.3", "not required in time"]
+    """The control: without the variable, grpc accepts TLS 1.2. Then `require` ends the process."""
+    assert outcome(tmp_path, "removed", {}) == ["TLSv1.2", "TLSv1.3", "not required in time"]
+
+
+def test_require_notices_a_variable_that_was_removed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.delenv(tls.VARIABLE)
+    with pytest.raises(tls.Tls12NotExcluded):
+        tls.require()
 
 
 @pytest.mark.parametrize("value", [tls.RSA_ONLY_SUITE])
