@@ -510,6 +510,7 @@ class Aggregator:
             self._total = None
             if isinstance(rounds := run_config.get("num-server-rounds"), int):
                 self._progress.total(rounds)
+            self._noise.randomness.seed_import(self._run_id, noise_sources.find(self._server_sources()))
             return host.load_server_app(reference, directory if self._config.app_bundle else None), run_config
         if spec.strategy is None or self._total is None:
             raise app_errors.NoSuchComponent(
@@ -519,6 +520,7 @@ class Aggregator:
         strategy_spec = loading.StrategySpec(
             spec.strategy.name, self._total.rounds, dict(spec.strategy.parameters)
         )
+        self._noise.randomness.seed_import(self._run_id, None)
         app = loading.from_strategy(
             strategy_spec,
             has_first_model=spec.model.first is not None,

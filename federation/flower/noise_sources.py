@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import ast
 import dataclasses
+import importlib.util
 import pathlib
 import re
-import sys
 import unicodedata
 from collections.abc import Iterable
 from typing import Final
@@ -56,12 +56,16 @@ def find(files: Iterable[pathlib.Path]) -> OwnNoise | None:
 
 
 def installed_files(reference: str) -> list[pathlib.Path]:
-    """Return the Python files of the imported package or module that has `module:attribute`."""
-    package = sys.modules.get(reference.partition(":")[0].partition(".")[0])
-    if directories := getattr(package, "__path__", None):
+    """Return the Python files of the package or module that has `module:attribute`, without an import."""
+    try:
+        spec = importlib.util.find_spec(reference.partition(":")[0].partition(".")[0])
+    except (ImportError, ValueError):
+        return []
+    if spec is None:
+        return []
+    if directories := spec.submodule_search_locations:
         return [file for directory in directories for file in pathlib.Path(directory).rglob("*.py")]
-    module_file = getattr(package, "__file__", None)
-    return [pathlib.Path(module_file)] if module_file else []
+    return [pathlib.Path(spec.origin)] if spec.has_location and spec.origin else []
 
 
 def _may_have_sign(source: bytes) -> bool:

@@ -37,6 +37,7 @@ from flwr.supercore import differential_privacy
 from numpy.random import mtrand
 
 from federation.flower import host, noise_sources
+from federation.system import import_hooks
 from federation.telemetry import logs
 
 log = logs.get_logger(__name__)
@@ -84,7 +85,7 @@ class Randomness:
     @contextlib.contextmanager
     def installed(self) -> Iterator[None]:
         """Watch for Flower's protections. Enter before the app is imported, which may create a strategy."""
-        with watching(), self.in_force():
+        with watching(), self.in_force(), import_hooks.after_import("torch", self._seed_late_torch):
             _forget_numpy_seed()
             yield
 
@@ -96,6 +97,28 @@ class Randomness:
             yield
         finally:
             _installed.pop()
+
+    def seed_import(self, public_seed: int, own_noise: noise_sources.OwnNoise | None) -> None:
+        """Seed the generators before a ServerApp is imported, which may draw its first model. `seed` follows.
+
+        The import may also draw the seed of the app's own noise, so then these numbers are secret.
+        """
+        # Another seed than that of `seed`, or the app would draw the same numbers twice.
+        self._public_seed, self._own_noise = public_seed ^ 1, own_noise
+        host.seed(self._public_seed)
+        _forget_numpy_seed()
+        if self.protects or own_noise is not None:
+            self._apply([b"import"])
+
+    def _seed_late_torch(self) -> None:
+        """A ServerApp has imported PyTorch after its other generators were seeded."""
+        if self._public_seed is None:
+            return
+        torch = sys.modules["torch"]
+        torch.manual_seed(self._public_seed)
+        if self.protects or self._own_noise is not None:
+            self._mask_torch(torch, [b"import"])
+            torch.cuda.manual_seed_all(int.from_bytes(self._mask("cuda", [b"import"])[:2].tobytes()))
 
     def seed(self, public_seed: int, own_noise: noise_sources.OwnNoise | None) -> None:
         """Seed the generators of a loaded ServerApp, so that it draws the same numbers after a restart."""
@@ -158,9 +181,12 @@ class Randomness:
             np.random.set_state((state[0], state[1] ^ self._mask("numpy", labels), state[2], 0, 0.0))
         torch = sys.modules.get("torch") if is_server else None
         if torch and self._may_mask("torch.manual_seed", is_seeded=torch.initial_seed() != self._public_seed):
-            torch_state = torch.get_rng_state()
-            torch_state.numpy()[_TORCH_WORDS].view(np.uint64)[:] ^= self._mask("torch", labels)
-            torch.set_rng_state(torch_state)
+            self._mask_torch(torch, labels)
+
+    def _mask_torch(self, torch: Any, labels: list[bytes]) -> None:
+        torch_state = torch.get_rng_state()
+        torch_state.numpy()[_TORCH_WORDS].view(np.uint64)[:] ^= self._mask("torch", labels)
+        torch.set_rng_state(torch_state)
 
     def _may_mask(self, seed_function: str, *, is_seeded: bool) -> bool:
         if self._is_promised or not is_seeded:

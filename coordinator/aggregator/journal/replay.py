@@ -7,12 +7,18 @@ differs.
 
 Calls of the app's first thread are answered in their order. Other threads (Flower's older API has one for
 each client) run in any order, and get the answer to the first equal call.
+
+Flower's older API works *in phases*: its threads send one message to each client, and the first thread waits
+for all of them. So a phase must be complete before the next one begins, and a message that the journal lacks
+is new only in the last phase.
 """
 
 from __future__ import annotations
 
+import bisect
 import collections
 import dataclasses
+import itertools
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Generic, TypeVar
 
@@ -25,6 +31,9 @@ _MAXIMUM_REPEATS = 3
 """How often in a row the same list of nodes is returned. An app that waits for clients asks every second,
 maybe for hours, and must not wait that long again.
 """
+
+_MAXIMUM_REPEATS_WITH_THREADS = 16
+"""The same if other threads send. Flower's older API asks six times between two phases without waiting."""
 
 
 class Diverged(Exception):
@@ -105,7 +114,10 @@ class Replay:
         """The last round that was started."""
         self.calls = 0
         """How many calls were answered."""
-        for position, entry in enumerate(journal_entries):
+        recorded = list(journal_entries)
+        threads_send = any(isinstance(entry, entries.Pushed) and not entry.main for entry in recorded)
+        self._maximum_repeats = _MAXIMUM_REPEATS_WITH_THREADS if threads_send else _MAXIMUM_REPEATS
+        for position, entry in enumerate(recorded):
             self._add(position, entry)
         self.empty = not (self._main or self._pushed or self._pulled or self._snapshots)
         """Whether there was no call, so that the training starts from the beginning."""
@@ -132,7 +144,9 @@ class Replay:
             case entries.Pushed():
                 self.round = entry.round or self.round
                 # Threads record their batches in any order, so a crash can leave gaps in the numbers.
-                self.messages = max(self.messages + 1, _batch_number(entry)) + len(entry.messages)
+                number = _batch_number(entry) or self.messages + 1
+                self.messages = max(self.messages, number + len(entry.messages))
+                self._repeats = 0
                 self.threads, self.unwaited = self.threads or not entry.main, self.unwaited or not entry.waits
                 if entry.main:
                     self._main.append(_Recorded(position, entry))
@@ -156,7 +170,7 @@ class Replay:
         last = self._main[-1] if self._main else None
         alike = last is not None and isinstance(last.entry, entries.NodesGiven) and last.entry == entry
         self._repeats = self._repeats + 1 if alike else 1
-        if last is not None and self._repeats > _MAXIMUM_REPEATS:
+        if last is not None and self._repeats > self._maximum_repeats:
             self._main[-1] = dataclasses.replace(last, repeats=last.repeats + 1)
         else:
             self._main.append(_Recorded(position, entry))
@@ -219,10 +233,12 @@ class Replay:
         """Return the messages of a batch whose results the app has not received."""
         return [message for message in pushed.messages if message.message_id not in self._fetched]
 
-    def nodes(self, *, main: bool) -> tuple[entries.Node, ...] | None:
+    def nodes(self, *, main: bool, in_phases: bool = False) -> tuple[entries.Node, ...] | None:
         """Return the nodes that the app received at this call; None if the call is live. Raises: Diverged."""
         if not main:
-            return None if self.over else self._nodes_meanwhile()
+            return None if self.over else self._nodes_before(self._next_position())
+        if in_phases and self._pushed and self._pushed[0].position == self._next_position():
+            return self._nodes_before(self._next_position())  # later lists belong to later phases
         if not self._main:
             return None
         entry = self._main[0].entry
@@ -230,13 +246,13 @@ class Replay:
             if not self._omitted_repeats:
                 raise self._diverged("asks for the nodes")
             self._omitted_repeats -= 1  # for an app that asks a number of times, or for some seconds
-            return self._nodes_meanwhile()
+            return self._nodes_before(self._position + 1)
         at = self._main.popleft()
         self._answered(at.position)
         self._omitted_repeats += at.repeats
         return entry.nodes
 
-    def push(self, calls: Sequence[Call], *, main: bool) -> Batch | None:
+    def push(self, calls: Sequence[Call], *, main: bool, in_phases: bool = False) -> Batch | None:
         """Return the batch that the app sent at this call; None if the call is live. Raises: Diverged."""
         fingerprints = [(call.node, call.fingerprint) for call in calls]
         if main:
@@ -250,7 +266,10 @@ class Replay:
             self._answered(self._main.popleft().position)
             self._omitted_repeats = 0
         else:
-            recorded = next((at for at in self._pushed if _fingerprints(at.entry) == fingerprints), None)
+            candidates = self._current_phase() if in_phases else self._pushed
+            recorded = next((at for at in candidates if _fingerprints(at.entry) == fingerprints), None)
+            if in_phases:
+                self._check_phase(candidates, recorded, fingerprints)
             if recorded is None:
                 return None
             self._pushed.remove(recorded)
@@ -279,10 +298,53 @@ class Replay:
         self._answered(recorded.position)
         return recorded.entry.outcomes
 
-    def _nodes_meanwhile(self) -> tuple[entries.Node, ...]:
-        """Return the nodes that were known at the last answered call, or at the start."""
-        before = [at.entry.nodes for at in self._nodes if at.position <= self._position]
-        return before[-1] if before else self._nodes[0].entry.nodes if self._nodes else ()
+    def finish(self) -> None:
+        """An app that works in phases has returned. Raises: Diverged if it went further before."""
+        if self._pushed:
+            pushed = self._pushed[0]
+            raise Diverged(
+                f"the ServerApp returns where it sent {_title(pushed.entry)} before", pushed.position
+            )
+
+    def _current_phase(self) -> list[_Recorded[entries.Pushed]]:
+        """Return the first unanswered calls of other threads that have one kind and one round."""
+        phases = itertools.groupby(self._pushed, lambda at: (at.entry.kind, at.entry.round))
+        return next((list(phase) for _, phase in phases), [])
+
+    def _check_phase(
+        self,
+        phase: Sequence[_Recorded[entries.Pushed]],
+        recorded: _Recorded[entries.Pushed] | None,
+        fingerprints: list[tuple[int, str]],
+    ) -> None:
+        """Check a call of a thread against its phase. recorded: its equal there. Raises: Diverged."""
+        if recorded is not None:
+            while self._main and self._main[0].position < recorded.position and _asks(self._main[0].entry):
+                self._main.popleft()  # the app has asked for the nodes less often than before
+            return
+        nodes = [node for node, _ in fingerprints]
+        for at in phase:
+            if [message.node for message in at.entry.messages] == nodes:
+                raise Diverged(self._difference(at.entry, fingerprints), phase[0].position)
+        # The earlier process may have ended before all threads of its last phase had sent.
+        if self._main or len(phase) < len(self._pushed):
+            difference = f"call {self.calls + 1} of the ServerApp sends to {self._name_of(nodes[0])}"
+            raise Diverged(f"{difference}, to which it sent nothing there before", self._next_position())
+
+    def _next_position(self) -> int:
+        """Return the position of the first call that is not answered. There must be one."""
+        return min(calls[0].position for calls in (self._main, self._pushed, self._pulled) if calls)
+
+    def _nodes_before(self, position: int) -> tuple[entries.Node, ...]:
+        """Return the nodes that were known before this position, or at the start."""
+        if not self._nodes:
+            return ()
+        following = bisect.bisect_left(self._nodes, position, key=lambda at: at.position)
+        return self._nodes[max(following - 1, 0)].entry.nodes
+
+    def _name_of(self, node: int) -> str:
+        lists = (at.entry.nodes for at in reversed(self._nodes))
+        return next((known.cluster for nodes in lists for known in nodes if known.node == node), str(node))
 
     def _answered(self, position: int) -> None:
         self.calls += 1
@@ -295,12 +357,11 @@ class Replay:
 
     def _difference(self, pushed: entries.Pushed, fingerprints: list[tuple[int, str]]) -> str:
         before = _fingerprints(pushed)
-        of_round = f" of round {pushed.round}" if pushed.round else ""
-        where = f"call {self.calls + 1} of the ServerApp, {pushed.kind}{of_round},"
+        where = f"call {self.calls + 1} of the ServerApp, {_title(pushed)},"
         if len(before) != len(fingerprints):
             return f"{where} sends {len(fingerprints)} messages where it sent {len(before)} before"
         old, new = next(pair for pair in zip(before, fingerprints, strict=True) if pair[0] != pair[1])
-        name = next((node.cluster for node in self.known_nodes if node.node == old[0]), str(old[0]))
+        name = self._name_of(old[0])
         if old[0] != new[0]:
             return f"{where} sends to another node than {name}, to which it sent before"
         return f"{where} sends something else to {name} than before"
@@ -311,6 +372,14 @@ _PAST_ACTIONS: Mapping[type[entries.Entry], str] = {
     entries.Pushed: "sent messages",
     entries.Pulled: "fetched replies",
 }
+
+
+def _asks(entry: entries.Entry) -> bool:
+    return isinstance(entry, entries.NodesGiven)
+
+
+def _title(pushed: entries.Pushed) -> str:
+    return f"{pushed.kind} of round {pushed.round}" if pushed.round else str(pushed.kind)
 
 
 def _batch_number(pushed: entries.Pushed) -> int:

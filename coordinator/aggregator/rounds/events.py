@@ -216,8 +216,8 @@ class RepliesCollected:
 class NodesAsked:
     """The app requested the list of nodes. Read `RoundMachine.nodes()` after this event.
 
-    aside: requested by another thread than the app's first one. Flower's older API has a thread that asks
-        every few seconds.
+    aside: no sign that the app waits for nodes. Flower's older API has a thread that asks every few seconds,
+        also while the app computes.
     """
 
     now: float

@@ -394,7 +394,7 @@ class RoundMachine(batches.Batches):
             reachable.update(self._visible)
         self._fresh_list_due = False
         before, self._visible = self._visible, tuple(sorted(reachable))
-        if self._open_batches or self._blocked:
+        if self._open_batches or self._blocked or aside:
             return
         if not self._asks:
             self._asking_since = self._now
@@ -402,8 +402,7 @@ class RoundMachine(batches.Batches):
             self._unchanged_asks, self._unchanged_since = 0, self._now
         self._asks += 1
         self._asking_since = self._after_quota_waits(self._asking_since, self._absent_ids)
-        if not aside:
-            self._unchanged_asks, self._asked_at = self._unchanged_asks + 1, self._now
+        self._unchanged_asks, self._asked_at = self._unchanged_asks + 1, self._now
         waited, deadline = self._now - self._asking_since, self._rules.deadline_seconds
         nobody_to_come = self._expected_count < self._rules.quorum
         over = nobody_to_come if deadline is None else waited >= deadline

@@ -6,6 +6,7 @@ in the journal, no message is sent to a client. Then the driver resumes the open
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import itertools
 import secrets
@@ -105,6 +106,8 @@ class History:
         self._admitted = not self.resumes
         self._open: list[Callable[[], object]] = []
         self._last_nodes: tuple[entries.Node, ...] | None = None
+        self.in_phases = False
+        """Whether the app has Flower's older API; see `replay`."""
 
     @property
     def round(self) -> int:
@@ -129,7 +132,7 @@ class History:
         main = self._on_main()
         self._threads = self._threads or not main
         with self._lock:
-            node_entries = self._recorded(lambda: self._replay.nodes(main=main))
+            node_entries = self._recorded(lambda: self._replay.nodes(main=main, in_phases=self.in_phases))
             if node_entries is None:
                 self._go_live()
         if node_entries is None:
@@ -148,7 +151,7 @@ class History:
         main = self._on_main()
         self._threads, self._unwaited = self._threads or not main, self._unwaited or not waits
         with self._lock:
-            before = self._recorded(lambda: self._replay.push(calls, main=main))
+            before = self._recorded(lambda: self._replay.push(calls, main=main, in_phases=self.in_phases))
             if before is not None:
                 return before
             batch_id = f"{self._prefix}-batch-{next(self._numbers)}"
@@ -164,6 +167,10 @@ class History:
             batch_id=batch_id, kind=kind, round=number, waits=waits, main=main, messages=messages
         )
         return replay.Batch(pushed, new=True)
+
+    def uninterrupted(self) -> contextlib.AbstractContextManager[object]:
+        """Keep other threads from discarding entries between `batch` and `reply`."""
+        return self._lock
 
     def replayed(self, pushes: Mapping[str, driver_module.Push]) -> None:
         """A batch was answered from the journal. Remember its messages if clients may still answer them."""
@@ -233,6 +240,8 @@ class History:
     def finish(self) -> None:
         """The app has returned, maybe without any call that is not in the journal."""
         with self._lock:
+            if self.in_phases:
+                self._recorded(self._replay.finish)
             self._go_live()
         self._admit()
 
@@ -513,8 +522,13 @@ def fingerprint(header: pb.MessageHeader) -> str:
     return digests.digest(stable_header.SerializeToString(deterministic=True)).hex()
 
 
-def _waits_for_clients(thread: int) -> bool:
-    """Whether a strategy of Flower's older API waits in this thread. Another thread then asks for it."""
+def _waits_for_clients(main: int) -> bool:
+    """Whether a strategy waits in this thread. The older API waits in the first, and this one asks."""
+    return _runs("sample_nodes", threading.get_ident()) or _runs("wait_for", main)
+
+
+def _runs(function: str, thread: int) -> bool:
     frame = sys._current_frames().get(thread)
-    codes = (caller.f_code for caller, _ in (traceback.walk_stack(frame) if frame else ()))
-    return any(code.co_qualname == "SimpleClientManager.wait_for" for code in codes)
+    return frame is not None and any(
+        caller.f_code.co_name == function for caller, _ in traceback.walk_stack(frame)
+    )

@@ -95,7 +95,7 @@ class HanseGrid(Grid):
         self._history = history
         self._run = run
         self._watcher = watcher or observer.Watcher(progress, driver)
-        self._is_legacy = is_legacy
+        self._is_legacy = history.in_phases = is_legacy
         self._clusters = history.clusters()
         self._spool_directory = spool_directory
         self._on_round = on_round
@@ -109,7 +109,7 @@ class HanseGrid(Grid):
 
     def expect_message_api(self) -> None:
         """Treat the app as one of today's API. A script shows that only when it calls `run_simulation`."""
-        self._is_legacy = False
+        self._is_legacy = self._history.in_phases = False
 
     def set_run(self, run: Run) -> None:
         """Do nothing. Flower's own start-up sets the run here, but it was already given to the
@@ -196,11 +196,13 @@ class HanseGrid(Grid):
         return received
 
     def _exchange(self, phase: Phase, timeout: float | None) -> list[Message]:
-        batch = self._begin(phase, waits=True)
-        if batch.outcomes is not None:  # answered before a restart
+        with self._history.uninterrupted():
+            batch = self._begin(phase, waits=True)
             received = [
-                self._recorded(outcome, phase.messages[outcome.message_id]) for outcome in batch.outcomes
+                self._recorded(outcome, phase.messages[outcome.message_id])
+                for outcome in batch.outcomes or ()
             ]
+        if batch.outcomes is not None:  # answered before a restart
             self._history.replayed(phase.messages)
             self._spool(phase.carried.values())
             self._progress.replayed(phase.number, phase.kind, self._history.examples(batch))

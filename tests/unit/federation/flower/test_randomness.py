@@ -51,6 +51,29 @@ def secret_draws(
     return {name for name in first if first[name] != second[name]}
 
 
+@pytest.mark.parametrize(
+    ("own_noise", "is_promised", "is_secret"),
+    [(None, False, False), (None, True, True), (noise_sources.OwnNoise("a.py:1", True), False, True)],
+)
+def test_an_import_draws_the_same_after_a_restart(
+    own_noise: noise_sources.OwnNoise | None, is_promised: bool, is_secret: bool
+) -> None:
+    """It may draw the seed of the app's noise, which nobody else may know."""
+
+    def draws(secret: bytes) -> tuple[float, float]:
+        generators = randomness.Randomness(secret, is_promised=is_promised)
+        with generators.installed():
+            generators.seed_import(11, own_noise)
+            at_import = np.random.normal(), random.gauss()
+            generators.seed(11, own_noise)
+            assert np.random.normal() != at_import[0]
+        return at_import
+
+    first, second = map(draws, SECRETS)
+    assert draws(SECRETS[0]) == first
+    assert [mine != other for mine, other in zip(first, second, strict=True)] == [is_secret] * 2
+
+
 def test_an_app_without_protection_is_repeatable() -> None:
     assert secret_draws(strategies.FedAvg) == set()
 

@@ -164,3 +164,69 @@ def test_no_id_is_used_again_after_a_thread_died_before_it_recorded_its_batch() 
     """The lost batch had the numbers 3 and 4."""
     recorded = [pushed("ab12-batch-5", "a", 7, main=False), pushed("ab12-batch-1", "b", 7, main=False)]
     assert replay.Replay(recorded).messages >= 6
+
+
+def phase(number: int, *members: entries.Node, asks: int = 3) -> list[entries.Any]:
+    """A round of Flower's older API: it asks for the nodes, and one thread sends to each."""
+    batches = [
+        pushed(f"r{number}n{member.node}", f"model {number}", member.node, main=False, number=number)
+        for member in members
+    ]
+    return [*[nodes(*members)] * asks, *batches, *map(closed, batches)]
+
+
+def send(past: replay.Replay, number: int, member: entries.Node) -> replay.Batch | None:
+    return past.push(calls(f"model {number}", member.node), main=False, in_phases=True)
+
+
+@pytest.mark.parametrize("asks_again", [1, 3, 5])
+def test_each_round_of_the_older_api_has_the_members_that_it_had(asks_again: int) -> None:
+    members = {**dict.fromkeys(range(1, 9), (ZURICH, BASEL)), 9: (ZURICH,), 10: (ZURICH, BASEL)}
+    past = replay.Replay(entry for number in members for entry in phase(number, *members[number]))
+    for number, of_round in members.items():
+        assert not past.over
+        assert {past.nodes(main=True, in_phases=True) for _ in range(asks_again)} == {of_round}
+        for member in reversed(of_round):
+            batch = send(past, number, member)
+            assert batch is not None
+            assert (batch.pushed.round, len(batch.outcomes or ())) == (number, 1)
+    assert past.over
+    past.finish()
+
+
+def test_a_member_that_left_between_two_questions_leaves_there_again() -> None:
+    past = replay.Replay([*[nodes()] * 5, *phase(1, ZURICH, asks=1)])
+    answers = [past.nodes(main=True, in_phases=True) for _ in range(6)]
+    assert answers == [*[(ZURICH, BASEL)] * 5, (ZURICH,)]
+
+
+def test_a_strategy_that_waited_for_a_node_gets_it_from_the_other_thread() -> None:
+    past = replay.Replay([nodes(ZURICH), nodes(main=False), *phase(1, ZURICH, BASEL, asks=1)])
+    assert past.nodes(main=False) == (ZURICH,)
+    assert past.nodes(main=True, in_phases=True) == (ZURICH,)
+    assert past.nodes(main=False) == (ZURICH, BASEL)
+
+
+@pytest.mark.parametrize(
+    ("sent", "says"),
+    [
+        ([(7, ZURICH)], "Train of round 1, sends something else to zurich than before"),
+        ([(1, ZURICH), (2, ZURICH)], "sends to zurich, to which it sent nothing there before"),
+    ],
+)
+def test_the_older_api_is_found_out(sent: list[tuple[int, entries.Node]], says: str) -> None:
+    past = replay.Replay([nodes(), *phase(1, ZURICH, BASEL, asks=0), *phase(2, ZURICH, BASEL, asks=0)])
+    past.nodes(main=True, in_phases=True)
+    for number, member in sent[:-1]:
+        send(past, number, member)
+    with pytest.raises(replay.Diverged, match=says) as raised:
+        send(past, *sent[-1])
+    assert raised.value.position == len(sent)
+    with pytest.raises(replay.Diverged, match="returns where it sent Train of round 1 before"):
+        past.finish()
+
+
+def test_only_the_last_phase_may_lack_a_message() -> None:
+    assert send(replay.Replay(phase(1, ZURICH, asks=0)), 1, BASEL) is None
+    with pytest.raises(replay.Diverged, match="sends to basel"):
+        send(replay.Replay([*phase(1, ZURICH, asks=0), nodes()]), 1, BASEL)

@@ -992,3 +992,12 @@ def test_after_a_restart_a_site_without_its_agent_gets_no_time_to_start(agent_lo
     assert only(machine.handle(events.TimePassed(closes_at)), instructions.CloseBatch)
     machine.handle(events.NodeConnected(2, 70), events.NodesAsked(70))
     assert machine.nodes() == (1, 2), "the site may still come back"
+
+
+def test_a_long_evaluation_on_the_server_is_no_wait_for_clusters():
+    """The older API's thread asks for the nodes meanwhile, and its strategy three times afterwards."""
+    machine = machine_of(2)
+    meanwhile = [events.NodesAsked(now, aside=True) for now in range(5, 500, 5)]
+    output = machine.handle(*meanwhile, *[events.NodesAsked(500)] * 3)
+    assert not only(output, instructions.FailTraining)
+    assert only(machine.handle(events.NodesAsked(600)), instructions.FailTraining)
