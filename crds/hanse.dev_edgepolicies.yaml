@@ -99,6 +99,28 @@ spec:
                           - Deny
                         type: string
                         nullable: true
+                      serveTls:
+                        description: serveTls makes model servers use HTTPS and require client certificates; without
+                          it, they use HTTP. If several rules with it select a training, the first by the names
+                          of policy and rule applies. No default. May change at any time.
+                        properties:
+                          secretName:
+                            description: secretName is a Secret in the agent's namespace with tls.crt, tls.key and
+                              ca.crt. Callers need a certificate that ca.crt has signed. The app's code can read
+                              the Secret. Required. At most 253 characters. May change at any time.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                          - secretName
+                        type: object
+                        x-kubernetes-validations:
+                          - fieldPath: .secretName
+                            message: apps can read this Secret, and names that begin with hanse- are Hanse's own;
+                              choose another
+                            rule: '!self.secretName.startsWith(''hanse-'')'
+                        nullable: true
                       trainings:
                         description: trainings are the trainings that match; without it, all. No default. At most
                           64 items. May change at any time.
@@ -503,12 +525,21 @@ spec:
                             type: integer
                             format: int64
                             nullable: true
+                          replicas:
+                            description: replicas is how many pods each model service gets at most; one that asks
+                              for more gets this number. If several rules select its training, the lowest limit
+                              applies. No default. Range 1 to 1000. May change at any time.
+                            maximum: 1000
+                            minimum: 1
+                            type: integer
+                            format: int32
+                            nullable: true
                         type: object
                         x-kubernetes-validations:
-                          - message: is empty; give cpu, memory, gpus, rounds, egressBytesPerDay or minimumExamples,
-                              or leave it out to restrict nothing
+                          - message: is empty; give cpu, memory, gpus, rounds, egressBytesPerDay, minimumExamples
+                              or replicas, or leave it out to restrict nothing
                             rule: has(self.cpu) || has(self.memory) || has(self.gpus) || has(self.rounds) || has(self.egressBytesPerDay)
-                              || has(self.minimumExamples)
+                              || has(self.minimumExamples) || has(self.replicas)
                         nullable: true
                       queue:
                         description: queue lets Kueue decide when clients run. Without Kueue they run at once, and

@@ -125,6 +125,7 @@ class Allowed:
     hub_wheels: the hashes of the wheels that need come from neither image nor mirror; None: all.
     approved_replies: how many messages the app may answer in the rounds that the owner has approved.
     approval: identifies the approval under which the gate counts replies, over all trainings that it covers.
+    maximum_replicas, tls_secret: of a model server; None for no limit, and for plain HTTP.
     setup: set by the agent; see `agent.clients.setups`.
     """
 
@@ -147,6 +148,8 @@ class Allowed:
     hub_wheels: tuple[str, ...] | None = None
     approved_replies: int | None = None
     approval: str | None = None
+    maximum_replicas: int | None = None
+    tls_secret: str | None = None
     setup: Mapping[str, str] = dataclasses.field(default_factory=dict)
 
     @property
@@ -393,6 +396,8 @@ def _decide_by_strictest(
         release=release,
         queue=next((candidate.queue for candidate in allowing if candidate.queue is not None), None),
         other_rules=tuple(other.name for other in binding if other is not rule),
+        maximum_replicas=min(filter(None, (other.maximum_replicas for other in binding)), default=None),
+        tls_secret=next(filter(None, (other.tls_secret for other in binding)), None),
     )
 
 

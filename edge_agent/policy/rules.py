@@ -171,6 +171,8 @@ class Rule:
     egress_bytes_per_day: int | None = None
     maximum_rounds: int | None = None
     minimum_examples: int | None = None
+    maximum_replicas: int | None = None
+    tls_secret: str | None = None
     windows: tuple[Window, ...] | None = None
     manual_approval: bool = False
     approved: frozenset[str] = frozenset()
@@ -276,9 +278,17 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
             maximum_rounds=limits.rounds,
             verdicts=approvals.verdicts_in(policy.metadata.annotations.get(approvals.ANNOTATION, "")),
             minimum_examples=limits.minimum_examples,
+            maximum_replicas=limits.replicas,
+            tls_secret=_read_tls_secret(rule),
         )
     except (ValueError, decimal.InvalidOperation) as error:
         return dataclasses.replace(read_part, unusable=str(error))
+
+
+def _read_tls_secret(rule: api.PolicyRule) -> str | None:
+    if rule.serve_tls is not None and rule.serve_tls.secret_name.startswith("hanse-"):
+        raise ValueError("serveTls names one of Hanse's own Secrets, which the app could then read")
+    return rule.serve_tls and rule.serve_tls.secret_name
 
 
 def _read_maximum_epsilon(rule: api.PolicyRule) -> decimal.Decimal | None:

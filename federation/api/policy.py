@@ -253,7 +253,9 @@ class PolicyPrivacy(ApiModel):
 class Limits(ApiModel):
     """Upper limits. An absent one limits nothing."""
 
-    CEL = (meta.any_of("cpu", "memory", "gpus", "rounds", "egressBytesPerDay", "minimumExamples"),)
+    CEL = (
+        meta.any_of("cpu", "memory", "gpus", "rounds", "egressBytesPerDay", "minimumExamples", "replicas"),
+    )
 
     cpu: Annotated[meta.Quantity | None, Doc("is how much CPU a client may use at most, in cores.", _ANY)] = (
         None
@@ -281,6 +283,35 @@ class Limits(ApiModel):
         Annotated[int, Field(ge=1, le=2**53)] | None,
         Doc("is how many examples a data set must have at least.", _ANY),
     ] = None
+    replicas: Annotated[
+        Annotated[int, Field(ge=1, le=1000)] | None,
+        Doc(
+            "is how many pods each model service gets at most; one that asks for more gets this number. If "
+            "several rules select its training, the lowest limit applies.",
+            _ANY,
+        ),
+    ] = None
+
+
+class ServingTls(ApiModel):
+    """The certificates of model servers at this edge, and of their callers."""
+
+    CEL = (
+        Rule(
+            "!self.secretName.startsWith('hanse-')",
+            "apps can read this Secret, and names that begin with hanse- are Hanse's own; choose another",
+            ".secretName",
+        ),
+    )
+
+    secret_name: Annotated[
+        meta.ObjectName,
+        Doc(
+            "is a Secret in the agent's namespace with tls.crt, tls.key and ca.crt. Callers need a "
+            "certificate that ca.crt has signed. The app's code can read the Secret.",
+            _ANY,
+        ),
+    ]
 
 
 class Schedule(ApiModel):
@@ -346,6 +377,14 @@ class PolicyRule(ApiModel):
         Doc(
             "specifies whether the models of matching trainings may answer requests at this edge. Deny takes "
             "precedence over other rules. Without it, the rule allows no service.",
+            _ANY,
+        ),
+    ] = None
+    serve_tls: Annotated[
+        ServingTls | None,
+        Doc(
+            "makes model servers use HTTPS and require client certificates; without it, they use HTTP. If "
+            "several rules with it select a training, the first by the names of policy and rule applies.",
             _ANY,
         ),
     ] = None

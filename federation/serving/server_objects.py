@@ -5,11 +5,12 @@ The hub and edge agents use them. All objects of one server have its name.
 
 from __future__ import annotations
 
+import dataclasses
 import pathlib
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
-from federation.api import service
+from federation.api import server_pods, service
 from federation.runtime import interface, pods
 from federation.serving import stopping
 
@@ -17,6 +18,7 @@ Object = dict[str, Any]
 
 PORT = service.POD_PORT
 MODEL = pathlib.PurePosixPath("/run/hanse/model")
+CERTIFICATES = pathlib.PurePosixPath("/run/hanse/tls")
 SCRATCH = pathlib.PurePosixPath("/tmp")  # noqa: S108  (a volume of the pod)
 
 COMPONENT = {"app.kubernetes.io/component": "model-server"}
@@ -58,8 +60,39 @@ def command(name: str, version: str, predictor: str | None) -> tuple[str, ...]:
     )  # fmt: skip
 
 
-def pod(workload: interface.Workload, platform: pods.Platform, scheme: str = "HTTP") -> Object:
+def with_tls(workload: interface.Workload, secret_name: str) -> interface.Workload:
+    """Return a server that uses HTTPS, and answers only callers with a certificate of the Secret's CA."""
+    mount = interface.Mount(CERTIFICATES, {"secret": {"secretName": secret_name, "defaultMode": 0o440}})
+    return dataclasses.replace(
+        workload,
+        argv=(*workload.argv, "--tls", str(CERTIFICATES)),
+        pod=dataclasses.replace(workload.pod, mounts=(*workload.pod.mounts, mount)),
+    )
+
+
+def has_plain_pods(listed: Sequence[Mapping[str, Any]]) -> bool:
+    """Whether one of a server's pods can still answer without TLS."""
+    return any(
+        "--tls" not in (listed_pod["spec"]["containers"][0].get("command") or ())
+        and (listed_pod.get("status") or {}).get("phase") not in ("Succeeded", "Failed")
+        for listed_pod in listed
+    )
+
+
+def state_with_tls(state: server_pods.State, secret_name: str, *, has_plain: bool) -> server_pods.State:
+    """Return the state of a server that must use TLS. A pod whose Secret is missing shows no fault."""
+    if has_plain:
+        message = "Its pods without TLS are being stopped."
+        return server_pods.State(server_pods.Progress.RECONCILING, server_pods.Reason.ROLLING_OUT, message)
+    if state.progress is server_pods.Progress.READY:
+        return state
+    need = f"New pods need the Secret {secret_name}, with tls.crt, tls.key and ca.crt."
+    return dataclasses.replace(state, message=f"{state.message} {need}")
+
+
+def pod(workload: interface.Workload, platform: pods.Platform) -> Object:
     """Return a pod that runs until it is stopped, with probes."""
+    scheme = "HTTPS" if "--tls" in workload.argv else "HTTP"
     template = pods.pod(workload, platform)
     spec, container = template["spec"], template["spec"]["containers"][0]
     spec["restartPolicy"] = "Always"
@@ -88,17 +121,20 @@ def around(
     replicas: service.Replicas,
     template: Object,
     policy: Object,
-    at: tuple[str, int] = ("http", 80),
     owner: Object | None = None,
+    *,
+    stops_older_pods: bool = False,
 ) -> list[Object]:
     """Return the objects around one kind of pods, in the order in which they are applied.
 
     template: the pod. policy: its NetworkPolicy.
-    at: name and number of the Service's port.
     owner: the object that they are deleted with, as an owner reference.
+    stops_older_pods: they end at once, even if no new pod can start. Otherwise they answer until then.
     """
     name = workload.name
-    objects = [policy, _service(name, *at), _disruption_budget(name), _deployment(name, template)]
+    port = ("https", 443) if "--tls" in workload.argv else ("http", 80)
+    deployment = _deployment(name, template, "100%" if stops_older_pods else 0)
+    objects = [policy, _service(name, *port), _disruption_budget(name), deployment]
     objects.append(_autoscaler(name, replicas))
     for manifest in objects:
         manifest["metadata"] = {
@@ -110,7 +146,7 @@ def around(
     return objects
 
 
-def _deployment(name: str, template: Object) -> Object:
+def _deployment(name: str, template: Object, unavailable: int | str) -> Object:
     metadata = {key: template["metadata"][key] for key in ("labels", "annotations")}
     return {
         "apiVersion": "apps/v1",
@@ -120,7 +156,7 @@ def _deployment(name: str, template: Object) -> Object:
             "selector": {"matchLabels": {SERVICE_LABEL: name}},
             "strategy": {
                 "type": "RollingUpdate",
-                "rollingUpdate": {"maxUnavailable": 0, "maxSurge": "25%"},
+                "rollingUpdate": {"maxUnavailable": unavailable, "maxSurge": "25%"},
             },
             "progressDeadlineSeconds": PROGRESS_SECONDS,
             "revisionHistoryLimit": 2,

@@ -46,7 +46,16 @@ async def read(
         if process == CLIENT
         else _of_aggregator(session, training)
     )
-    running, saved_logs = await search
+    try:
+        running, saved_logs = await search
+    except errors.Forbidden as error:
+        if process != CLIENT:
+            raise
+        raise Refused(
+            f"you may not read the log of {training} here. At a hub, ask for the role hanse-data-scientist "
+            "in its namespace, which shows the aggregator's log. A client's log can hold data, so ask the "
+            f"edge's owner to read it; an owner needs Kubernetes' role view in namespace {edge_namespace}"
+        ) from error
     for config_map in saved_logs:
         for line in _saved_lines(config_map)[-tail:]:
             on_line(process, line)

@@ -10,6 +10,7 @@ from coordinator.operator import config
 from coordinator.operator.storage import cluster_objects
 from federation.api import meta
 from federation.kube import client, errors, stores
+from hanse.edge.membership import edge_manifests
 from hanse.hub import hub_settings
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -23,6 +24,8 @@ RESTRICTED = "restricted"
 
 MEMBER_ROLE = "hanse-data-scientist"
 CLUSTER_ROLE = "hanse-clusters-view"
+
+_OF_AN_EDGE = "{} is the namespace of an edge, whose data and keys members could read; choose another name"
 
 _RBAC = "rbac.authorization.k8s.io"
 _KEPT_BY_GITOPS = {
@@ -69,6 +72,8 @@ def _check(team: Team, hub_namespace: str) -> None:
         raise Refused(
             f"members of {team.name} could read the keys of the hub or cluster; choose another name"
         )
+    if team.name == edge_manifests.NAMESPACE:
+        raise Refused(_OF_AN_EDGE.format(team.name))
     if not all(name.strip() for name in (*team.users, *team.groups)):
         raise Refused("--user and --group need a name, as `kubectl auth whoami` shows it")
     if team.size:
@@ -96,6 +101,10 @@ async def create(session: Session, team: Team, hub_namespace: str) -> list[str]:
 
     Earlier members stay, and so does an existing claim. Raises: Refused, KubernetesError.
     """
+    _check(team, hub_namespace)
+    with contextlib.suppress(errors.Forbidden):  # whoever may bind roles there need not see its workloads
+        if await stores.find(session.api, "Deployment", edge_manifests.AGENT, team.name):
+            raise Refused(_OF_AN_EDGE.format(team.name))
     stored = await hub_settings.read(session.api, hub_namespace)
     names = ("models_claim", "models_size", "models_class")
     settings = config.KubernetesConfig(

@@ -175,6 +175,9 @@ def test_a_team_is_set_up_with_one_command(hub: Terminal) -> None:
     assert "docks" not in str(teams_check())
     assert "tides" in run(hub, "scientist", "trainings", "list", "-n", "docks")
     assert "choose another name" in run(hub, "admin", "teams", "create", HUB, code=2)
+    assert "namespace of an edge" in run(hub, "admin", "teams", "create", "hanse", code=2)
+    advice = run(hub, "scientist", "logs", "docks/tides", "--from", "client", code=2)
+    assert "ask the edge's owner" in " ".join(advice.split()) and "edit" not in advice
 
     hub.put(core("ServiceAccount", "default", "docks"))
     container = {"name": "shell", "image": "busybox", "securityContext": {"privileged": True}}

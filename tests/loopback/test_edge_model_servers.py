@@ -12,10 +12,13 @@ from typing import Any
 import pytest
 from cryptography.hazmat.primitives import serialization
 
+from edge_agent.agent.platforms import kube_objects
+from edge_agent.agent.serving import choice, model_servers, server_pods
 from federation.api import kept_models, meta
 from federation.apps import signatures
+from federation.kube import errors
 from federation.trust import keys
-from federation.wire import hanse_pb2
+from federation.wire import hanse_pb2, served_models
 from hanse.edge.membership import edge_manifests
 from tests.fakes import agent_link, kubernetes_edge
 
@@ -288,3 +291,76 @@ async def test_a_model_is_not_stored_on_the_claim_of_an_agent_that_has_just_left
         await agent.hub.hear("datasets")
         serve(agent.hub, "20")
         assert (await hear(agent.hub, "WaitingForModel")).needs_evaluation
+
+
+@pytest.mark.promise("An owner limits the pods of a model service, and can demand TLS")
+async def test_the_owner_limits_replicas_and_names_a_secret(
+    hub: tuple[agent_link.AgentsHub, str], cluster: kubernetes_edge.Cluster, agent: kubernetes_edge.Agent
+) -> None:
+    the_hub, _ = hub
+    with pytest.raises(errors.Invalid, match="Hanse's own"):
+        await policy(cluster, serve="Allow", serveTls={"secretName": "hanse-agent-identity"})
+    await policy(cluster, serve="Allow", limits={"replicas": 1})
+    async with agent.working():
+        await the_hub.hear("datasets")
+        serve(the_hub, "20")
+        await hear(the_hub, "WaitingForModel")
+        await evaluate(the_hub, cluster, "20")
+        template = (await deployed(cluster, "20"))["spec"]["template"]
+        assert "allows at most 1" in (await hear(the_hub, "Serving", "20")).message
+        autoscaler = await cluster.api.get("HorizontalPodAutoscaler", NAME, cluster.namespace)
+        assert autoscaler["spec"]["maxReplicas"] == 1
+        metadata = {"name": "plain", "namespace": cluster.namespace, "labels": template["metadata"]["labels"]}
+        await cluster.api.create(
+            {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]}
+        )
+
+        rules = [{"name": "lax", "serve": "Allow"}, {"name": "tls", "serveTls": {"secretName": "ward"}}]
+        await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": rules})
+        assert "without TLS are being stopped" in (await hear(the_hub, "Starting", "20")).message
+        spec = (await cluster.api.get("Deployment", NAME, cluster.namespace))["spec"]
+        assert spec["strategy"]["rollingUpdate"]["maxUnavailable"] == "100%"
+        pod = spec["template"]["spec"]
+        assert [volume["secret"]["secretName"] for volume in pod["volumes"] if "secret" in volume] == ["ward"]
+        assert "--tls" in pod["containers"][0]["command"]
+        assert pod["containers"][0]["readinessProbe"]["httpGet"]["scheme"] == "HTTPS"
+        assert (await cluster.api.get("Service", NAME, cluster.namespace))["spec"]["ports"][0]["port"] == 443
+
+
+async def test_a_service_cannot_take_the_objects_of_another_teams_service(
+    hub: tuple[agent_link.AgentsHub, str], cluster: kubernetes_edge.Cluster, agent: kubernetes_edge.Agent
+) -> None:
+    """The team `cardiology-x` gets a digest in its names, which the team `cardiology` can spell out."""
+    the_hub, _ = hub
+    name = server_pods.name_of("cardiology-x", "heart")
+    first, second = (
+        hanse_pb2.ServedModel(
+            namespace=namespace, name=service, training="hospitals", version="20", dataset="heart-disease",
+            app_digest=the_hub.app.digest, minimum_replicas=1, maximum_replicas=1,
+        )
+        for namespace, service in (("cardiology-x", "heart"), ("cardiology", name.split("-", 2)[2]))
+    )  # fmt: skip
+    record = choice.Record("hub", served_models.from_wire(first))
+    metadata = {
+        "name": f"{name}-models",
+        "namespace": cluster.namespace,
+        "labels": dict(model_servers.LABELS),
+        "annotations": {model_servers.RECORD_ANNOTATION: choice.to_text(record)},
+    }
+    await cluster.api.create(kube_objects.claim(metadata, "1Gi", ""))
+    await policy(cluster, serve="Allow")
+
+    def want(*models: hanse_pb2.ServedModel) -> None:
+        the_hub.to_say.put_nowait(hanse_pb2.HubMessage(served=hanse_pb2.ServedModels(models=models)))
+
+    async with agent.working():
+        await the_hub.hear("datasets")
+        want(second, first)
+        refused = await hear(the_hub, "Failed")
+        assert refused.namespace == "cardiology" and "another name" in refused.message
+        first.version = "21"
+        want(first)
+        while "Version 21" not in (await hear(the_hub, "WaitingForModel")).message:
+            pass
+        claim = await cluster.api.get("PersistentVolumeClaim", f"{name}-models", cluster.namespace)
+        assert "deletionTimestamp" not in claim["metadata"]

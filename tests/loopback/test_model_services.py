@@ -523,3 +523,29 @@ async def test_status_says_what_is_wrong(scene: Scene) -> None:
     failing = await scene.ready("PodsFail")
     assert "Pod heart-1 does not start: the app names no predictor." in str(failing)
     await scene.api.delete("Pod", "heart-1", scene.namespace, grace_seconds=0)
+
+
+@pytest.mark.promise("A service that asks for TLS stops answering without it, also if its Secret is missing")
+async def test_pods_without_tls_do_not_wait_for_those_with_it(scene: Scene) -> None:
+    await scene.trained("20")
+    await scene.serve()
+    template = (await scene.deployed("20"))["spec"]["template"]
+    metadata = {"name": "plain", "namespace": scene.namespace, "labels": template["metadata"]["labels"]}
+    await scene.api.create(
+        {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]}
+    )
+    await scene.pods_run(1)
+    await scene.ready("Serving")
+
+    await scene.serve(tls={"secretName": "absent"})
+    await scene.says("without TLS are being stopped")
+    assert (await scene.ready("RollingOut"))["url"].startswith("http://")
+    deployment = await scene.deployed("20")
+    assert deployment["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"] == "100%"
+
+    await scene.api.delete("Pod", "plain", scene.namespace)
+    await scene.pods_run(0)
+    await scene.says("need the Secret absent")
+    assert (await scene.deployed("20"))["spec"]["strategy"]["rollingUpdate"]["maxUnavailable"] == 0
+    await scene.pods_run(1)
+    assert (await scene.ready("Serving"))["url"].startswith("https://")

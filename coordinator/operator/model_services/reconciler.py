@@ -299,6 +299,9 @@ class ModelServices:
             return _stalled(Reason.NOT_ADMITTED, f"{error}."), previous_fields
         uid = resource["metadata"]["uid"]
         plan = service_objects.RunnableService(namespace, name, uid, spec, chosen, image, one_node)
+        if spec.tls is not None:
+            listing = await self._api.list("Pod", namespace, labels=server_objects.selector(name))
+            plan = dataclasses.replace(plan, has_plain_pods=server_objects.has_plain_pods(listing.items))
         for _ in range(2):  # the model's pods need the addresses of the steps
             addresses = self._addresses.get(uid, {})
             step_addresses = {
@@ -309,6 +312,8 @@ class ModelServices:
             if refused is not None:
                 return refused, previous_fields
         state = await self._state(plan)
+        if spec.tls is not None:
+            state = server_objects.state_with_tls(state, spec.tls.secret_name, has_plain=plan.has_plain_pods)
         if (
             state.progress is conditions.Progress.READY
         ):  # no older pod sends requests to removed steps any more
@@ -316,9 +321,10 @@ class ModelServices:
             if why := served_models.why_kept(spec, trained, chosen):
                 state = dataclasses.replace(state, reason=Reason.KEPT_OLDER_VERSION, message=why)
         deployment = self._deployments.get((namespace, name)) or {}
+        scheme = "http" if spec.tls is None or plan.has_plain_pods else "https"
         return state, {
             "model": chosen.manifest(),
-            "url": f"{'http' if spec.tls is None else 'https'}://{name}.{namespace}.svc",
+            "url": f"{scheme}://{name}.{namespace}.svc",
             "replicas": (deployment.get("status") or {}).get("availableReplicas") or 0,
         }
 

@@ -7,7 +7,6 @@ no token, no privileges, a read-only root, and connections to a remote model sto
 from __future__ import annotations
 
 import dataclasses
-import pathlib
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -22,7 +21,6 @@ from federation.wire import addresses
 
 Object = dict[str, Any]
 
-CERTIFICATES = pathlib.PurePosixPath("/run/hanse/tls")
 STORE_CREDENTIALS = "/run/hanse/model-store"
 
 MODEL_SIZE = "32Gi"
@@ -51,6 +49,7 @@ class RunnableService:
     uid: empty for a service that KServe runs.
     one_node: the claim with the model or its packages can be mounted on one node at a time only.
     addresses: IP addresses of the Services of its steps, by step, as far as they are known.
+    has_plain_pods: it must use TLS, and older pods still answer without.
     """
 
     namespace: str
@@ -61,6 +60,7 @@ class RunnableService:
     image: str
     one_node: bool = False
     addresses: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    has_plain_pods: bool = False
 
     @property
     def steps(self) -> dict[str, service.Step]:
@@ -85,13 +85,13 @@ def build(plan: RunnableService, settings: ServiceSettings) -> list[Object]:
     if plan.steps.keys() <= plan.addresses.keys():
         store = served_models.store_of(plan.model)
         workload = _workload(plan, store, settings)
-        scheme = "HTTP" if plan.spec.tls is None else "HTTPS"
-        pod = server_objects.pod(workload, settings.platform, scheme)
+        pod = server_objects.pod(workload, settings.platform)
         if not store.claim:
             _add_fetching(plan, pod["spec"], store, settings)
         policy = server_objects.network_policy(workload, _peers(plan.spec.allowed_namespaces))
-        port = ("http", 80) if plan.spec.tls is None else ("https", 443)
-        objects += server_objects.around(workload, plan.spec.replicas, pod, policy, port, _owner(plan))
+        objects += server_objects.around(
+            workload, plan.spec.replicas, pod, policy, _owner(plan), stops_older_pods=plan.has_plain_pods
+        )
     return pod_defaults.apply_to_deployments(objects, settings.platform.environment)
 
 
@@ -158,10 +158,6 @@ def _workload(
         mounts = [runtimes.Mount(server_objects.MODEL, {"emptyDir": {"sizeLimit": MODEL_SIZE}})]
     if model.package_claim:
         mounts.append(package_mounts.store(model.package_claim, one_node=plan.one_node))
-    if spec.tls is not None:
-        secret = {"secretName": spec.tls.secret_name, "defaultMode": 0o440}
-        mounts.append(runtimes.Mount(CERTIFICATES, {"secret": secret}))
-        options += ["--tls", str(CERTIFICATES)]
     for step in plan.steps:
         options += [f"--{step}", f"http://{addresses.join(plan.addresses[step], 80)}/v2/models/{step}"]
     workload = runtimes.Workload(
@@ -173,6 +169,8 @@ def _workload(
         resources=server_objects.resources(spec.resources.requests, spec.resources.limits),
         pod=_settings_of_pod(plan, plan.name, settings, _egress(plan, store), tuple(mounts)),
     )
+    if spec.tls is not None:
+        workload = server_objects.with_tls(workload, spec.tls.secret_name)
     if not model.package_claim:
         return workload
     user = layout.user_of(plan.name) if plan.uid else layout.LASTING_USER + plan.name
@@ -207,7 +205,7 @@ def _add_fetching(
     mounts = [
         {**mount, "readOnly": False} if mount["mountPath"] == str(server_objects.MODEL) else mount
         for mount in container["volumeMounts"]
-        if mount["mountPath"] not in (str(CERTIFICATES), str(package_mounts.STORE))
+        if mount["mountPath"] not in (str(server_objects.CERTIFICATES), str(package_mounts.STORE))
     ]
     command = ["python3", "-P", "-m", "coordinator.aggregator.serverapp.model_fetch"]
     command += ["--uri", plan.model.uri, "--to", str(server_objects.MODEL)]

@@ -43,6 +43,8 @@ RECORD_ANNOTATION = "hanse.dev/served-model"
 LABELS = kube_objects.labels("served-models")
 """Labels of the claims with stored models, and of no other objects."""
 
+_NAME_TAKEN = "at this edge, another service has the name of its objects; give the service another name"
+
 State = reasons.ServingState
 _Key = tuple[str, str]
 _STATES = {
@@ -127,7 +129,10 @@ class ModelServers:
         if evaluated is None or server is None:
             return None
         name = f"{evaluated.training}.{evaluated.version}"
+        await self._is_restored.wait()  # until then, another service's claim could pass for this one's
         async with self._lock:
+            if not self._has_its_name(server):
+                raise interface.RuntimeFailure(_NAME_TAKEN)
             of_others = server.record.stored.keys() - {name}
             environments = {
                 key: environment
@@ -244,6 +249,12 @@ class ModelServers:
         decided = declared.decide(request, self._now())
         return record.is_filtered or (isinstance(decided, decision.Allowed) and decided.release is not None)
 
+    def _has_its_name(self, server: _Server) -> bool:
+        """Of two services with one name, the one with the claim has it, or else the one that came first."""
+        name = _claim_of(server.record)
+        namesakes = [other for other in self._servers.values() if _claim_of(other.record) == name]
+        return server is max(namesakes, key=lambda other: bool(other.saved), default=server)
+
     def _unwanted(self) -> list[_Key]:
         return [] if self._listed is None else [key for key in self._servers if key not in self._listed]
 
@@ -285,6 +296,8 @@ class ModelServers:
 
     async def _reconcile(self, server: _Server, declared: owner_files.Resources) -> served_models.Status:
         """Apply or remove the objects of one service. Raises: KubernetesError."""
+        if not self._has_its_name(server):
+            return served_models.Status(State.FAILED, "", _sentence(_NAME_TAKEN))
         chosen, decided = self._choose(server.record, declared)
         request = self._request(server.record, choice.name_of(server.record.wanted), declared)
         server.decided = (server.record.wanted, declared.decide(request, self._now()))
@@ -298,10 +311,16 @@ class ModelServers:
         if not chosen.serves:
             await self._remove_pods(server)
             return served_models.Status(chosen.state, "", chosen.message, chosen.needs_evaluation)
-        objects = server_pods.build_objects(
-            server.record, chosen.serves, decided, self._settings, await self._completed()
-        )
         name = server_pods.name_of(*server.record.wanted.key)
+        has_plain = decided.tls_secret is not None and server_objects.has_plain_pods(await self._pods(name))
+        objects = server_pods.build_objects(
+            server.record,
+            chosen.serves,
+            decided,
+            self._settings,
+            await self._completed(),
+            stops_older_pods=has_plain,
+        )
         if objects != server.applied:
             for manifest in objects:
                 await self._api.apply(manifest)
@@ -309,7 +328,13 @@ class ModelServers:
             server.applied = objects
         deployment = await self._api.get("Deployment", name, self._settings.namespace)
         server.answers = bool((deployment.get("status") or {}).get("availableReplicas"))
-        state = await self._state(server.record, deployment)
+        replicas = server_pods.replicas_of(server.record.wanted, decided)
+        state = await self._state(server.record, deployment, replicas.minimum)
+        if decided.tls_secret is not None:
+            state = server_objects.state_with_tls(state, decided.tls_secret, has_plain=has_plain)
+        if replicas.maximum != server.record.wanted.maximum_replicas:
+            message = f"{state.message} The edge's owner allows at most {replicas.maximum}."
+            state = dataclasses.replace(state, message=message)
         if state.progress is not conditions.Progress.READY:
             message = f"{state.message} {chosen.message}".rstrip()
             return self._status(server, _STATES[state.progress], message, chosen.needs_evaluation)
@@ -376,15 +401,19 @@ class ModelServers:
             packages=None if environment is None else environment.packages,
         )
 
-    async def _state(self, record: choice.Record, deployment: client.Object) -> pod_states.State:
-        name = deployment["metadata"]["name"]
-        minimum, title = record.wanted.minimum_replicas, f"version {choice.version_of(record.serves)}"
+    async def _state(
+        self, record: choice.Record, deployment: client.Object, minimum: int
+    ) -> pod_states.State:
+        title = f"version {choice.version_of(record.serves)}"
         state = pod_states.of_pods(deployment, minimum, title, "")
         if state.progress is conditions.Progress.READY:
             return state
+        fault = pod_states.fault_of(await self._pods(deployment["metadata"]["name"]))
+        return pod_states.of_pods(deployment, minimum, title, fault)
+
+    async def _pods(self, name: str) -> Sequence[client.Object]:
         labels = f"{server_objects.SERVICE_LABEL}={name}"
-        listing = await self._api.list("Pod", self._settings.namespace, labels=labels)
-        return pod_states.of_pods(deployment, minimum, title, pod_states.fault_of(listing.items))
+        return (await self._api.list("Pod", self._settings.namespace, labels=labels)).items
 
     async def _completed(self) -> runtime_pods.Platform:
         """Return the platform with what only the API server knows."""
@@ -431,8 +460,9 @@ class ModelServers:
         """Remove a service with its models. Raises: KubernetesError."""
         async with self._lock:
             if (server := self._servers.get(key)) is not None:
-                await self._remove_pods(server)
-                await self._delete("PersistentVolumeClaim", _claim_of(server.record))
+                if self._has_its_name(server):
+                    await self._remove_pods(server)
+                    await self._delete("PersistentVolumeClaim", _claim_of(server.record))
                 del self._servers[key]
                 _log.info("model server removed", name="/".join(key))
 

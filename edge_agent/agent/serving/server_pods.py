@@ -37,7 +37,10 @@ _LONGEST_NAME = interface.MAXIMUM_NAME_LENGTH - len(CLAIM_SUFFIX)
 
 
 def name_of(namespace: str, name: str) -> str:
-    """Return the name of a ModelService's objects at an edge. Different services have different names."""
+    """Return the name of a ModelService's objects at an edge.
+
+    Rarely, two services get the same name. Callers use the name, so it stays; `ModelServers` runs only one.
+    """
     readable = f"model-{namespace}-{name}"
     if "-" not in namespace and len(readable) <= _LONGEST_NAME:
         return readable
@@ -50,12 +53,22 @@ def mount(claim: str, name: str) -> interface.Mount:
     return interface.Mount(server_objects.MODEL, source, sub_path=name, one_node=True)
 
 
+def replicas_of(model: served_models.ServedModel, allowed: decision.Allowed) -> service.Replicas:
+    """Return the numbers of pods that the hub asks for, within the owner's limit."""
+    most = min(model.maximum_replicas, allowed.maximum_replicas or model.maximum_replicas)
+    return service.Replicas(
+        minimum=min(model.minimum_replicas, most), maximum=most, cpu_utilization=model.cpu_utilization
+    )
+
+
 def build_objects(
     record: choice.Record,
     serves: str,
     allowed: decision.Allowed,
     settings: client_workloads.ClientSettings,
     platform: runtime_pods.Platform,
+    *,
+    stops_older_pods: bool = False,
 ) -> list[server_objects.Object]:
     """Return the objects that answer with a stored model, in the order in which they are applied."""
     model = record.wanted
@@ -78,20 +91,24 @@ def build_objects(
             tolerations=settings.tolerations,
         ),
     )
+    if allowed.tls_secret is not None:
+        workload = server_objects.with_tls(workload, allowed.tls_secret)
     if serves in record.environments:
         workload = environment_mounts.with_environment(workload, record.environments[serves].key)
     peers: list[server_objects.Object] = [
         {"podSelector": {"matchExpressions": list(_OWNERS_PODS)}},
         {"namespaceSelector": {"matchLabels": {ASKING_LABEL: "true"}}},
     ]
-    replicas = service.Replicas(
-        minimum=model.minimum_replicas,
-        maximum=model.maximum_replicas,
-        cpu_utilization=model.cpu_utilization,
-    )
     policy = server_objects.network_policy(workload, peers)
     template = server_objects.pod(workload, platform)
-    objects = server_objects.around(workload, replicas, template, policy, owner=platform.owner)
+    objects = server_objects.around(
+        workload,
+        replicas_of(model, allowed),
+        template,
+        policy,
+        platform.owner,
+        stops_older_pods=stops_older_pods,
+    )
     return pod_defaults.apply_to_deployments(objects, platform.environment)
 
 

@@ -102,6 +102,8 @@ def _conditions(rule: api.PolicyRule) -> Iterator[str]:
             yield f"A client gets at most {' and '.join(stated)}."
         if limits.rounds:
             yield f"A training may state at most {limits.rounds:,} rounds."
+        if limits.replicas:
+            yield f"A model service gets at most {limits.replicas:,} pods."
         if limits.minimum_examples:
             yield f"The data set must declare at least {limits.minimum_examples:,} examples."
     if rule.privacy and (promise := rule.privacy.differential_privacy):
@@ -119,6 +121,8 @@ def _conditions(rule: api.PolicyRule) -> Iterator[str]:
         yield "Their models may answer requests at your edge."
     elif rule.serve is api.Effect.DENY:
         yield "Their models may not answer requests at your edge, whatever other rules say."
+    if rule.serve_tls:
+        yield f"Their models answer only over TLS, with the Secret {rule.serve_tls.secret_name}."
 
 
 def _packages(rule: api.PolicyRule) -> Iterator[str]:

@@ -1,10 +1,15 @@
 """What sets up a team, and which role a refusal names."""
 
+import types
+from typing import Any
+
 import pytest
 import yaml
 
-from federation.kube import errors
+from federation.kube import errors, memory
+from hanse.hub import teams
 from hanse.session import bundled, kube_api
+from hanse.session.errors import Refused
 from tests.fakes import terminal
 
 FILES = ("namespace", "members", "claim")
@@ -35,3 +40,13 @@ def test_a_refusal_names_the_role(verb: str, resource: str, group: str, namespac
         f'group "{group}" {scope}'
     )
     assert kube_api.sentence(errors.Forbidden(text, status=403)).endswith(f"administrator for {needed}")
+
+
+@pytest.mark.parametrize("name", ["hanse", "second-consortium"])
+async def test_no_team_gets_the_namespace_of_an_edge(name: str) -> None:
+    metadata = {"name": "hanse-agent", "namespace": "second-consortium"}
+    api = memory.MemoryStore([{"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata}])
+    session: Any = types.SimpleNamespace(api=api)
+    with pytest.raises(Refused, match="namespace of an edge"):
+        await teams.create(session, teams.Team(name, users=["ann"]), "hanse-system")
+    assert not (await api.list("RoleBinding")).items
