@@ -1,1 +1,3 @@
-"""Writes a support bundle: `bundles` collects its files, and `redaction` removes secrets from them."""
+"""Writes a support bundle: `bundles` collects its files, `redaction` removes secrets from them, and
+`data_texts` what can quote an edge's data.
+"""

@@ -17,6 +17,7 @@ from typing import Any
 
 from federation.api.text import yaml_text
 from federation.kube import client, containers, errors
+from federation.models import training_view
 from federation.runtime import pods
 from federation.system import durable, version
 from hanse.doctor import installations
@@ -24,31 +25,44 @@ from hanse.edge import machines
 from hanse.hub import trainings
 from hanse.session import kube_api
 from hanse.session.session import Session
-from hanse.support import redaction
+from hanse.support import data_texts, redaction
 
 LOG_LINES = 2000
 """How many of a container's last lines a bundle has."""
+
+SEARCHED_LINES = 20_000
+"""How many of the coordinator's last lines are searched for those about a training."""
 
 _TRAINING_LABEL = "hanse.dev/training"
 _OF_A_NAMESPACE = ("Deployment", "Job", "Service", "NetworkPolicy", "PersistentVolumeClaim", "LimitRange")
 _SETTINGS = ("hanse-coordinator", "hanse-agent", "hanse-pod-defaults")
 """The only ConfigMaps in a bundle. Others have apps, models or data."""
+_HIDDEN = "the logs of apps and the errors of data sets, which can hold rows and names; --app-logs adds them"
 _PACKAGES = ("flwr", "grpcio", "kopf", "kubernetes")
 
 
 @dataclasses.dataclass
 class Bundle:
-    """The files by their paths, and what is missing with its reason."""
+    """The files by their paths, and what is missing with its reason.
+
+    hides_data: objects and logs that are added lose each text that can quote an app or a data set.
+    """
 
     redactor: redaction.Redactor
     files: dict[str, str] = dataclasses.field(default_factory=dict)
     left_out: list[str] = dataclasses.field(default_factory=list)
+    hides_data: bool = False
 
     def add_objects(self, path: str, objects: Sequence[Any]) -> None:
         if objects:
             self.files[f"{path}.yaml"] = yaml_text.dump(map(self.redactor.document, objects))
 
+    def add_resources(self, path: str, resources: Sequence[client.Object]) -> None:
+        self.add_objects(path, list(map(data_texts.from_object, resources)) if self.hides_data else resources)
+
     def add_log(self, path: str, lines: Sequence[str]) -> None:
+        if self.hides_data:
+            lines = list(map(data_texts.from_log_line, lines))
         self.files[f"{path}.log"] = self.redactor.text("".join(f"{line}\n" for line in lines))
 
     @contextlib.contextmanager
@@ -104,24 +118,23 @@ async def of_cluster(session: Session, namespace: str, *, app_logs: bool) -> Bun
     bundle = await _begin(api, [deployment["metadata"]["namespace"] for _, deployment in installed])
     for side, deployment in installed:
         home, is_hub = deployment["metadata"]["namespace"], side is installations.HUB
+        bundle.hides_data = not (is_hub or app_logs)
         session.reporter.progress(f"reading the {side.name} in namespace {home}")
         for resource in side.resources:
             await _add_kind(api, bundle, side.name, resource.INFO.kind, None if is_hub else home)
         for kind in (*_OF_A_NAMESPACE, "Event"):
             await _add_kind(api, bundle, side.name, kind, home)
         await _add_settings(api, bundle, side.name, home)
-        await _add_pods(api, bundle, side.name, home, "", with_apps=is_hub or app_logs)
+        await _add_pods(api, bundle, side.name, home, "")
         if not is_hub and app_logs:
             await _add_kept_logs(api, bundle, side.name, home, f"{pods.COMPONENT}=client-log")
         elif not is_hub:
-            bundle.left_out.append(
-                "the logs and last words of apps, which can hold rows; --app-logs adds them"
-            )
+            bundle.left_out.append(_HIDDEN)
     return bundle
 
 
 async def of_training(session: Session, name: str, hub_namespace: str) -> Bundle:
-    """Return the bundle of NAMESPACE/NAME on a hub. A member of its team can read all of it."""
+    """Return the bundle of NAMESPACE/NAME on a hub. Its team may read all but the coordinator's lines."""
     api, training = session.api, await trainings.get(session, name)
     namespace, labels = training.namespace, f"{_TRAINING_LABEL}={training.name}"
     bundle = await _begin(api, [namespace])
@@ -131,8 +144,9 @@ async def of_training(session: Session, name: str, hub_namespace: str) -> Bundle
     for kind in ("PersistentVolumeClaim", "LimitRange"):
         await _add_kind(api, bundle, "training", kind, namespace)
     await _add_settings(api, bundle, "training", hub_namespace)
-    own_pods = await _add_pods(api, bundle, "training", namespace, labels, with_apps=True)
+    own_pods = await _add_pods(api, bundle, "training", namespace, labels)
     await _add_kept_logs(api, bundle, "training", namespace, labels)
+    await _add_coordinator_lines(api, bundle, hub_namespace, training)
     prefixes = (*own_pods, f"aggregator-{training.uid}")
 
     def is_about_it(event: client.Object) -> bool:
@@ -141,6 +155,28 @@ async def of_training(session: Session, name: str, hub_namespace: str) -> Bundle
 
     await _add_kind(api, bundle, "training", "Event", namespace, is_about_it)
     return bundle
+
+
+async def _add_coordinator_lines(
+    api: client.Client, bundle: Bundle, hub_namespace: str, training: training_view.Training
+) -> None:
+    """Add the lines about this training. The others are about other teams."""
+    # A line names a training by its title, by its uid, or within the identity of a client.
+    title = f"{training.namespace}/{training.name}"
+    marks = (f'"{title}"', f'{training.uid}"', f"/training/{title}/")
+    with bundle.part("the coordinator's lines about the training, which the hub's operator can read"):
+        for pod in (await api.list("Pod", hub_namespace, labels=f"{pods.COMPONENT}=coordinator")).items:
+            log = containers.follow_log(
+                api,
+                hub_namespace,
+                _name_of(pod),
+                container="coordinator",
+                lines=SEARCHED_LINES,
+                until_now=True,
+            )
+            async with contextlib.aclosing(log) as lines:
+                about_it = [line async for line in lines if any(mark in line for mark in marks)]
+            bundle.add_log(f"training/logs/{_name_of(pod)}", about_it[-LOG_LINES:])
 
 
 def _name_of(resource: client.Object) -> str:
@@ -156,8 +192,9 @@ async def _add_kind(
     is_wanted: Callable[[client.Object], bool] = lambda _: True,
 ) -> None:
     with bundle.part(kind):
-        bundle.add_objects(
-            f"{folder}/{kind}", list(filter(is_wanted, (await api.list(kind, namespace)).items))
+        listed = (await api.list(kind, namespace)).items
+        bundle.add_resources(
+            f"{folder}/{kind}", [{"kind": kind, **item} for item in listed if is_wanted(item)]
         )
 
 
@@ -169,27 +206,23 @@ async def _add_settings(api: client.Client, bundle: Bundle, folder: str, namespa
 
 
 async def _add_pods(
-    api: client.Client, bundle: Bundle, folder: str, namespace: str, labels: str, *, with_apps: bool
+    api: client.Client, bundle: Bundle, folder: str, namespace: str, labels: str
 ) -> list[str]:
-    """Add pods with their logs. Without `with_apps`, only the agent's has logs. Return the pods' names."""
+    """Add pods with their logs. If data are hidden, only the agent's has logs. Return the pods' names."""
     listed: Sequence[client.Object] = ()
     with bundle.part("Pod"):
         listed = (await api.list("Pod", namespace, labels=labels)).items
-    bundle.add_objects(
-        f"{folder}/Pod", listed if with_apps else list(map(redaction.without_last_words, listed))
-    )
+    bundle.add_resources(f"{folder}/Pod", listed)
     for pod in listed:
         pod_labels = pod["metadata"].get("labels") or {}
         if pod_labels.get("app.kubernetes.io/name") != "hanse":  # the owner's own pods may be beside Hanse's
             continue
-        if with_apps or pod_labels.get(pods.COMPONENT) == "agent":
-            await _add_logs(api, bundle, f"{folder}/logs/{_name_of(pod)}", pod, with_apps=with_apps)
+        if not bundle.hides_data or pod_labels.get(pods.COMPONENT) == "agent":
+            await _add_logs(api, bundle, f"{folder}/logs/{_name_of(pod)}", pod)
     return list(map(_name_of, listed))
 
 
-async def _add_logs(
-    api: client.Client, bundle: Bundle, folder: str, pod: client.Object, *, with_apps: bool
-) -> None:
+async def _add_logs(api: client.Client, bundle: Bundle, folder: str, pod: client.Object) -> None:
     status = pod.get("status") or {}
     for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
         for is_previous in (False, True) if container.get("restartCount") else (False,):
@@ -203,7 +236,7 @@ async def _add_logs(
                     lines=LOG_LINES,
                     previous=is_previous,
                 )
-                bundle.add_log(path, lines if with_apps else list(map(redaction.without_app_text, lines)))
+                bundle.add_log(path, lines)
 
 
 async def _add_kept_logs(
@@ -219,27 +252,26 @@ async def _add_kept_logs(
 def of_machine(machine: machines.Machine, *, app_logs: bool) -> Bundle:
     """Return the bundle of an edge without Kubernetes."""
     at = machine.at
-    bundle = Bundle(redaction.Redactor())
+    bundle = Bundle(redaction.Redactor(), hides_data=not app_logs)
     bundle.add_objects("versions", [{"command": _versions()}])
     bundle.add_objects("edge/settings", [machine.config.model_dump(mode="json")])
     if machine.is_service:
         with bundle.part("the agent's log"):
             command = ("journalctl", "--unit", machines.UNIT, "--output=cat", f"--lines={LOG_LINES}")
             lines = subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines()
-            bundle.add_log(
-                "edge/logs/agent", lines if app_logs else list(map(redaction.without_app_text, lines))
-            )
+            bundle.add_log("edge/logs/agent", lines)
     else:
         bundle.left_out.append("the agent's log, which is in the terminal that runs it")
     with machine.with_agents_rights():
         for path in (at.situation, at.report):
             with bundle.part(path.name), contextlib.suppress(ValueError):
-                bundle.add_objects(f"edge/{path.stem}", [json.loads(path.read_bytes())])
+                content = json.loads(path.read_bytes())
+                shown = content if app_logs else data_texts.from_machine_file(content)
+                bundle.add_objects(f"edge/{path.stem}", [shown])
         for path in sorted(at.agent.logs.glob("*.log" if app_logs else "gate.log")):
             with bundle.part(path.name):
                 lines = path.read_text(errors="replace").splitlines()[-LOG_LINES:]
-                safe_lines = lines if app_logs else list(map(redaction.without_app_text, lines))
-                bundle.add_log(f"edge/logs/{path.stem}", safe_lines)
+                bundle.add_log(f"edge/logs/{path.stem}", lines)
     if not app_logs:
-        bundle.left_out.append("the logs of apps, which can hold rows; --app-logs adds them")
+        bundle.left_out.append(_HIDDEN)
     return bundle

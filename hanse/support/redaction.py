@@ -7,7 +7,6 @@ config or a log line. They cannot recognise every one, so the manual asks users 
 from __future__ import annotations
 
 import base64
-import contextlib
 import json
 import re
 from collections.abc import Iterable, Mapping
@@ -34,8 +33,6 @@ _COMPILED = [(re.compile(pattern, re.DOTALL), replacement) for pattern, replacem
 
 _COPY_OF_THE_OBJECT = "kubectl.kubernetes.io/last-applied-configuration"
 _HARMLESS_VARIABLE = re.compile(r"HANSE_\w*IMAGES?|HOME|USER|PYTHON\w+|\w+_THREADS")
-_FROM_APPS = ("message", "detail")
-"""Fields of the agent's log lines that can quote an app or a data set."""
 
 
 class Redactor:
@@ -70,23 +67,3 @@ class Redactor:
         if not isinstance(value, str):
             return value
         return REMOVED if _SECRET_NAME.search(name) else self.text(value)
-
-
-def without_last_words(pod: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a pod without the termination messages of its containers, which an app writes."""
-    copy: dict[str, Any] = json.loads(json.dumps(pod))
-    for group in ("initContainerStatuses", "containerStatuses"):
-        for container in (copy.get("status") or {}).get(group) or ():
-            for state in (container.get("state"), container.get("lastState")):
-                if "message" in (ended := (state or {}).get("terminated") or {}):
-                    ended["message"] = REMOVED
-    return copy
-
-
-def without_app_text(line: str) -> str:
-    """Return a line of an agent's or a gate's log without what an app or a data set may have caused."""
-    with contextlib.suppress(ValueError, TypeError, AttributeError):
-        fields = json.loads(line)
-        names = (*_FROM_APPS, "error") if "dataset" in fields else _FROM_APPS
-        return json.dumps({name: REMOVED if name in names else value for name, value in fields.items()})
-    return REMOVED if line.endswith("}") else line  # the first line of a tail may be cut

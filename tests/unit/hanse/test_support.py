@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from hanse.support import redaction
+from edge_agent.agent.machine import agent_status
+from hanse.support import data_texts, redaction
 from tests.fakes import api_server, resources, terminal
 from tests.unit.hanse.cli.training import test_trainings
 
@@ -121,3 +122,61 @@ def test_bundles_of_a_hub_and_a_training_have_no_secret_and_name_what_is_missing
 def test_the_name_of_a_secret_stays() -> None:
     model = {"credentials": {"secretName": "bucket-key"}}
     assert redaction.Redactor().document(model) == model
+
+
+PATIENT = "scans/Rosa_Lind/ct.dcm"
+
+
+def test_an_edges_bundle_names_no_file_of_the_data_and_keeps_hanses_sentences(
+    hub: test_trainings.ContextTerminal, tmp_path: pathlib.Path
+) -> None:
+    conditions = [
+        {"type": "Available", "status": "False", "reason": "FetchFailed", "message": f"{PATIENT} is denied"},
+        {"type": "Connected", "status": "False", "reason": "NoSession", "message": "the hub does not answer"},
+    ]
+    privacy = {"spentEpsilon": "0", "leftEpsilon": "1", "message": f"{PATIENT} has no person"}
+    for manifest in (
+        core("Deployment", "hanse-agent", "hanse", {}),
+        pod("agent", "hanse", "agent"),
+        resources.resource("EdgeDataset", "scans", "hanse", {"name": "scans"}),
+    ):
+        hub.do(operator.methodcaller("create", manifest))
+    status = {"conditions": conditions, "privacy": privacy}
+    hub.do(operator.methodcaller("replace_status", "EdgeDataset", "scans", "hanse", status))
+    lines = [
+        {"event": "assignment reported", "reason": "PolicyDenied", "message": "no rule allows it"},
+        {"event": "assignment reported", "reason": "DatasetUnavailable", "message": PATIENT},
+        {"event": "assignment reported", "reason": "OfALaterVersion", "message": PATIENT},
+        {"event": "fetch failed", "detail": PATIENT},
+        {"event": "data set not divided", "error": PATIENT},
+        {"event": "route failed", "exception": f'Traceback\n  File "gate.py", line 3\nKeyError: {PATIENT}'},
+    ]
+    hub.server.logs["agent"] = "\n".join(map(json.dumps, lines))
+    usual = str(bundle_of(hub.server, tmp_path / "usual.tar.gz"))
+    assert "Rosa" not in usual
+    assert all(text in usual for text in ("the hub does not answer", "no rule allows it", "gate.py"))
+    assert "Rosa" in bundle_of(hub.server, tmp_path / "all.tar.gz", "--app-logs")["edge/EdgeDataset.yaml"]
+
+
+def test_the_files_of_a_machines_agent_name_no_file_of_the_data() -> None:
+    status = agent_status.AgentStatus(dataset_problems={"scans": f"the agent cannot read {PATIENT}"})
+    report = {"datasets": [{"metadata": {"name": "scans"}, "status": {"privacy": {"message": PATIENT}}}]}
+    for content in (status.model_dump(mode="json"), report):
+        cleaned = str(data_texts.from_machine_file(content))
+        assert "scans" in cleaned and "Rosa" not in cleaned
+
+
+def test_a_trainings_bundle_has_the_coordinators_lines_about_it_and_no_others(
+    hub: test_trainings.ContextTerminal, tmp_path: pathlib.Path
+) -> None:
+    hub.do(operator.methodcaller("create", pod("leader", "hanse-system", "coordinator")))
+    training = hub.do(operator.methodcaller("create", resources.training("risk", "heart", dataset="d")))
+    lines = [
+        {"event": "training changed phase", "training": "heart/risk"},
+        {"event": "aggregator not stopped", "workload": f"aggregator-{training['metadata']['uid']}"},
+        {"event": "of another training", "training": "heart/risk-2"},
+        {"event": "of another team", "training": "open-heart/risk"},
+    ]
+    hub.server.logs["leader"] = "\n".join(map(json.dumps, lines))
+    log = bundle_of(hub.server, tmp_path / "training.tar.gz", "heart/risk")["training/logs/leader.log"]
+    assert list(map(json.loads, log.splitlines())) == lines[:2]
