@@ -112,6 +112,7 @@ class Aggregator:
         restarts_round = self._spec.server.on_divergence is training.OnDivergence.RESTART_ROUND
         try:
             self._journal = self._open_journal()
+            self._journal.reopen(config.retry)
             self._history = call_history.History(
                 self._journal,
                 restarts_round=restarts_round,
@@ -177,6 +178,9 @@ class Aggregator:
             with self._noise.randomness.installed():
                 ended = self._run_server_app()
         self._restart_if_replay_failed(ended)
+        if unsent_batch := self._service.driver.unsent_batch:
+            with contextlib.suppress(errors.JournalUnusable):  # then a retry asks the same few clusters
+                self._journal.replace_fact(schema.UNSENT, unsent_batch)
         self._progress.app_ended()
         finished = dataclasses.replace(ended, message=sentences.of_error(ended.message))
         as_wanted = finished.outcome in {final_report.Outcome.COMPLETED, final_report.Outcome.STOPPED}
@@ -187,7 +191,8 @@ class Aggregator:
         strategy = self._spec.strategy
         only_evaluates = strategy is not None and strategy.replaces_server_app  # its store has the model
         # Whatever ended the training, the finished rounds have a model to store.
-        if not only_evaluates and (as_wanted or (self._watcher.trained and not is_halted)):
+        is_overdue = finished.reason == reasons.TrainingReason.ACTIVE_DEADLINE_EXCEEDED
+        if not only_evaluates and (as_wanted or is_overdue or (self._watcher.trained and not is_halted)):
             finished = self._store_model(store, finished)
             if finished.model_uri and not as_wanted:
                 message_with_model = f"{finished.message} The model of round {finished.model_round} is kept."

@@ -83,6 +83,8 @@ class AggregatorConfig(pydantic.BaseModel):
     """Unix seconds. A client with an older certificate belongs to an earlier training with the same name."""
     reached_round: int = 0
     """The round that the training's status shows."""
+    retry: int = 0
+    """The `spec.retry` with which the training was last continued after a failure."""
     expected_clusters: Annotated[int, pydantic.Field(ge=1)] = 1
     """How many clusters take part at the start. The memory for connections is divided by it."""
     transferred: dict[str, tuple[int, int]] = {}

@@ -176,6 +176,9 @@ class Driver:
         self._settled_lock = threading.Lock()
         self._round_checked = threading.Event()
         self._over: TrainingOver | None = None
+        self._sent_count = 0
+        self.unsent_batch = ""
+        """A new batch that has ended the training before any of its messages was sent."""
         self._cached_nodes: tuple[float, bool, list[tuple[int, str]]] | None = None
         """The last answer of `nodes` with its time and argument; None if something has happened since."""
         self.app_may_start: concurrent.futures.Future[None] = concurrent.futures.Future()
@@ -338,6 +341,7 @@ class Driver:
                 self._progress.recorder.sent(round_number or 0, kind.value, clusters)
             elif round_number:
                 self._progress.recorder.sent(round_number, events.Kind.TRAIN.value, {})
+            was_live, sent_before = self._over is None, self._sent_count
             self.handle(
                 events.BatchPushed(
                     batch_id,
@@ -355,6 +359,8 @@ class Driver:
                 ),
                 *(events.ReplyArrived(reply.message_id, node, reply.verdict, now) for node, reply in arrived),
             )
+            if was_live and self._over is not None and not again and self._sent_count == sent_before:
+                self.unsent_batch = batch_id
 
         self._call(on_loop)
 
@@ -529,6 +535,7 @@ class Driver:
         match instruction:
             case instructions.SendMessage(message_id, node):
                 if (session := self._sessions.get(node)) and (push := self._pushed.get(message_id)):
+                    self._sent_count += 1
                     session.send(message_id, push.outgoing)
             case instructions.ConfirmReply(message_id, node):
                 # After this the client deletes its reply, so the journal must have it first.

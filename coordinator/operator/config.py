@@ -235,6 +235,8 @@ class CoordinatorConfig(_Model):
     """Without Kubernetes: the directory for the model of a suspended training; empty: it is not stored."""
     resumed_uid: str = ""
     """Without Kubernetes: the uid of the first resource, a training that continues from its journal."""
+    retries_failed_trainings: bool = False
+    """Without Kubernetes: whether a failed training keeps its clients' state for `spec.retry`."""
     metrics_listen: str = ""
     """Without Kubernetes: the address for Prometheus metrics, such as 127.0.0.1:8081; empty: none."""
 

@@ -157,6 +157,7 @@ class Coordinator:
             settings.link_grace_seconds,
             settings.start_grace_seconds,
             pauses_for_lost_edges=settings.kubernetes is not None and kubernetes.pauses_for_lost_edges,
+            retries_failed_trainings=settings.kubernetes is not None or settings.retries_failed_trainings,
         )
         self.agents = links.AgentLinks(
             time.time,

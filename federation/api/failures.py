@@ -204,6 +204,11 @@ def restart_on_hub(training: str) -> str:
     return f"delete the training (kubectl -n {namespace or 'default'} delete ft {name}) and apply it again"
 
 
+def replace_restart(text: str, step: str) -> str:
+    """Return a message with another step in place of that of `restart_on_hub`."""
+    return _RESTART_ON_HUB.sub(step, text)
+
+
 def for_simulation(text: str) -> str:
     """Return a message with the next step of a simulation, whose programs behave as on a hub."""
-    return _RESTART_ON_HUB.sub("run the simulation again", text)
+    return replace_restart(text, "run the simulation again")

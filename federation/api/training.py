@@ -998,9 +998,18 @@ class FederatedTrainingSpec(ApiModel):
         Doc(
             "specifies whether a training that has ended trains again when its spec changes; without it, "
             "Never. With OnChange, it stores another version of its model, and every field can change after "
-            "the end. Changes of suspend, purpose, tracking, the two deadlines and ttlSecondsAfterFinished "
+            "the end. Changes of suspend, purpose, tracking, retry, the two deadlines and "
+            "ttlSecondsAfterFinished "
             "do not count, nor do changes made before OnChange was set. Use it with GitOps tools, which "
             "would create a deleted object again.",
+            Change.ANY_TIME,
+        ),
+    ] = None
+    retry: Annotated[
+        Annotated[int, Field(ge=0, le=2**31 - 1)] | None,
+        Doc(
+            "continues a failed training in its round when it is raised above status.retry. "
+            "`hanse trainings retry` does that.",
             Change.ANY_TIME,
         ),
     ] = None
@@ -1272,6 +1281,13 @@ class FederatedTrainingStatus(StatusModel):
     ] = None
     run: Annotated[
         RunStatus | None, Doc("describes the current run; absent for the first.", Change.BY_HUB)
+    ] = None
+    retry: Annotated[
+        meta.Count | None,
+        Doc(
+            "is the highest spec.retry that the hub has seen. A failed training without it cannot continue.",
+            Change.BY_HUB,
+        ),
     ] = None
     summary: Annotated[TrainingSummary | None, Doc("has the texts of kubectl's columns.", Change.BY_HUB)] = (
         None

@@ -42,6 +42,11 @@ def has_ended(status: Status) -> bool:
     return phase(status) in FINAL_PHASES
 
 
+def may_retry(status: Status) -> bool:
+    """Return whether a training has failed, and has kept what it needs to continue."""
+    return status.phase == Phase.FAILED and status.retry is not None
+
+
 def explanation(status: Status) -> meta.Condition:
     """Return the condition that explains the phase; one with empty texts if the status lacks it."""
     if is_blocked(status):

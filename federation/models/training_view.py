@@ -99,9 +99,16 @@ class Training:
 
     @property
     def trains_again(self) -> bool:
-        """Whether the spec has changed and starts another run, which the status does not show yet."""
+        """Whether the spec starts another run or a retry, which the status does not show yet."""
+        if self.may_retry and self.spec.get("retry", 0) > (self.status.retry or 0):
+            return True
         is_observed = self.status.observed_generation == self._field("metadata", "generation")
         return self._field("spec", "retrainPolicy") == "OnChange" and not is_observed
+
+    @property
+    def may_retry(self) -> bool:
+        """Whether it has failed, and can continue in its round."""
+        return training_status.may_retry(self.status) and not self._field("spec", "stop")
 
     @property
     def phase(self) -> str:

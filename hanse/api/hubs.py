@@ -110,6 +110,11 @@ class Hub:
         """Continue a suspended training."""
         self._set_suspended(training, suspended=False)
 
+    def retry(self, training: str) -> None:
+        """Continue a failed training in its round, after you have removed the cause."""
+        with calls.session(self._cluster) as session:
+            session.run(trainings.retry, session.training_name(training, self._namespace))
+
     def delete(self, *names: str) -> None:
         """Delete trainings and their packed apps. It lists them and does not ask. Stored models stay."""
         with calls.session(self._cluster) as session:

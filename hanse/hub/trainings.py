@@ -1,4 +1,4 @@
-"""Finds, follows, suspends and deletes the trainings of a hub. A training's name is NAMESPACE/NAME."""
+"""Finds, follows, suspends, retries and deletes a hub's trainings. A training's name is NAMESPACE/NAME."""
 
 from __future__ import annotations
 
@@ -116,6 +116,9 @@ async def set_suspended(session: Session, training: str, *, suspended: bool) -> 
     current = await get(session, training)
     if current.has_ended:
         word = "suspended" if suspended else "resumed"
+        if current.may_retry:
+            command = session.command("trainings", "retry", training)
+            raise Refused(f"{training} has failed and cannot be {word}; to continue it, run `{command}`")
         raise Refused(
             f"{training} has ended ({current.phase}) and cannot be {word}; to train again, delete it "
             f"with `{session.command('trainings', 'delete', training)}` and apply it again"
@@ -126,6 +129,33 @@ async def set_suspended(session: Session, training: str, *, suspended: bool) -> 
             "end it with its model, or spec.suspend to discard them"
         )
     await session.api.patch(KIND, current.name, current.namespace, {"spec": {"suspend": suspended}})
+
+
+# ---- retrying ----
+
+
+async def retry(session: Session, training: str) -> Training:
+    """Continue a failed training in its round, and return it. Raises: Refused if it cannot continue."""
+    current = await get(session, training)
+    if current.phase != "Failed":
+        raise Refused(f"{training} is {current.phase}, and only a failed training can be retried")
+    if not current.may_retry:
+        raise Refused(
+            f"{training} cannot continue, because {_why_final(current)}; delete it with "
+            f"`{session.command('trainings', 'delete', training)}` and apply it again, with spec.model.from "
+            "to start from a stored model"
+        )
+    number = max(current.spec.get("retry", 0), (current.status.retry or 0) + 1)
+    change = {"spec": {"retry": number}}
+    return Training(await session.api.patch(KIND, current.name, current.namespace, change))
+
+
+def _why_final(training: Training) -> str:
+    if training.spec.get("stop"):
+        return "spec.stop is true"
+    if training.is_confidential:
+        return "a confidential training keeps no journal"
+    return "the hub has not kept its state, as before version 0.7.0"
 
 
 # ---- deleting ----

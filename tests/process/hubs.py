@@ -75,6 +75,21 @@ class Running:
         federations.write_yaml(policy_file, federations.policy([federations.allow_all() | changes]))
         policy_file.replace(self.place / "scenario" / "edges" / edge / "policy.yaml")
 
+    async def failed(self) -> dict[str, Any]:
+        async for change in object_watch.follow(self.coordinator.store, KEY.kind):
+            status: dict[str, Any] = change.object.get("status") or {}
+            assert status.get("phase") != "Completed", status
+            if status.get("phase") == "Failed":
+                return status
+        raise AssertionError("the store ended")
+
+    async def retry(self, number: int) -> None:
+        """Raise spec.retry, and wait until the hub has seen it."""
+        await self.change(retry=number)
+        async for change in object_watch.follow(self.coordinator.store, KEY.kind):
+            if (change.object.get("status") or {}).get("retry") == number:
+                return
+
     async def completed(self) -> dict[str, Any]:
         return await self.until(lambda status: status["phase"] == "Completed")
 
@@ -123,9 +138,16 @@ async def federation(
         federations.WITHOUT_SERVER_APP,
         policies,
     )
-    scenario, logs = directory.write(place / "scenario"), place / "logs"
+    async with of_scenario(place, directory.write(place / "scenario")) as running:
+        yield running
+
+
+@contextlib.asynccontextmanager
+async def of_scenario(place: Path, scenario: Path, **hub_settings: Any) -> AsyncIterator[Running]:
+    """Run the files of a simulation, whose app has its signals in `place`."""
+    logs, signals = place / "logs", place / "signals"
     logs.mkdir()
-    invited = {edge: token(edge) for edge in directory.edges}
+    invited = {edge.name: token(edge.name) for edge in sorted((scenario / "edges").iterdir())}
     settings = config.CoordinatorConfig(
         state_directory=place / "state",
         resources=(scenario / "training.yaml",),
@@ -133,6 +155,7 @@ async def federation(
         link_grace_seconds=patient.DAY_SECONDS,
         start_grace_seconds=patient.DAY_SECONDS,
         stop_grace_seconds=1,
+        **hub_settings,
     )
     coordinator = local_hub.coordinator(settings)
     endpoints = await coordinator.start()

@@ -33,6 +33,7 @@ class Round:
     needed: int
     replies: dict[int, events.Verdict] = dataclasses.field(default_factory=dict)
     counted: int | None = None
+    is_unsent: bool = False
 
 
 @dataclasses.dataclass
@@ -41,6 +42,20 @@ class Journal:
 
     rounds: list[Round] = dataclasses.field(default_factory=list)
     clusters: dict[int, str] = dataclasses.field(default_factory=dict)
+    retry: int = 0
+
+    def reopen(self, retry: int) -> None:
+        """Forget what has failed in the last round, as `journal.reopening` does."""
+        if retry != self.retry and self.rounds and self.rounds[-1].counted is None:
+            last = self.rounds[-1]
+            last.replies = {
+                node: verdict
+                for node, verdict in last.replies.items()
+                if isinstance(verdict, events.Accepted)
+            }
+            if last.is_unsent:
+                self.rounds.pop()
+        self.retry = retry
 
     def append(self, entry, verdict=None) -> None:
         if isinstance(entry, entries.Closed):
@@ -66,6 +81,7 @@ class Aggregator:
         self.spec = training.FederatedTrainingSpec.model_validate(settings.spec)
         self.has_valid_certificate = world.now() - certified_at < CERTIFICATE_SECONDS
         self.journal = volume.journals.setdefault(settings.uid, Journal())
+        self.journal.reopen(settings.retry)
         self.progress = progress_collector.Collector()
         self.progress.total(ROUNDS)
         self.expected: set[str] = set()
@@ -126,7 +142,15 @@ class Aggregator:
             self._roster = entry.roster
             self.expected = {member.cluster for member in entry.roster if member.expected}
             roster = [
-                events.RosterEntry(self.node(member.cluster), **vars(member)) for member in entry.roster
+                events.RosterEntry(
+                    self.node(member.cluster),
+                    member.cluster,
+                    member.expected,
+                    member.reason,
+                    member.message,
+                    member.agent_lost,
+                )
+                for member in entry.roster
             ]
             self.driver.handle(events.RosterChanged(tuple(roster), now))
         links.take(entry, self.progress.report(with_history=True))
@@ -169,6 +193,8 @@ class Aggregator:
             finished = final_report.build("AllRoundsDone", "All rounds are done.")
         except driver.TrainingOver as over:
             finished = final_report.build(over.reason, over.message)
+            if self.driver.unsent_batch:
+                self.journal.rounds[-1].is_unsent = True
         done = sum(entry.counted is not None for entry in self.journal.rounds)
         if done and finished.outcome is not final_report.Outcome.PAUSED:
             while self.volume.is_full and finished.succeeded:

@@ -58,6 +58,7 @@ class Edge:
     def __init__(self, world, name: str, *, asks_owner: bool) -> None:
         self.world, self.name, self.asks_owner = world, name, asks_owner
         self.is_cut_off = self.refuses_pods = self._has_closed_session = False
+        self.has_dataset = True
         self.fault, self.last_kill_at = "", 0.0
         self.approved: set[str] = set()
         self.clients: dict[str, Client] = {}
@@ -89,6 +90,12 @@ class Edge:
         self._declared = owner_files.Resources(policies=(policy.EdgePolicy.model_validate(manifest),))
         self._decisions: list[tuple[assignments.Assignment, decision.Decision]] = []
 
+    async def declare_dataset(self, exists: bool) -> None:
+        """Delete the EdgeDataset, or apply it again."""
+        self.has_dataset = exists
+        if self.has_session:
+            await self.world.hub.record_offer(self.name, [DATASET] if exists else [])
+
     @property
     def is_reachable(self) -> bool:
         return self.has_agent and not self.is_cut_off
@@ -116,6 +123,9 @@ class Edge:
             self._execute(instruction)
 
     def _decide(self, assignment: assignments.Assignment) -> decision.Decision:
+        if not self.has_dataset:
+            message = f"{self.name} offers no data set {DATASET} now; ask its owner to declare it"
+            return decision.Refused(reasons.ClusterReason.DATASET_UNAVAILABLE, "", message)
         for earlier, decided in self._decisions:
             if earlier == assignment:
                 return decided
@@ -149,7 +159,7 @@ class Edge:
             self._coordinator, self._assigned = coordinator, None
             self._link = coordinator.agents.open(self.name, frozenset(Ability))
             await self.world.hub.record_session(self.name, is_open=True)
-            await self.world.hub.record_offer(self.name, DATASET)
+            await self.world.hub.record_offer(self.name, [DATASET] if self.has_dataset else [])
             coordinator.agents.offered(self.name)
             self._facts.append(agent_events.SessionOpened())
         if coordinator.agents.is_released and coordinator.agents.assigned(self.name) != self._assigned:

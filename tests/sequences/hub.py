@@ -128,7 +128,10 @@ class Coordinator:
             cluster_store=edge_clusters.EdgeClusters(api, world.now),
             now=world.now,
             limits=snapshot.GracePeriods(
-                LINK_GRACE_SECONDS, settings.start_grace_seconds, pauses_for_lost_edges=True
+                LINK_GRACE_SECONDS,
+                settings.start_grace_seconds,
+                pauses_for_lost_edges=True,
+                retries_failed_trainings=True,
             ),
             hub_namespace=NAMESPACE,
         )
@@ -194,9 +197,11 @@ class Hub:
             task.cancel()
         self.coordinator = None
 
-    async def record_offer(self, cluster: str, dataset: str) -> None:
+    async def record_offer(self, cluster: str, datasets: list[str]) -> None:
         clusters = edge_clusters.EdgeClusters(self.api, self.world.now)
-        await clusters.update(cluster, lambda status: status.update(datasets=[{"name": dataset}]))
+        await clusters.update(
+            cluster, lambda status: status.update(datasets=[{"name": name} for name in datasets])
+        )
 
     async def record_session(self, cluster: str, *, is_open: bool) -> None:
         """Write what the agents' service writes when a session begins, goes on or ends."""

@@ -11,6 +11,8 @@ from tests.sequences.world import World
 MINUTE = 60
 
 EXCUSES = {
+    "ActiveDeadlineExceeded": {"activeDeadlineSeconds"},
+    "PreRunningDeadlineExceeded": {"preRunningDeadlineSeconds"},
     "ClientAppFailed": {"client fails"},
     "DeadlineExceeded": {"client hangs", "client out of memory", "pod not admitted"},
     "QuorumLost": {"client fails", "client hangs", "client out of memory", "pod not admitted"},

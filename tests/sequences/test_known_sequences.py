@@ -5,6 +5,7 @@ from collections.abc import Iterator
 import pytest
 
 from federation.models import training_status
+from hanse.session import errors
 from tests.sequences import aggregators, hub, laws, machine, world
 
 FIRST = hub.TEAMS[0], "first"
@@ -203,3 +204,60 @@ def test_a_training_pauses_for_an_edge_that_went_while_no_coordinator_ran(story:
     story.world.edges[world.EDGES[0]].uninstall()
     story.step(story.world.restart_coordinator(80), 300)
     assert story.shown == ("Waiting", "WaitingForClusters"), story.message
+
+
+def edges_with_state(story: Story) -> list[str]:
+    return [name for name, edge in story.world.edges.items() if edge.saved_states]
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_failed_training_continues_after_the_step_that_it_names(story: Story, restarts: bool) -> None:
+    story.train()
+    story.world.edges["kiel"].fault = "fails"
+    story.step(None, 70)
+    assert story.shown == ("Failed", "ClientAppFailed")
+    assert "continue in round 2 with `hanse trainings retry cardiology/first`" in story.message
+    story.world.edges["kiel"].fault = ""
+    story.step(story.world.restart_coordinator(5) if restarts else None, 70)
+    assert edges_with_state(story) == ["basel", "kiel"]
+
+    story.step(story.world.retry(FIRST), 100)
+
+    assert story.shown == ("Completed", "AllRoundsDone"), story.message
+    assert story.training.status.run is None
+    assert edges_with_state(story) == []
+
+
+def test_a_retry_gives_an_overdue_training_its_time_again(story: Story) -> None:
+    story.train()
+    story.step(story.world.edit(FIRST, {"activeDeadlineSeconds": 55}), 70)
+    assert story.shown == ("Failed", "ActiveDeadlineExceeded")
+    story.step(story.world.retry(FIRST), 70)
+    assert story.shown == ("Completed", "AllRoundsDone"), story.message
+
+
+def test_who_stops_a_failed_training_frees_its_edges(story: Story) -> None:
+    story.train()
+    story.world.server_fault = "fails"
+    story.step(None, 70)
+    story.step(story.world.edit(FIRST, {"stop": True}), 5)
+    assert edges_with_state(story) == []
+    with pytest.raises(errors.Refused, match=r"cannot continue, because spec\.stop is true"):
+        story.run(story.world.retry(FIRST))
+
+
+@pytest.mark.promise("A training waits while an owner deletes a data set and declares it again")
+@pytest.mark.parametrize(("minimum", "seconds", "phase"), [(2, 1000, "Waiting"), (1, 70, "Running")])
+def test_a_deleted_data_set_is_waited_for(story: Story, minimum: int, seconds: int, phase: str) -> None:
+    story.train(minimum=minimum)
+    story.step(story.world.edges["kiel"].declare_dataset(False), seconds)
+    assert (story.training.phase, story.training.current_round) == (phase, 2)
+    assert [entry.reason for entry in story.training.clusters if entry.name == "kiel"] == [
+        "DatasetUnavailable"
+    ]
+
+    story.step(story.world.edges["kiel"].declare_dataset(True), 100)
+
+    assert story.shown == ("Completed", "AllRoundsDone"), story.message
+    (journal,) = story.world.hub.volumes[FIRST[0]].journals.values()
+    assert [entry.counted for entry in journal.rounds] == [2] * aggregators.ROUNDS

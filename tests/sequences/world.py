@@ -2,6 +2,7 @@
 
 import asyncio
 import collections
+import math
 import pathlib
 import types
 
@@ -12,6 +13,7 @@ from federation.api import training as training_api
 from federation.kube import stores
 from federation.models.training_view import Training
 from hanse.backup import exporting, importing
+from hanse.hub import trainings
 from tests.fakes import resources
 from tests.sequences import clock, edges, hub
 
@@ -73,7 +75,14 @@ class World:
         for uid in self.suffered:
             self.suffered[uid] |= faults
         for training in await self.trainings():
-            self.suffered[training.resource["metadata"]["uid"]] |= faults
+            self.suffered[training.resource["metadata"]["uid"]] |= faults | self._passed_deadlines(training)
+
+    def _passed_deadlines(self, training: Training) -> set[str]:
+        """Return the deadlines that can have passed since the start of the world."""
+        fields = ("activeDeadlineSeconds", "preRunningDeadlineSeconds")
+        return {
+            field for field in fields if training.spec.get(field, math.inf) <= self.now() - clock.START + 1
+        }
 
     def faults_of(self, training: Training) -> set[str]:
         return self.suffered[training.resource["metadata"]["uid"]]
@@ -107,6 +116,9 @@ class World:
         clusters = resource["spec"]["clusters"] | change.get("clusters", {})
         if clusters["minimum"] <= (clusters.get("maximum") or training_api.MAXIMUM_CLUSTERS):
             await self.hub.api.patch(KIND, place[1], place[0], {"spec": change})
+
+    async def retry(self, place: Place) -> None:
+        await trainings.retry(self._session(), "/".join(place))
 
     async def serve(self, place: Place) -> None:
         spec = {"model": {"training": place[1]}, "rollout": {"metric": "accuracy", "mode": "Max"}}
@@ -180,7 +192,9 @@ class World:
             await self.hub.api.create(_as_new(claim))
 
     def _session(self) -> types.SimpleNamespace:
-        return types.SimpleNamespace(api=self.hub.api, note=lambda text: None)
+        return types.SimpleNamespace(
+            api=self.hub.api, note=lambda text: None, command=lambda *words: " ".join(words)
+        )
 
 
 def _as_new(resource: stores.Object) -> stores.Object:

@@ -997,13 +997,21 @@ spec:
               retrainPolicy:
                 description: retrainPolicy specifies whether a training that has ended trains again when its spec
                   changes; without it, Never. With OnChange, it stores another version of its model, and every field
-                  can change after the end. Changes of suspend, purpose, tracking, the two deadlines and ttlSecondsAfterFinished
-                  do not count, nor do changes made before OnChange was set. Use it with GitOps tools, which would
-                  create a deleted object again. No default. One of Never, OnChange. May change at any time.
+                  can change after the end. Changes of suspend, purpose, tracking, retry, the two deadlines and
+                  ttlSecondsAfterFinished do not count, nor do changes made before OnChange was set. Use it with
+                  GitOps tools, which would create a deleted object again. No default. One of Never, OnChange. May
+                  change at any time.
                 enum:
                 - Never
                 - OnChange
                 type: string
+              retry:
+                description: retry continues a failed training in its round when it is raised above status.retry.
+                  `hanse trainings retry` does that. No default. Range 0 to 2147483647. May change at any time.
+                maximum: 2147483647
+                minimum: 0
+                type: integer
+                format: int32
             required:
             - app
             - dataset
@@ -1453,6 +1461,13 @@ spec:
                 - number
                 - createdAt
                 type: object
+              retry:
+                description: retry is the highest spec.retry that the hub has seen. A failed training without it
+                  cannot continue. Range 0 to 2147483647. Set by the hub.
+                maximum: 2147483647
+                minimum: 0
+                type: integer
+                format: int32
               summary:
                 description: summary has the texts of kubectl's columns. Set by the hub.
                 properties:

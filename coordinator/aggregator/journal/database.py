@@ -20,6 +20,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import secrets
 import sqlite3
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -33,12 +34,14 @@ from coordinator.aggregator.journal import (
     lock,
     partial_replies,
     recovery,
+    reopening,
     retention,
     schema,
     segments,
 )
 from federation.system import durable, failpoints, operating_system
 from federation.telemetry import logs
+from federation.wire import outbox
 
 log = logs.get_logger(__name__)
 
@@ -304,6 +307,42 @@ class Journal:
             failpoints.reach("aggregator.journal-cut")
 
         self._flushed(work)
+
+    def reopen(self, retry: int) -> None:
+        """Open the failed phase again, once for each value of `spec.retry`. Call it before the replay.
+
+        Raises: JournalUnusable.
+        """
+        if retry == 0 or str(retry) == self.facts.get(schema.RETRY):
+            return
+        facts = {schema.RETRY: str(retry), schema.UNSENT: ""}
+        changes: reopening.Changes = {}
+        if self.recovered:  # the new prefix also tells the next process that numbers may have gaps
+            prefix = facts[schema.PREFIX] = outbox.another_prefix(
+                self.facts[schema.PREFIX], secrets.token_hex(4)
+            )
+            changes = reopening.changes(self.recovered, prefix, self.facts.get(schema.UNSENT, ""))
+
+        def work() -> None:
+            with self._failures():
+                os.ftruncate(self._committed, 0)
+                operating_system.sync(self._committed)
+                self._connection.execute("begin immediate")
+                for number, pushed in changes.items():
+                    self._connection.execute("delete from entries where number = ?", (number,))
+                    if pushed is not None:
+                        line = entries.write(pushed)
+                        self._connection.execute(
+                            "insert into entries (number, line, attachment, checksum) values (?, ?, ?, ?)",
+                            (number, line, b"", entries.checksum(line, b"")),
+                        )
+                self._connection.executemany("insert or replace into facts values (?, ?)", facts.items())
+                self._connection.execute("commit")
+
+        self._flushed(work)
+        self.facts = {**self.facts, **facts}
+        revised = ((changes.get(number, entry), number) for entry, number in self.recovered)
+        self.recovered = [(entry, number) for entry, number in revised if entry is not None]
 
     def drop_arrays(self) -> None:
         """The training has ended: delete the arrays of replies, and keep the entries."""

@@ -49,6 +49,12 @@ NOISE_SECRET = "noise-secret"  # noqa: S105  (the name of the fact)
 PLAIN_IDS = "plain-ids"
 """The fact with the number of ids of a masked training from before its replies had stand-ins."""
 
+RETRY = "retry"
+"""The fact with the last `spec.retry` for which the failed phase was opened again."""
+
+UNSENT = "unsent"
+"""The fact with the id of a batch that had too few clusters, so that none of its messages was sent."""
+
 DROPPED = "dropped"
 """The fact with the reason why the arrays of replies were deleted."""
 

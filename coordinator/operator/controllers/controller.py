@@ -22,6 +22,7 @@ from coordinator.operator.planning import (
     desired,
     edge_queues,
     prerequisites,
+    retries,
     runs,
     snapshot,
     status,
@@ -490,6 +491,8 @@ class Controller:
         if runs.is_due(training):
             await self._ttl_controller.train_again(key, training)
             return None
+        if retries.is_due(training):
+            return _Outcome(training, plan, recheck_at=await self._retry(key, training))
         expires_at = await self._ttl_controller.expire(key, training)
         reconnect_deadline = self._workloads.reconnect_deadline(training)
         return _Outcome(
@@ -501,6 +504,20 @@ class Controller:
                 await self._export(training),
             ),
         )
+
+    async def _retry(self, key: stores.Key, training: snapshot.Training) -> float | None:
+        """Let a failed training continue. Return when to look again, in Unix seconds."""
+        resource = self._trainings.get(key)
+        if resource is None or self._workloads.find(training.uid) is not None:
+            return None  # the end of its aggregator triggers the next reconcile
+        if not await self._write_status(key, resource, retries.next_status(training, self._now())):
+            return self._now() + CONFLICT_SECONDS
+        _log.info("failed training continues", training=f"{key.namespace}/{key.name}", uid=training.uid)
+        self._workloads.forget(training.uid)  # or the last aggregator's end would count again
+        self._exports.forget(training.uid)
+        self._ttl_controller.continues(training.uid)
+        self._finished.discard(key)
+        return self._now()
 
     async def _export(self, training: snapshot.Training) -> float | None:
         """Log the training in its experiment tracker if that is due. Return when to look again."""
@@ -673,21 +690,18 @@ class Controller:
         self._workloads.forget(uid, None if is_restored else self._cleanup_workload(resource))
 
     def _cleanup_workload(self, resource: stores.Object) -> runtimes.Workload | None:
-        """Return the workload that deletes the journal of a deleted training. A training that had ended has
-        deleted the updates in it, unless it was stopped while no aggregator was running. On Kubernetes the
-        rest goes too, because no command can read it any more.
+        """Return the workload that deletes the journal of a deleted training. A completed one has deleted
+        the updates in it. On Kubernetes the rest goes too, because no command can read it any more.
         """
         deletion = snapshot.Problem(reasons.TrainingReason.CANCELLED, "The training was deleted.")
         training = snapshot.training_of(resource, deletion)
         began = training.has_begun or self._workloads.find(training.uid) is not None
-        has_model = training.status.model and not training.status.run  # it may be that of an earlier run
-        is_overdue = training.status.condition(reasons.TrainingCondition.FAILED).reason in deadlines.REASONS
-        stopped = (training.status.phase == reasons.TrainingPhase.STOPPED or is_overdue) and not has_model
+        is_completed = training.status.phase == reasons.TrainingPhase.COMPLETED
         # An object that was created after the end has a recorded status, and never had a journal.
         ended_at = training.status.completed_at
         is_recalled = ended_at is not None and ended_at.timestamp() < training.created_at
         has_rest = bool(self._journal_claim(training.spec)) and not is_recalled
-        if not began or (training.has_ended and not stopped and not has_rest):
+        if not began or (is_completed and not has_rest):
             return None
         try:
             return self._launcher.cleanup(training)

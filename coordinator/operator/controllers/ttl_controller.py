@@ -33,6 +33,7 @@ _HOW_LONG = frozenset(
     {
         "ttlSecondsAfterFinished",
         "retrainPolicy",
+        "retry",
         "suspend",
         "stop",
         "activeDeadlineSeconds",
@@ -122,8 +123,8 @@ class TtlController:
     async def clear(self, training: snapshot.Training) -> None:
         """Delete what belongs to a finished training whose object stays. Its model stays too.
 
-        That is its aggregator's log and the history of its rounds. The journal was deleted at the end, and
-        clients delete their state.
+        That is its aggregator's log and the history of its rounds. The journal of a failed training stays
+        for a retry.
         """
         if training.uid in self._cleared:
             return
@@ -135,6 +136,10 @@ class TtlController:
                 part_name = round_history.part_name(training.object_uid, number)
                 await self._store.delete("ConfigMap", part_name, training.namespace)
         self._cleared.add(training.uid)
+
+    def continues(self, uid: str) -> None:
+        """A failed training goes on, so it will have something to clear again."""
+        self._cleared.discard(uid)
 
     async def expire(self, key: stores.Key, training: snapshot.Training) -> float | None:
         """Delete a finished training whose time is over. Return when to look again, in Unix seconds."""

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 
 from coordinator.aggregator import final_report
 from coordinator.aggregator.rounds import round_rules
-from coordinator.operator.planning import deadlines, obstacles, prerequisites, selection, snapshot
+from coordinator.operator.planning import deadlines, obstacles, prerequisites, retries, selection, snapshot
 from federation.api import reasons
 from federation.api import training as training_api
 from federation.wire import assignments
@@ -37,8 +37,10 @@ ACTIVE = frozenset({Stage.STARTING, Stage.RUNNING})
 
 _ASSIGNING_STAGES = ACTIVE | {Stage.WAITING, Stage.STOPPING}
 """Stages in which clusters have assignments. When a training is stopped, its aggregator ends the clients.
-When it is suspended, the assignments stay, so that clients keep their saved state.
 """
+
+_HALTED_STAGES = frozenset({Stage.SUSPENDED, Stage.NOT_ACCEPTED})
+"""Stages in which the assignments of a started training stay on hold, so that clients keep their state."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -98,11 +100,13 @@ def plan(snap: snapshot.Snapshot) -> DesiredState:
     failure = failure_of(snap)
     grace_ends = start_grace_ends(snap, memberships)
     stage = _stage(snap, memberships, failure, grace_ends)
-    assigns_clusters = stage in _ASSIGNING_STAGES or _keeps_suspended_clients(snap, stage)
+    assigns_clusters = stage in _ASSIGNING_STAGES or keeps_suspended_clients(snap, stage)
     finished = snap.aggregator.progress.finished
     succeeded = finished is not None and finished.succeeded
     if stage is Stage.ENDED and failure is None and not succeeded:
         failure = snap.training.overdue
+    if failure is not None:
+        failure = retries.with_advice(snap, failure)
     reporting_clusters = {
         cluster.name for cluster in snap.clusters if selection.has_valid_report(cluster, snap)
     }
@@ -113,14 +117,15 @@ def plan(snap: snapshot.Snapshot) -> DesiredState:
     timers = (grace_ends if stage is Stage.WAITING else None, obstacle.shown_at if obstacle else None)
     # most clusters of a training have the same assignment
     assignment = functools.cache(functools.partial(_assignment, snap, stage))
+    assigned = {
+        membership.cluster: assignment(membership.is_queued, _lacks_permission(membership))
+        for membership in memberships
+        if assigns_clusters and (membership.assigned or _keeps_saved_state(snap, stage, membership))
+    }
     return DesiredState(
         stage=stage,
         members=memberships,
-        assignments={
-            membership.cluster: assignment(membership.is_queued, _lacks_permission(membership))
-            for membership in memberships
-            if assigns_clusters and (membership.assigned or _keeps_saved_state(snap, stage, membership))
-        },
+        assignments=assigned or _assignments_for_retry(snap, memberships, failure),
         roster=tuple(
             dataclasses.replace(
                 _roster_member(
@@ -225,12 +230,23 @@ def may_have_client_state(snap: snapshot.Snapshot) -> bool:
     return prerequisites.began(snap.training.status) or snap.aggregator.started
 
 
-def _keeps_suspended_clients(snap: snapshot.Snapshot, stage: Stage) -> bool:
-    return (
-        stage is Stage.SUSPENDED
-        and may_have_client_state(snap)
-        and isinstance(snap.training.app, snapshot.App)
-    )
+def keeps_suspended_clients(snap: snapshot.Snapshot, stage: Stage) -> bool:
+    return stage in _HALTED_STAGES and may_have_client_state(snap)
+
+
+def _assignments_for_retry(
+    snap: snapshot.Snapshot, memberships: tuple[selection.Membership, ...], failure: snapshot.Problem | None
+) -> dict[str, assignments.Assignment]:
+    """Return the assignments with which the clients of a failed training keep their saved state."""
+    training = snap.training
+    fails_now = failure is not None and not training.has_ended and retries.is_possible(snap)
+    if not fails_now and not retries.is_awaited(training):
+        return {}
+    clusters = {entry.name for entry in training.status.clusters if retries.has_worked(entry)}
+    if fails_now:  # the last status may not show their work yet
+        clusters |= {membership.cluster for membership in memberships if membership.assigned}
+    assignment = dataclasses.replace(assignment_of(training), on_hold=True, failed=True)
+    return dict.fromkeys(sorted(clusters), assignment)
 
 
 def _keeps_saved_state(snap: snapshot.Snapshot, stage: Stage, membership: selection.Membership) -> bool:
@@ -240,7 +256,7 @@ def _keeps_saved_state(snap: snapshot.Snapshot, stage: Stage, membership: select
     """
     is_deselected = membership.reason in (selection.Reason.NOT_SELECTED, selection.Reason.ABOVE_MAXIMUM)
     has_worked = bool(snap.training.cluster_status(membership.cluster).round)
-    return is_deselected and has_worked and (stage is Stage.SUSPENDED or is_paused(snap, stage))
+    return is_deselected and has_worked and (stage in _HALTED_STAGES or is_paused(snap, stage))
 
 
 def is_paused(snap: snapshot.Snapshot, stage: Stage) -> bool:
@@ -258,7 +274,7 @@ def _lacks_permission(membership: selection.Membership) -> bool:
 def _assignment(
     snap: snapshot.Snapshot, stage: Stage, lacks_slot: bool, lacks_permission: bool
 ) -> assignments.Assignment:
-    is_halted = stage is Stage.SUSPENDED or is_paused(snap, stage)
+    is_halted = stage in _HALTED_STAGES or is_paused(snap, stage)
     # Idle clients would keep quota from the training that has preempted their aggregator.
     on_hold = is_halted or lacks_slot or snap.aggregator.waits_for_quota
     ready = not on_hold and not lacks_permission and (stage in ACTIVE or stage is Stage.STOPPING)
@@ -271,7 +287,9 @@ def _assignment(
 
 
 def assignment_of(training: snapshot.Training) -> assignments.Assignment:
-    """Return what edges are asked to do, before there is an aggregator. The app must have been read."""
+    """Return what edges are asked to do, before there is an aggregator."""
+    if isinstance(training.app, snapshot.Problem):
+        training = dataclasses.replace(training, app=_last_known_app(training, training.app))
     spec, app = training.spec, training.app
     assert isinstance(app, snapshot.App)
     strategy = _strategy(training)
@@ -299,6 +317,13 @@ def assignment_of(training: snapshot.Training) -> assignments.Assignment:
         evaluates=training.evaluates,
         packages=app.packages,
     )
+
+
+def _last_known_app(training: snapshot.Training, problem: snapshot.Problem) -> snapshot.App:
+    """Return what spec and status say of an app that the hub cannot use now. No client starts with it."""
+    if (image := training.spec.app.source.image) is not None:
+        return snapshot.App(client_app=image.client_app, server_app=image.server_app or "")
+    return snapshot.App(training.status.app.digest if training.status.app else "", trouble=problem)
 
 
 def rounds_total(training: snapshot.Training) -> int:
@@ -351,7 +376,9 @@ def _strategy(training: snapshot.Training) -> training_api.StrategySpec | None:
 
 def _stop(snap: snapshot.Snapshot, stage: Stage) -> Stop | None:
     if stage is Stage.STOPPING and snap.training.overdue is not None:
-        return Stop(Reason.STOP_REQUESTED, snap.training.overdue.message)
+        overdue = snap.training.overdue
+        # An aggregator that is stopped deletes the arrays of its journal. One that fails keeps them.
+        return Stop(overdue.reason if retries.is_possible(snap) else Reason.STOP_REQUESTED, overdue.message)
     if stage is Stage.STOPPING:
         return Stop(Reason.STOP_REQUESTED, "spec.stop is true; the training is over.")
     if stage is Stage.SUSPENDED:

@@ -30,7 +30,7 @@ ORIGINAL_CREATED_AT = "originalCreatedAt"
 
 _NOT_TRAINED = frozenset(
     {"ttl_seconds_after_finished", "signatures", "suspend", "retrain_policy", "tracking", "purpose"}
-    | {"active_deadline_seconds", "pre_running_deadline_seconds"}
+    | {"active_deadline_seconds", "pre_running_deadline_seconds", "retry"}
 )
 """Fields that do not affect what is trained."""
 

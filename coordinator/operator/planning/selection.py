@@ -6,8 +6,8 @@ as in cert-manager's policies.
 A running training pauses when too many clusters are on hold: their owners' policies make them wait, or they
 are disconnected for so long that the aggregator is about to give them up. It also pauses when too few are
 left after an edit, an expulsion or a leave, as it would wait before its start. Refusing clusters do not pause
-it. It needs spec.clusters.minimum clusters and, of the clusters that a round asked, as many as that round
-needs.
+it, except for `PASSING_CAUSES`. It needs spec.clusters.minimum clusters and, of the clusters that a round
+asked, as many as that round needs.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.rounds import round_rules
-from coordinator.operator.planning import snapshot
+from coordinator.operator.planning import retries, snapshot
 from federation.api import meta, reasons
 from federation.api import training as training_api
 from federation.models import training_status
@@ -32,9 +32,12 @@ AGREED = frozenset({"PREPARING", "RUNNING"})
 
 _TOOK_PART = AGREED | {"STOPPED"}
 
-PERMISSION_WAITS = frozenset(
-    {Reason.APPROVAL_NEEDED, Reason.OUTSIDE_SCHEDULE, Reason.DATASET_UNAVAILABLE, Reason.LIMIT_EXCEEDED}
-)
+PASSING_CAUSES = frozenset({Reason.DATASET_UNAVAILABLE})
+"""Refusals that an owner usually ends soon. A started training waits for such an edge as for a lost link: it
+pauses if it needs the edge, and otherwise its round waits for the link's grace period.
+"""
+
+PERMISSION_WAITS = PASSING_CAUSES | {Reason.APPROVAL_NEEDED, Reason.OUTSIDE_SCHEDULE, Reason.LIMIT_EXCEEDED}
 """The reasons for which an edge waits without a client, so that the training needs none of its slots."""
 
 
@@ -57,7 +60,8 @@ class Membership:
     placed: it has one of the training's slots.
     agreed: its policy has allowed the training.
     expected: the aggregator should wait for it.
-    is_overdue: it is disconnected, and the training pauses now if it needs the cluster. See `overdue_at`.
+    is_overdue: it is disconnected or away for a passing cause, and
+        the training pauses now if it needs the cluster. See `overdue_at`.
     """
 
     cluster: str
@@ -329,6 +333,9 @@ def _membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Membershi
     """
     name = cluster.name
     report = snap.reports.get(name)
+    if report is not None and _is_away_for_a_while(name, report, snap):
+        membership = _with_slot(name, State.WAITING, report.reason, report.message, agreed=False)
+        return dataclasses.replace(membership, is_overdue=True)
     if report is not None and report.state in ("REFUSED", "FAILED"):
         refused = report.state == "REFUSED"
         return Membership(
@@ -370,6 +377,18 @@ def _membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Membershi
         report.message or "Its policy allows the training; app and credentials are being prepared there."
     )
     return _with_slot(name, State.PREPARING, report.reason, message)
+
+
+def _is_away_for_a_while(name: str, report: snapshot.Report, snap: snapshot.Snapshot) -> bool:
+    """Return whether a cluster of a started training has stopped for one of `PASSING_CAUSES`."""
+    training = snap.training
+    if report.state not in ("REFUSED", "WAITING") or report.reason not in PASSING_CAUSES:
+        return False
+    previous = training.cluster_status(name)
+    took_part = previous.state in snapshot.TAKING_PART and retries.has_worked(previous)
+    client = snap.aggregator.progress.clusters.get(name)
+    # A model service does not wait for an evaluation without end.
+    return (took_part or (client is not None and client.round > 0)) and training.evaluates is None
 
 
 def _crash(

@@ -294,11 +294,13 @@ class GracePeriods:
     start_grace_seconds: once the quorum is reached, how long the start waits for accepted clusters that have
         not connected.
     pauses_for_lost_edges: whether a training pauses before it would fail for lack of disconnected clusters.
+    retries_failed_trainings: whether a failed training waits for `spec.retry`. A simulation ends with it.
     """
 
     link_grace_seconds: float = 30.0
     start_grace_seconds: float = 0.0
     pauses_for_lost_edges: bool = False
+    retries_failed_trainings: bool = False
 
 
 @dataclasses.dataclass(frozen=True)

@@ -9,7 +9,15 @@ from collections.abc import Sequence
 from typing import Any
 
 from coordinator.aggregator import hub_messages
-from coordinator.operator.planning import desired, obstacles, prerequisites, runs, selection, snapshot
+from coordinator.operator.planning import (
+    desired,
+    obstacles,
+    prerequisites,
+    retries,
+    runs,
+    selection,
+    snapshot,
+)
 from federation.api import conditions, failures, meta, reasons, sentences
 from federation.api import training as training_api
 from federation.models import training_status
@@ -52,8 +60,8 @@ def render(snap: snapshot.Snapshot, plan: desired.DesiredState) -> Status:
     until the plan's ``recheck_at``.
     """
     training, before = snap.training, snap.training.status
-    if runs.is_due(training):
-        return before  # until the next run begins
+    if runs.is_due(training) or retries.is_due(training):
+        return before  # until the next run or the retry begins
     if training.has_ended:
         return _with_tracked(snap)
     current, now = snap.aggregator.progress, snapshot.status_time(snap.now)
@@ -63,8 +71,7 @@ def render(snap: snapshot.Snapshot, plan: desired.DesiredState) -> Status:
     keeps_figures = quiet and (plan.stage not in desired.ACTIVE or training.has_begun)
     figures = before if keeps_figures else _figures(snap)
     counters, started_at = figures.round, figures.started_at
-    is_suspended = plan.stage is desired.Stage.SUSPENDED and desired.may_have_client_state(snap)
-    if is_suspended or desired.is_paused(snap, plan.stage):
+    if desired.keeps_suspended_clients(snap, plan.stage) or desired.is_paused(snap, plan.stage):
         started_at = started_at or now  # its condition no longer shows it
     model = before.model if before.run else figures.model  # of an earlier run, until this one has one
     if (finished := current.finished) is not None and finished.model_uri:
@@ -93,6 +100,7 @@ def render(snap: snapshot.Snapshot, plan: desired.DesiredState) -> Status:
         original_uid=before.original_uid,
         original_created_at=before.original_created_at,
         run=before.run,
+        retry=retries.count(snap, has_failed=now_phase is Phase.FAILED),
     )
     return status.model_copy(update={"summary": _summary(status, plan, snap)})
 

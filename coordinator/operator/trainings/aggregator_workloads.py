@@ -555,6 +555,7 @@ def configuration(
         log_level=settings.log_level,
         certified_since=training.certified_since - CLOCKS_DIFFER_SECONDS,
         reached_round=training.status.current_round,
+        retry=training.status.retry or 0,
         expected_clusters=max(clusters, 1),
         transferred=status.transferred(training.status),
         link_grace_seconds=settings.link_grace_seconds,

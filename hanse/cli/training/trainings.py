@@ -100,6 +100,23 @@ def resume(
     output.result(form, message, {"training": training, "suspend": False})
 
 
+@app.command("retry", connects=True)
+def retry(
+    training: options.TrainingName,
+    namespace: options.Namespace = "",
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """Continue a failed training in its round, after you have removed the cause.
+
+    Example: `hanse trainings retry cardiology/hospitals`
+    """
+    session = options.session()
+    training = session.training_name(training, namespace)
+    retried = session.run(trainings.retry, training)
+    message = f"{training} continues; follow it with: {session.command('watch', training)}"
+    output.result(form, message, {"training": training, "retry": retried.spec["retry"]})
+
+
 @app.command("delete", connects=True)
 def delete(
     typed_names: Annotated[

@@ -205,6 +205,28 @@ def test_a_training_is_suspended_and_resumed(hub: ContextTerminal) -> None:
     assert "has ended (Completed) and cannot be suspended" in late.stderr
 
 
+def test_a_retry_raises_the_number_that_the_hub_has_seen(hub: ContextTerminal) -> None:
+    resource = in_second_round("hospitals", phase="Failed")
+    resource["status"]["retry"] = 2
+    hub.put(resource)
+    for _ in range(2):  # the hub has not seen the first
+        retried = hub.hanse("trainings", "retry", "hospitals", "-o", "json")
+        assert json.loads(retried.stdout) == {"training": "cardiology/hospitals", "retry": 3}
+    assert (
+        "run `hanse trainings retry cardiology/hospitals`"
+        in hub.hanse("trainings", "resume", "hospitals").stderr
+    )
+
+
+@pytest.mark.parametrize(
+    ("phase", "why"), [("Running", "only a failed training"), ("Failed", "the hub has not kept its state")]
+)
+def test_a_retry_that_cannot_work_is_refused(hub: ContextTerminal, phase: str, why: str) -> None:
+    hub.put(in_second_round("hospitals", phase=phase))
+    refused = hub.hanse("trainings", "retry", "hospitals")
+    assert refused.exit_code == 2 and why in refused.stderr
+
+
 @pytest.mark.parametrize(("current_round", "is_suspended"), [(0, True), (7, False)])
 def test_suspend_does_not_discard_the_rounds_of_a_confidential_training(
     hub: ContextTerminal, current_round: int, is_suspended: bool

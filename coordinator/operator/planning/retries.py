@@ -1,0 +1,110 @@
+"""Decides whether a failed training can continue, and with which status it does. Pure.
+
+A user raises `spec.retry`. The training keeps its uid, so the next aggregator resumes from its journal, and
+the clients from their saved state. Meanwhile the edges keep their assignments, marked as failed.
+
+`status.retry` is the highest `spec.retry` that the hub has seen. A failed training has the field only if it
+can continue. Version 0.6.0 wrote none, and has deleted the journal's arrays and the clients' state.
+"""
+
+from __future__ import annotations
+
+from coordinator.operator.planning import runs, snapshot
+from federation.api import conditions, failures, meta, reasons
+from federation.api import training as training_api
+from federation.models import training_status
+
+Condition = reasons.TrainingCondition
+Reason = reasons.TrainingReason
+
+_OF_THE_APP = frozenset(
+    {Reason.APP_NOT_LOADABLE, Reason.CLIENT_APP_FAILED, Reason.SERVER_APP_EXITED, Reason.SERVER_APP_FAILED}
+)
+"""Failures whose cause may be in the app. A retry cannot change the app."""
+
+_LASTING_CONDITIONS = frozenset({Condition.ACCEPTED, Condition.DIVERGED, Condition.EVALUATED})
+
+
+def is_possible(snap: snapshot.Snapshot) -> bool:
+    """Return whether the training could continue if it failed now.
+
+    A confidential aggregator has no journal on a disk, and a model service repeats its evaluation itself.
+    """
+    training = snap.training
+    has_journal = training.spec.confidential is None and training.evaluates is None
+    return snap.limits.retries_failed_trainings and has_journal and not training.spec.stop
+
+
+def is_awaited(training: snapshot.Training) -> bool:
+    """Return whether the training has failed, and a user may still continue it."""
+    return training_status.may_retry(training.status) and not training.spec.stop
+
+
+def is_due(training: snapshot.Training) -> bool:
+    """Return whether a user has asked to continue. A spec that trains something else begins a new run."""
+    is_requested = (training.spec.retry or 0) > (training.status.retry or 0)
+    return is_awaited(training) and is_requested and not runs.is_due(training)
+
+
+def count(snap: snapshot.Snapshot, *, has_failed: bool) -> int | None:
+    """Return `status.retry`."""
+    highest = max(snap.training.spec.retry or 0, snap.training.status.retry or 0)
+    if has_failed:
+        return highest if is_possible(snap) else None
+    return highest or None
+
+
+def with_advice(snap: snapshot.Snapshot, failure: snapshot.Problem) -> snapshot.Problem:
+    """Return a failure whose sentence names the retry, if the training has rounds to lose."""
+    training, is_of_app = snap.training, failure.reason in _OF_THE_APP
+    number = max(snap.aggregator.progress.round, training.status.current_round)
+    if not is_possible(snap) or number < (2 if is_of_app else 1):
+        return failure
+    step = f"continue in round {number} with `hanse trainings retry {training.namespace}/{training.name}`"
+    sentence, newline, details = failure.message.partition("\n")
+    if is_of_app:
+        sentence = f"{sentence} If the cause is outside the app, remove it, and {step}."
+    elif (replaced := failures.replace_restart(sentence, step)) != sentence:
+        sentence = replaced
+    else:
+        sentence = f"{sentence} When the cause is removed, {step}."
+    return snapshot.Problem(failure.reason, f"{sentence}{newline}{details}")
+
+
+def has_worked(entry: training_api.ClusterStatus) -> bool:
+    """Return whether a cluster's client may have saved state. A restarted aggregator knows only a part."""
+    has_signs = entry.round or entry.last_update_at or entry.bytes_down or entry.examples is not None
+    return bool(has_signs) and entry.state != reasons.ClusterState.LEFT
+
+
+def next_status(training: snapshot.Training, now: float) -> training_api.FederatedTrainingStatus:
+    """Return the status with which a failed training goes on: that of a pause, so that it waits for its
+    clusters and slots. Without the condition Suspended, its deadlines begin again.
+    """
+    status = training.status
+    reason = Reason.WAITING_FOR_CLUSTERS if training.has_begun else Reason.NOT_STARTED
+    message = "spec.retry was raised, so the training continues."
+    waits = [
+        conditions.condition(type_, False, reason, message)
+        for type_ in (Condition.QUORUM_REACHED, Condition.RUNNING)
+    ]
+    waits += conditions.common(conditions.Progress.RECONCILING, reason, message)
+    asked_again = {"state": reasons.ClusterState.SELECTED, "reason": None, "message": None}
+    return status.model_copy(
+        update={
+            "observed_generation": training.generation,
+            "phase": reasons.TrainingPhase.WAITING,
+            "conditions": (
+                *(entry for entry in status.conditions if entry.type in _LASTING_CONDITIONS),
+                *map(meta.Condition.model_validate, conditions.merge((), waits, training.generation, now)),
+            ),
+            "completed_at": None,
+            "clusters": tuple(
+                entry.model_copy(update=asked_again) for entry in status.clusters if has_worked(entry)
+            ),
+            # Another training must not start from the model of an unfinished one.
+            "model": status.model if status.run else None,
+            "retry": training.spec.retry,
+            "summary": None,
+        }
+    )

@@ -1,0 +1,113 @@
+"""A retry asks again for what has failed in the last phase, and for nothing else."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from coordinator.aggregator.journal import database, entries, schema
+from coordinator.aggregator.rounds import events
+
+FACTS = {"training": "lab/ward", "uid": "uid-1", "app": "app"}
+ZURICH, BASEL, KIEL = 7, 8, 9
+ASKS = entries.NodesGiven(nodes=(entries.Node(node=ZURICH, cluster="zurich"),), main=True)
+POLLS = ASKS.model_copy(update={"main": False})
+
+
+def pushed(number: int, *nodes: int, **fields: object) -> entries.Pushed:
+    messages = [
+        entries.SentMessage(message_id=f"p-{number}-{node}", node=node, fingerprint="f") for node in nodes
+    ]
+    usual = {"kind": events.Kind.TRAIN, "round": number, "waits": True, "main": True}
+    return entries.Pushed(batch_id=f"p-batch-{number}-{nodes[0]}", messages=messages, **usual | fields)
+
+
+def accepted(number: int, node: int) -> entries.Received:
+    return entries.Received(message_id=f"p-{number}-{node}", node=node, verdict=entries.AcceptedReply())
+
+
+def failed(number: int, node: int) -> entries.Received:
+    verdict = entries.FailedReply(code=2, reason="OSError")
+    return entries.Received(message_id=f"p-{number}-{node}", node=node, verdict=verdict)
+
+
+def closed(batch: entries.Pushed) -> entries.Closed:
+    return entries.Closed(batch_id=batch.batch_id, outcomes=())
+
+
+def retried(
+    directory: Path, recorded: list[entries.Any], *, retry: int = 1, unsent: str = ""
+) -> list[entries.Any]:
+    """Append entries, retry, and return what this process and the next one replay."""
+    journal = database.Journal(directory, FACTS)
+    journal.fact(schema.PREFIX, lambda: "p")
+    if unsent:
+        journal.replace_fact(schema.UNSENT, unsent)
+    for entry in recorded:
+        journal.append(entry)
+    journal.commit()
+    journal.close()
+    replays = []
+    for _ in range(2):
+        journal = database.Journal(directory, FACTS)
+        journal.reopen(retry)
+        replays.append([entry for entry, _ in journal.recovered])
+        journal.close()
+    assert replays[0] == replays[1]
+    return replays[0]
+
+
+def test_only_the_failed_message_gets_a_new_id(tmp_path: Path) -> None:
+    first, last = pushed(1, ZURICH, BASEL), pushed(2, ZURICH, BASEL, KIEL)
+    finished = [ASKS, first, accepted(1, ZURICH), failed(1, BASEL), closed(first), ASKS]
+
+    replay = retried(tmp_path, [*finished, last, accepted(2, ZURICH), failed(2, BASEL), closed(last)])
+
+    *earlier, reopened, reply = replay
+    assert (earlier, reply) == (finished, accepted(2, ZURICH))
+    zurich, basel, kiel = reopened.messages
+    assert (zurich, kiel) == (last.messages[0], last.messages[2])
+    assert basel.message_id.startswith("p.") and basel.message_id.endswith("-2-8")
+
+
+def test_all_threads_of_the_last_phase_count(tmp_path: Path) -> None:
+    earlier = pushed(1, BASEL, main=False)
+    basel, zurich = pushed(2, BASEL, main=False), pushed(2, ZURICH, main=False)
+    finished = [earlier, failed(1, BASEL), closed(earlier)]
+    of_zurich = [zurich, accepted(2, ZURICH), closed(zurich), POLLS]
+
+    replay = retried(tmp_path, [*finished, basel, closed(basel), *of_zurich])
+
+    assert replay == [*finished, basel, *of_zurich]
+
+
+@pytest.mark.parametrize("waits", [True, False])
+def test_an_error_stays_with_which_the_app_has_gone_on(tmp_path: Path, waits: bool) -> None:
+    batch = pushed(1, ZURICH, waits=waits)
+    recorded = [
+        ASKS,
+        batch,
+        failed(1, ZURICH),
+        closed(batch) if waits else entries.Pulled(outcomes=(), main=True),
+    ]
+
+    assert retried(tmp_path, [*recorded, ASKS, POLLS]) == recorded
+
+
+def test_a_round_that_had_too_few_clusters_asks_who_is_there_now(tmp_path: Path) -> None:
+    first, last = pushed(1, ZURICH, BASEL), pushed(2, ZURICH)
+    finished = [ASKS, first, accepted(1, ZURICH), failed(1, BASEL), closed(first)]
+    restart = entries.Resumed(at_unix=1)
+
+    replay = retried(tmp_path, [*finished, ASKS, restart, ASKS, last], unsent=last.batch_id)
+
+    assert replay == [*finished, restart]
+    assert retried(tmp_path, [last], retry=2) == [*finished, restart, last], "this time it was sent"
+
+
+def test_a_restart_without_a_new_retry_changes_nothing(tmp_path: Path) -> None:
+    recorded = [pushed(1, ZURICH), failed(1, ZURICH)]
+    assert retried(tmp_path / "never", recorded, retry=0) == recorded
+    assert retried(tmp_path / "once", []) == []
+    assert retried(tmp_path / "once", recorded) == recorded
