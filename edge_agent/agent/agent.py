@@ -97,7 +97,7 @@ class Agent:
         self._tasks = asyncio.TaskGroup()
         self._uid_of: dict[str, str] = {}
         self._starting: set[str] = set()
-        self._evaluations: dict[str, assignments.Assignment] = {}
+        self._evaluations: dict[str, assignments.Checked] = {}
         """The assignments, by uid, whose client stores a model for a model service."""
         self._unwanted: set[str] = set()
         """Assignments that are to be stopped while their client is still being started."""
@@ -318,7 +318,7 @@ class Agent:
         except OSError as error:  # the next poll tries again
             _log.warning("routes not published", error=str(error))
 
-    def _decide_or_refuse(self, assignment: assignments.Assignment) -> decision.Decision:
+    def _decide_or_refuse(self, assignment: assignments.Checked) -> decision.Decision:
         try:
             return self._decide(assignment)
         except Exception as error:  # an invalid assignment must not end the agent
@@ -331,7 +331,7 @@ class Agent:
             )
             return decision.Refused(reasons.ClusterReason.POLICY_DENIED, "", message)
 
-    def _decide(self, assignment: assignments.Assignment) -> decision.Decision:
+    def _decide(self, assignment: assignments.Checked) -> decision.Decision:
         offer = self._offer(assignment.dataset)
         if offer is None or offer.unavailable:
             message = offer.unavailable if offer else None
@@ -360,7 +360,7 @@ class Agent:
             return decided
         return dataclasses.replace(decided, setup=self._backend.setup_of(decided, _as_given(offer, decided)))
 
-    def _request(self, assignment: assignments.Assignment, offer: offers.Offer) -> decision.Request:
+    def _request(self, assignment: assignments.Checked, offer: offers.Offer) -> decision.Request:
         return decision.read_request(
             assignment,
             hub=self._hub,
@@ -373,7 +373,7 @@ class Agent:
     def _offer(self, dataset: str) -> offers.Offer | None:
         return next((offer for offer in self._declared.offers if offer.name == dataset), None)
 
-    def _on_assignments(self, hub: str, assigned: tuple[assignments.Assignment, ...]) -> None:
+    def _on_assignments(self, hub: str, assigned: tuple[assignments.Checked, ...]) -> None:
         failpoints.reach("agent.assigned")
         self._hub = hub
         self._enqueue(events.AssignmentsReceived(assigned))
@@ -440,7 +440,7 @@ class Agent:
         else:
             self._enqueue(events.BundleFetched(instruction.uid, instruction.digest))
 
-    async def _request_certificate(self, assignment: assignments.Assignment) -> None:
+    async def _request_certificate(self, assignment: assignments.Checked) -> None:
         outcome = await self._credentials.request(assignment)
         failpoints.reach("agent.client-certified")
         self._enqueue(outcome)
@@ -488,6 +488,8 @@ class Agent:
             workload = await self._backend.workload(
                 self._hub, instruction.assignment, instruction.decision, offer
             )
+            if instruction.uid in self._unwanted:  # the hub can delay a start until the owner has refused it
+                raise interface.RuntimeFailure("it was stopped before its start")
             self._uid_of[name] = instruction.uid
             if instruction.assignment.evaluates is not None:
                 self._evaluations[instruction.uid] = instruction.assignment
@@ -522,7 +524,7 @@ class Agent:
         _log.warning("client not started", uid=uid, detail=detail)
         self._enqueue(events.ClientExited(uid, None, detail, reason=reason, has_run=False))
 
-    async def _ensure_app(self, assignment: assignments.Assignment) -> None:
+    async def _ensure_app(self, assignment: assignments.Checked) -> None:
         """Fetch the app again if it was evicted while the client waited or ran."""
         if assignment.from_bundle:
             digest = assignment.app_digest
@@ -530,7 +532,7 @@ class Agent:
                 digest, app_downloads.fetch, self._settings.channel, digest, self._backend.bundle_store
             )
 
-    async def _ensure_environment(self, assignment: assignments.Assignment) -> None:
+    async def _ensure_environment(self, assignment: assignments.Checked) -> None:
         """Wait for the app's packages. That may take hours, so a stop cancels it."""
         uid = assignment.uid
 

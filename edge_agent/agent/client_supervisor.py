@@ -49,7 +49,7 @@ and begin its turn again, or the new copies would get only the rest of the turn.
 @dataclasses.dataclass(slots=True)
 class _Group:
     client: interface.Workload
-    assignment: assignments.Assignment
+    assignment: assignments.Checked
     offer: offers.Offer
     protection: budget.Protection
     directory: pathlib.Path
@@ -110,7 +110,7 @@ class Supervisor:
             yield await self._events.get()
 
     async def start(
-        self, client: interface.Workload, assignment: assignments.Assignment, offer: offers.Offer
+        self, client: interface.Workload, assignment: assignments.Checked, offer: offers.Offer
     ) -> None:
         """Start the client, or on a private data set its copies. Raises: as `interface.Runtime.start`."""
         if offer.protection is None:

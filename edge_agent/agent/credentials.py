@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import dataclasses
 import datetime as dt
+import functools
 import pathlib
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
@@ -445,10 +446,11 @@ class ClientCredentials:
         self._credential_of: dict[str, str] = {}
 
     async def request(
-        self, assignment: assignments.Assignment
+        self, assignment: assignments.Checked
     ) -> events.CertificateIssued | events.CertificateNotIssued:
         """Request a certificate for the assignment's client. On success, renew it from then on."""
-        uid, refused = assignment.uid, reasons.ClusterReason.CREDENTIALS_REFUSED
+        refused = reasons.ClusterReason.CREDENTIALS_REFUSED
+        not_issued = functools.partial(events.CertificateNotIssued, assignment.uid, assignment.identity)
         path = self._backend.paths.client_credentials(assignment)
         try:
             await self._obtain(assignment)
@@ -456,17 +458,16 @@ class ClientCredentials:
             denial = denials.from_rpc_error(error)
             reason = refused if denial else reasons.ClusterReason.LINK_LOST
             message = denial.message if denial else f"the hub is unreachable: {describe(error)}"
-            return events.CertificateNotIssued(uid, reason, message, denial is None or denial.may_retry)
+            return not_issued(reason, message, denial is None or denial.may_retry)
         except (identities.InvalidIdentity, NotEnrolled) as error:
-            return events.CertificateNotIssued(uid, refused, str(error), may_retry=False)
+            return not_issued(refused, str(error), may_retry=False)
         except OSError as error:
             message = f"the client's certificate cannot be stored: {error}; make room at {path}"
-            full = reasons.ClusterReason.STORAGE_FULL
-            return events.CertificateNotIssued(uid, full, message, may_retry=True)
+            return not_issued(reasons.ClusterReason.STORAGE_FULL, message, may_retry=True)
         self._begin(assignment, is_due=False)
-        return events.CertificateIssued(uid)
+        return events.CertificateIssued(assignment.uid, assignment.identity)
 
-    def take_over(self, assignment: assignments.Assignment) -> None:
+    def take_over(self, assignment: assignments.Checked) -> None:
         """Renew the certificate of a client that an earlier agent started, now and with a new key."""
         self._begin(assignment, is_due=True)
 
@@ -481,14 +482,14 @@ class ClientCredentials:
         for uid in tuple(self._renewals):
             self.end(uid)
 
-    def _begin(self, assignment: assignments.Assignment, *, is_due: bool) -> None:
+    def _begin(self, assignment: assignments.Checked, *, is_due: bool) -> None:
         self.end(assignment.uid)
         self._renewals[assignment.uid] = asyncio.create_task(self._renew(assignment, is_due=is_due))
         self._credential_of[assignment.uid] = str(self._backend.paths.client_credentials(assignment))
         if is_due:  # its bundle is not known yet
             self._follower.hold(self._credential_of[assignment.uid], following.MIXED)
 
-    async def _renew(self, assignment: assignments.Assignment, *, is_due: bool) -> None:
+    async def _renew(self, assignment: assignments.Checked, *, is_due: bool) -> None:
         # Renew until the assignment ends, even after the certificate has expired: a client resumes once it
         # has a new one. Denials are retried too, because a restarted hub may not know the assignment yet.
         path, failures = self._backend.paths.client_credentials(assignment), 0
@@ -516,12 +517,12 @@ class ClientCredentials:
                 is_due, failures = False, 0
                 _log.info("certificate renewed", identity=self._identity(assignment).uri)
 
-    def _identity(self, assignment: assignments.Assignment) -> identities.ClientIdentity:
+    def _identity(self, assignment: assignments.Checked) -> identities.ClientIdentity:
         return identities.ClientIdentity(
             self._trust_domain, self._cluster, assignment.namespace, assignment.name, assignment.dataset
         )
 
-    async def _obtain(self, assignment: assignments.Assignment) -> None:
+    async def _obtain(self, assignment: assignments.Checked) -> None:
         async def issue(csr_pem: bytes) -> hanse_pb2.CertificateReply:
             async with self._channel.use() as channel:
                 stub = hanse_pb2_grpc.ControlStub(channel)

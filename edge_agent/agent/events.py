@@ -24,7 +24,7 @@ class FoundDuplicate:
 class AssignmentsReceived:
     """The hub's complete list of assignments. Assignments that are missing from it have ended."""
 
-    assignments: tuple[assignments.Assignment, ...]
+    assignments: tuple[assignments.Checked, ...]
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -48,6 +48,7 @@ class CertificateIssued:
     """The client's key and certificate have been written."""
 
     uid: str
+    identity: assignments.Identity
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -64,6 +65,7 @@ class BundleNotFetched:
 @dataclasses.dataclass(frozen=True, slots=True)
 class CertificateNotIssued:
     uid: str
+    identity: assignments.Identity
     reason: reasons.ClusterReason
     message: str
     may_retry: bool
@@ -78,7 +80,7 @@ class ClientFound:
     setup: what it was started with, see `clients.setups`.
     """
 
-    assignment: assignments.Assignment
+    assignment: assignments.Checked
     is_filtered: bool = False
     setup: Mapping[str, str] = dataclasses.field(default_factory=dict)
 

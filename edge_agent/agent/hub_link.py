@@ -12,6 +12,7 @@ import asyncio
 import collections
 import contextlib
 import json
+import math
 import random
 import secrets
 import sys
@@ -68,6 +69,8 @@ HAS_COPY = (
     "hub's operator to expel this edge and to invite it again"
 )
 
+MAXIMUM_HUB_NAME_CHARACTERS = 253
+
 LINES_PER_MESSAGE = 200
 LINE_CHARACTERS = 2000
 
@@ -117,7 +120,7 @@ class _Deferred(Exception):
         )
 
 
-OnAssignments = Callable[[str, tuple[assignments.Assignment, ...]], None]
+OnAssignments = Callable[[str, tuple[assignments.Checked, ...]], None]
 """Receives the hub's name and its complete list of assignments."""
 
 
@@ -315,6 +318,7 @@ class Link:
                     _handle_goodbye(first.goodbye)
                 if first.WhichOneof("body") != "welcome":
                     raise _SessionEnded("the hub did not begin with a welcome")
+                _check_welcome(first.welcome)
                 self.is_contested = self._is_duplicate = False
                 self._connected(connected=True)
                 failpoints.reach("agent.session-open")
@@ -425,6 +429,14 @@ async def _read(call: grpc.aio.StreamStreamCall) -> hanse_pb2.HubMessage:
     return message
 
 
+def _check_welcome(welcome: hanse_pb2.AgentWelcome) -> None:
+    """Raise _SessionEnded for a value that no hub needs. Its name goes into messages and annotations."""
+    if len(welcome.hub) > MAXIMUM_HUB_NAME_CHARACTERS or not welcome.hub.isprintable():
+        raise _SessionEnded(f"the hub's name {welcome.hub[:100]!r} is too long, or not printable")
+    if not math.isfinite(welcome.heartbeat_interval_seconds):
+        raise _SessionEnded("the hub's interval for heartbeats is no number")
+
+
 def _handle_goodbye(goodbye: hanse_pb2.Goodbye) -> None:
     if not goodbye.may_return:
         raise PermanentlyDenied(
@@ -437,7 +449,7 @@ def _handle_goodbye(goodbye: hanse_pb2.Goodbye) -> None:
     raise _SessionEnded(goodbye.message or f"the hub closed the session: {goodbye.reason}")
 
 
-def _readable(message: hanse_pb2.Assignments, hub_address: str) -> tuple[assignments.Assignment, ...]:
+def _readable(message: hanse_pb2.Assignments, hub_address: str) -> tuple[assignments.Checked, ...]:
     readable = []
     for assignment in message.assignments:
         try:

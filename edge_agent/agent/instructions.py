@@ -35,7 +35,7 @@ class RequestCertificate:
     """Generate a key and request a certificate. The answer is CertificateIssued or CertificateNotIssued."""
 
     uid: str
-    assignment: assignments.Assignment
+    assignment: assignments.Checked
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -45,7 +45,7 @@ class StartClient:
     """
 
     uid: str
-    assignment: assignments.Assignment
+    assignment: assignments.Checked
     decision: policy.Allowed
 
 
@@ -61,7 +61,7 @@ class Discard:
     """Remove the assignment's files, keys and state."""
 
     uid: str
-    assignment: assignments.Assignment
+    assignment: assignments.Checked
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

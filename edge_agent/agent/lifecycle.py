@@ -16,6 +16,8 @@ A client crashes:
 A training is suspended and resumed:
     Running -> Resting (StopClient) Stopping -> the client has ended -> Deciding -> Preparing -> Ready
     -> the aggregator has an address (StartClient) Running, with the saved state of the previous client
+The hub gives a uid to another training or data set:
+    the assignment is withdrawn, and when it is Gone, a new one begins. Nothing passes from one to the other.
 A client of an earlier agent is still running:
     ClientFound Running -> as above; the app and the certificate are fetched if the client must be restarted
 
@@ -38,7 +40,7 @@ from federation.api import reasons
 from federation.system import backoff
 from federation.wire import assignments
 
-Assignment = assignments.Assignment
+Assignment = assignments.Checked
 
 FIRST_BACKOFF_SECONDS = 1.0
 LONGEST_BACKOFF_SECONDS = 60.0
@@ -245,6 +247,8 @@ class _Entry:
     assignment: Assignment
     stage: _Stage = _Plain(State.DECIDING)
     is_assigned: bool = True
+    successor: Assignment | None = None
+    """It has this uid and another identity, and begins when this one is gone."""
     decision: policy.Decision | None = None
     is_filtered: bool = False
     hold: events.GateHolds | None = None
@@ -313,7 +317,10 @@ class AssignmentStateMachine:
             self._settle(now, entry := self._entries[uid])
             if entry.is_concealed and (report := _concealing_report(entry)) is not None:
                 self._send(entry, report)
-        self._entries = {uid: entry for uid, entry in self._entries.items() if entry.state is not State.GONE}
+            if entry.state is State.GONE:
+                del self._entries[uid]
+                if entry.successor is not None:
+                    self._entries[uid] = _Entry(entry.successor)
         return self._instructions
 
     def states(self) -> dict[str, State]:
@@ -338,7 +345,7 @@ class AssignmentStateMachine:
             return is_filtered and not entry.assignment.on_hold
         return entry.phase not in (None, _Phase.FETCHING_PACKAGES)
 
-    def assignments(self) -> tuple[assignments.Assignment, ...]:
+    def assignments(self) -> tuple[assignments.Checked, ...]:
         """Return the assignments for which a policy decision is needed, ordered by uid."""
         return tuple(entry.in_force for _, entry in sorted(self._entries.items()) if entry.is_assigned)
 
@@ -389,6 +396,11 @@ class AssignmentStateMachine:
         entry = self._entries.get(event.uid)
         if entry is None:
             return  # the assignment ended before this outcome arrived
+        if (
+            isinstance(event, events.CertificateIssued | events.CertificateNotIssued)
+            and event.identity != entry.assignment.identity
+        ):
+            return  # an earlier assignment with this uid has asked for it
         supplies = entry.supplies
         if isinstance(event, events.Decided):
             entry.decision = event.decision
@@ -431,9 +443,12 @@ class AssignmentStateMachine:
     def _take_assignments(self, event: events.AssignmentsReceived) -> None:
         assigned = {assignment.uid: assignment for assignment in event.assignments}
         for uid, entry in self._entries.items():
-            entry.is_assigned = uid in assigned
+            entry.is_assigned, entry.successor = uid in assigned, None
         for uid, assignment in assigned.items():
             entry = self._entries.setdefault(uid, _Entry(assignment))
+            if assignment.identity != entry.assignment.identity:
+                entry.is_assigned, entry.successor = False, assignment
+                continue
             before, entry.assignment = entry.assignment, assignment
             if before.on_hold:  # every client enters its queue again, however it has ended
                 entry.history.ended_by_itself = False
@@ -443,8 +458,6 @@ class AssignmentStateMachine:
             if entry.state is State.RUNNING and _work(before) == _work(assignment):
                 continue  # the client keeps running unless policy refuses the new number of rounds
             entry.history.restarts = 0
-            if _identity(before) != _identity(assignment):
-                entry.supplies.has_certificate = False
             self._move(entry, Trigger.CHANGED)
 
     def _settle(self, now: float, entry: _Entry) -> None:
@@ -721,7 +734,7 @@ def _trigger_of(decision: policy.Decision | None) -> Trigger | None:
     return Trigger.REFUSED if isinstance(decision, policy.Refused) else Trigger.DEFERRED
 
 
-def _task(assignment: assignments.Assignment) -> assignments.Assignment:
+def _task(assignment: assignments.Checked) -> assignments.Checked:
     """Return the assignment without its address, generation, suspension and signatures: a change of these
     needs no new client.
     """
@@ -738,10 +751,6 @@ def _task(assignment: assignments.Assignment) -> assignments.Assignment:
 def _work(assignment: Assignment) -> Assignment:
     """Return the task without what applies from a client's next start, and without the number of rounds."""
     return dataclasses.replace(_task(assignment), rounds=0, limits={}, requests={}, maximum_restarts=0)
-
-
-def _identity(assignment: Assignment) -> tuple[str, ...]:
-    return assignment.namespace, assignment.name, assignment.dataset
 
 
 def _outdated(client: _Running, entry: _Entry) -> Trigger | None:

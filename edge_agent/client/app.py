@@ -166,6 +166,8 @@ class Client:
         if variables is not None:
             variables.is_incomplete = bool(kept_generators and kept_generators.unrestored)
             app = variables.around(app, exchange.send_log)
+        if config.only_evaluates:
+            app = kept_models.only_evaluating(app)
         models = None if config.kept_model is None else kept_models.KeptModels(config.kept_model, config)
         self._worker = worker.Worker(
             around_app(app if models is None else models.around(app)), context, _app_code(config)

@@ -15,14 +15,14 @@ import shutil
 from collections.abc import Mapping
 from typing import Any
 
-from flwr.app import ArrayRecord, Context, Message, MetricRecord, RecordDict
+from flwr.app import ArrayRecord, Context, Error, Message, MetricRecord, RecordDict
 
 from edge_agent.client import config as client_config
 from edge_agent.client import shutdown
 from federation.api import kept_models as api
 from federation.apps import bundle
 from federation.apps import lock as locks
-from federation.flower import model_files
+from federation.flower import host, model_files
 from federation.models import stored_models
 from federation.system import durable, version
 from federation.telemetry import logs
@@ -36,6 +36,18 @@ EVALUATION = "evaluation.json"
 
 KEPT_OTHERS = 2
 """How many models are kept beside the one in service and the last one, so that a user can return to them."""
+
+
+def only_evaluating(app: shutdown.App) -> shutdown.App:
+    """Return the app, wrapped so that each message but an evaluation gets an error."""
+
+    def call(message: Message, context: Context) -> object:
+        if message.metadata.message_type.partition(".")[0] == EVALUATE:
+            return app(message, context)
+        reason = "the edge has allowed only the evaluation of a model; ask its owner to allow a training"
+        return Message(Error(code=host.ERROR_APP_RAISED, reason=reason), reply_to=message)
+
+    return call
 
 
 class KeptModels:

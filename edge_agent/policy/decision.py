@@ -9,7 +9,13 @@ A rule has three kinds of fields. Its selectors (trainings, creators, purposes, 
 strategies) say which trainings it is about. Its conditions (schedule, approval, most limits) say whether it
 allows them now. Its protections (release, masks, attestation, the daily limit) hold for every training that
 it selects, whichever rule allows it. Otherwise a hub could shed a protection by breaking a condition, or by
-waiting for the night. The owner's rejection of a training holds against all rules.
+waiting for the night.
+
+The owner's rejection of a training holds against all rules. It also holds for the code: with another name,
+purpose or setting, that code needs the owner's approval under every rule.
+
+The hub says whether it asks for an evaluation, which needs no approval of its own. So an evaluation gets less
+than a training: one round, no message but `evaluate`, and under a `release` no arrays.
 
 Trust in a trainer is a permission: only a rule that allows the training gives it. While such a rule waits, no
 other rule starts the training, because copies of the app would then spend the budget.
@@ -21,6 +27,7 @@ import collections
 import dataclasses
 import datetime as dt
 import decimal
+import functools
 import hashlib
 import json
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -43,7 +50,7 @@ _Reason = reasons.ClusterReason
 Use = approvals.Use
 
 
-@dataclasses.dataclass(frozen=True, slots=True)
+@dataclasses.dataclass(frozen=True)
 class Request:
     """The hub's request to run a training, or to serve its model.
 
@@ -93,7 +100,7 @@ class Request:
     def sorted_run_config(self) -> str:
         return json.dumps(json.loads(self.run_config), sort_keys=True)
 
-    @property
+    @functools.cached_property
     def terms(self) -> approvals.Terms:
         """What an approval of this request covers. An upgrade of the edge's own image does not change it."""
         values: dict[str, Any] = {part.term: getattr(self, part.term) for part in behaviour.PARTS}
@@ -247,18 +254,50 @@ def decide(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetim
 def decide_after_waiting(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetime) -> Decision:
     """Return the decision once the owner has approved the training, at the next time at which it may run."""
     names = frozenset({f"{request.namespace}/{request.training}"})
-    approved = [
-        dataclasses.replace(rule, approved=names) for policy in policies for rule in rules.read(policy)
-    ]
+    approved = [dataclasses.replace(rule, approved=names) for rule in _read_rules(request, policies)]
     return _decide_at_next_opening(request, approved, now, len(policies))
 
 
 def without_approval(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetime) -> Decision:
     """Like `decide_after_waiting`, by the rules that need no approval."""
-    automatic = [
-        rule for policy in policies for rule in rules.read(policy) if rule.denies or not rule.manual_approval
-    ]
+    automatic = [rule for rule in _read_rules(request, policies) if rule.denies or not rule.manual_approval]
     return _decide_at_next_opening(request, automatic, now, len(policies))
+
+
+def _read_rules(request: Request, policies: Sequence[api.EdgePolicy]) -> Sequence[rules.Rule]:
+    return _mark_rejected_code(request, [rule for policy in policies for rule in rules.read(policy)])
+
+
+def find_rejection_of_code(request: Request, candidates: Sequence[rules.Rule]) -> approvals.Verdict | None:
+    """Return the latest rejection of the request's code, whatever the other terms were."""
+    rejections = (
+        verdict
+        for rule in candidates
+        for verdict in rule.verdicts
+        if verdict.result is approvals.Result.REJECTED and _has_same_code(verdict.terms, request.terms)
+    )
+    return max(rejections, key=lambda verdict: verdict.at, default=None)
+
+
+def _has_same_code(rejected: approvals.Terms, asked: approvals.Terms) -> bool:
+    if asked.use is Use.TRAINING and rejected.use is not Use.TRAINING:
+        return False  # the owner has rejected only the use of a model
+    if rejected.app_digest or asked.app_digest:
+        return rejected.app_digest == asked.app_digest
+    # A service does not name the ClientApp of an image.
+    return rejected.image == asked.image and asked.client_app in ("", rejected.client_app)
+
+
+def _mark_rejected_code(request: Request, candidates: Sequence[rules.Rule]) -> Sequence[rules.Rule]:
+    """Return the rules, each with a need for an approval of exact terms if the code was rejected."""
+    if find_rejection_of_code(request, candidates) is None:
+        return candidates
+    return [
+        rule
+        if rule.has_rejected_code
+        else dataclasses.replace(rule, has_rejected_code=True, manual_approval=True, approved=frozenset())
+        for rule in candidates
+    ]
 
 
 def _decide_at_next_opening(
@@ -289,7 +328,13 @@ def decide_by_rules(
             f"ask its owner to allow {request.namespace}/{request.training} in one"
         )
         return Refused(_Reason.NO_POLICY, "", message)
-    ordered = _sort_rules(candidates)
+    if request.use is Use.EVALUATION and (request.strategy, request.rounds) != (training_api.EVALUATION, 1):
+        message = (
+            f"{request.cluster} evaluates a model only in one round of the strategy "
+            f"{training_api.EVALUATION}; remove the annotation hanse.dev/evaluates from the training"
+        )
+        return Refused(_Reason.POLICY_DENIED, "", message)
+    ordered = _sort_rules(_mark_rejected_code(request, candidates))
     for rule in ordered:
         if _denies(request, rule) and (rule.unusable or _applies(request, rule, now)):
             return Refused(_Reason.POLICY_DENIED, rule.name, _describe_denial(request, rule))
@@ -372,7 +417,10 @@ def _decide_by_strictest(
         return Refused(finding.reason, strictest.name, message)
     limiting = rule if by_egress[0].egress_bytes_per_day is None else by_egress[0]
     verdict = _find_valid_approval(request, rule, now) if rule.manual_approval else None
-    is_approved = request.use is Use.TRAINING and all(candidate.manual_approval for candidate in allowing)
+    is_approved = request.use is not Use.SERVICE and all(candidate.manual_approval for candidate in allowing)
+    approved_rounds = request.rounds
+    if request.use is Use.EVALUATION:  # each approved round makes a model that may be evaluated
+        approved_rounds = 0 if verdict is None else verdict.terms.rounds
     return Allowed(
         rule.name,
         _grant_resources(request, rule),
@@ -382,8 +430,8 @@ def _decide_by_strictest(
         is_approved_by_name=rule.manual_approval and verdict is None,
         trusts_trainer=rule.trusts_trainer,
         hub_wheels=rule.hub_wheels,
-        approved_replies=release.replies_in(request.rounds)
-        if release and is_approved and request.rounds
+        approved_replies=release.replies_in(approved_rounds)
+        if release and is_approved and approved_rounds
         else None,
         approval=_identify_approval(request, verdict) if release and is_approved else None,
         egress_bytes_per_day=limiting.egress_bytes_per_day,
@@ -402,8 +450,13 @@ def _decide_by_strictest(
 
 
 def _identify_approval(request: Request, verdict: approvals.Verdict | None) -> str:
-    """Return a digest that changes only if the owner approves again. No verdict: a name is approved."""
+    """Return a digest that changes only if the owner approves again. No verdict: a name is approved.
+
+    Evaluations have their own count, so that a model service cannot use up the replies of its training.
+    """
     occasion = request.terms.training if verdict is None else f"{verdict.terms.id} {verdict.at.timestamp()}"
+    if request.use is Use.EVALUATION:
+        occasion += " evaluations"
     return hashlib.sha256(occasion.encode()).hexdigest()
 
 
@@ -835,6 +888,8 @@ def _check_approval(request: Request, rule: rules.Rule, now: dt.datetime) -> _Fi
     cause = ""
     if any(_find_verdicts(request, rule, approvals.Result.APPROVED)):
         cause = ", because the last one has expired"
+    elif rule.has_rejected_code:
+        cause = ", because the owner has rejected this code before"
     elif any(
         verdict.terms.training == training and verdict.result is approvals.Result.APPROVED
         for verdict in rule.verdicts

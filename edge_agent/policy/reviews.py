@@ -5,7 +5,7 @@ from __future__ import annotations
 import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
 
-from edge_agent.policy import answers, decision, private_data
+from edge_agent.policy import answers, decision, private_data, rules
 from edge_agent.policy.privacy import budget
 from federation.api import approvals, dataset, release_words, sentences
 from federation.api import policy as api
@@ -57,6 +57,9 @@ def build_approval_request(
         leaves = describe_replies(eventual, states_rounds=request.rounds > 0)
     else:
         answer, leaves = [], [f"Nothing for now, even with an approval: {eventual.message}."]
+    all_rules = [candidate for policy in policies for candidate in rules.read(policy)]
+    if (rejection := decision.find_rejection_of_code(request, all_rules)) is not None:
+        answer.insert(0, f"You have rejected this code in {rejection.terms.training}: {rejection.reason}")
     keys = request.config_maps.get(api.SIGNING_KEYS, {})
     verified = signatures.verify(request.app_digest, request.signatures or (), keys)
     rejections_first = sorted(verified, key=lambda signature: signature.approves)

@@ -143,6 +143,7 @@ class Rule:
     ceilings: Kubernetes quantities by resource name.
     approved: trainings (NAMESPACE/NAME) that the owner has approved with any app.
     verdicts: the approvals and rejections in the rule's policy.
+    has_rejected_code: `decision` sets it for a request whose code the owner has rejected.
     """
 
     policy: str
@@ -177,6 +178,7 @@ class Rule:
     manual_approval: bool = False
     approved: frozenset[str] = frozenset()
     verdicts: tuple[approvals.Verdict, ...] = dataclasses.field(default=(), repr=False)
+    has_rejected_code: bool = False
 
     @property
     def needs_own_image(self) -> bool:

@@ -1,12 +1,15 @@
-"""The hub's assignments as Python values. There is one Assignment for each training and data set."""
+"""The hub's assignments as Python values. There is one Assignment for each training and data set.
+
+An edge does not trust its hub. So the agent works only with the type `Checked`, and only `check` returns one.
+"""
 
 from __future__ import annotations
 
 import dataclasses
 import json
 import re
-from collections.abc import Mapping, MutableSequence
-from typing import Annotated, Any
+from collections.abc import Iterator, Mapping, MutableSequence, Sequence
+from typing import Annotated, Any, NewType
 
 import pydantic
 
@@ -14,10 +17,24 @@ from federation.api import app_packages, meta, service
 from federation.api import training as training_api
 from federation.wire import addresses, hanse_pb2
 
-_DIGEST = re.compile(r"sha256:[0-9a-f]{64}")
-
 MAXIMUM_STATEMENT_CHARACTERS = training_api.MAXIMUM_PURPOSE_CHARACTERS
 """Of the purpose, and of the creator's name."""
+
+_LABEL = (63, meta.LABEL_PATTERN, "no DNS label")
+_FORMS = {
+    "uid": (128, r"[A-Za-z0-9][-A-Za-z0-9_.:/]*", "no uid"),
+    "namespace": _LABEL,
+    "name": _LABEL,
+    "dataset": _LABEL,
+    "app_digest": (71, meta.DIGEST_PATTERN, "not sha256: and 64 hexadecimal digits"),
+    "client_app": (512, meta.MODULE_PATTERN, "not module:attribute"),
+    "aggregator_server_name": (253, meta.SUBDOMAIN_PATTERN, "no DNS name"),
+    "image": (1024, r"[^\x00-\x1f]+", "no name of an image"),
+    "strategy": (128, r"[A-Za-z_][A-Za-z0-9_.:]*", "no name of a strategy"),
+}
+"""For each text that becomes a path, a name or an argument: its most characters, its pattern, and what it is
+otherwise. The hub's own API allows no more.
+"""
 
 
 class InvalidAssignment(Exception):
@@ -35,6 +52,16 @@ class EvaluatedModel:
     service: str
     training: str
     version: str
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Identity:
+    """What never changes under one uid, if the hub is honest. A client's certificate is for one identity."""
+
+    namespace: str
+    name: str
+    dataset: str
+    evaluates: EvaluatedModel | None
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -106,6 +133,14 @@ class Assignment:
         """
         return f"{self.namespace}/{self.name if self.evaluates is None else self.evaluates.training}"
 
+    @property
+    def identity(self) -> Identity:
+        return Identity(self.namespace, self.name, self.dataset, self.evaluates)
+
+
+Checked = NewType("Checked", Assignment)
+"""An assignment whose names are safe in paths and in objects. Its claims are still only the hub's word."""
+
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class _Note:
@@ -123,7 +158,7 @@ def to_text(hub: str, assignment: Assignment) -> str:
     return json.dumps(_NOTE.dump_python(_Note(hub, assignment), by_alias=True), sort_keys=True)
 
 
-def from_text(text: str) -> tuple[str, Assignment]:
+def from_text(text: str) -> tuple[str, Checked]:
     """Return the hub's name and the assignment from the text that `to_text` returned.
 
     Raises: InvalidAssignment.
@@ -132,7 +167,7 @@ def from_text(text: str) -> tuple[str, Assignment]:
         note = _NOTE.validate_json(text)
     except pydantic.ValidationError as error:
         raise InvalidAssignment(f"the note of an assignment cannot be read: {error}") from error
-    return note.hub, note.assignment
+    return note.hub, check(note.assignment)
 
 
 _WIRE_NAMES = {
@@ -169,45 +204,30 @@ def to_wire(assignment: Assignment, *, same_address: bool = False) -> hanse_pb2.
     return message
 
 
-def from_wire(message: hanse_pb2.Assignment, hub_address: str = "") -> Assignment:
+def from_wire(message: hanse_pb2.Assignment, hub_address: str = "") -> Checked:
     """Read one assignment. `hub_address` is the aggregator's address if the hub has one address for all.
 
     Raises: InvalidAssignment, which names the training and the field.
     """
-    title = f"training {message.namespace}/{message.name}"
-    for field in ("uid", "namespace", "name", "dataset"):
-        if not getattr(message, field):
-            raise InvalidAssignment(f"{title}: the hub sent no {field}")
-    installed = message.app.WhichOneof("kind") == "installed"
-    if not installed and not _DIGEST.fullmatch(message.app_digest):
-        raise InvalidAssignment(
-            f"{title}: app digest {message.app_digest[:100]!r} is not sha256: and 64 hexadecimal digits"
-        )
-    if message.aggregator_address and not addresses.is_host_port(message.aggregator_address):
-        raise InvalidAssignment(f"{title}: {message.aggregator_address[:100]!r} is no host:port")
-    for field, text in (("run_config_json", message.run_config_json), ("privacy_json", message.privacy_json)):
-        try:
-            if text and not isinstance(json.loads(text), dict):
-                raise InvalidAssignment(f"{title}: {field} is no JSON object")
-        except (ValueError, RecursionError) as error:
-            raise InvalidAssignment(f"{title}: {field} is not JSON: {error}") from error
-    if len(message.signatures) > training_api.MAXIMUM_SIGNATURES or any(
-        len(signature) > training_api.MAXIMUM_SIGNATURE_CHARACTERS for signature in message.signatures
-    ):
-        raise InvalidAssignment(f"{title}: its signatures are too many or too long")
-    if max(len(message.purpose), len(message.creator)) > MAXIMUM_STATEMENT_CHARACTERS:
-        raise InvalidAssignment(f"{title}: its purpose or the name of its creator is too long")
     # What the hub has left out gets its default.
     sent = {field.name: _plain(value) for field, value in message.ListFields()}
     if message.same_address:
         sent.setdefault("aggregator_address", hub_address)
-    copied: dict[str, Any] = {"app_digest": ""}
+    copied: dict[str, Any] = dict.fromkeys(("uid", "namespace", "name", "dataset", "app_digest"), "")
     copied |= {name: sent[wire] for name, wire in _COPIED.items() if wire in sent}
-    return Assignment(
-        **copied,
-        client_app=message.app.installed.client_app if installed else None,
-        evaluates=_evaluated(message, title),
-        packages=_packages(message, title),
+    is_installed = message.app.WhichOneof("kind") == "installed"
+    model, packages = message.evaluates, message.packages
+    return check(
+        Assignment(
+            **copied,
+            client_app=message.app.installed.client_app if is_installed else None,
+            evaluates=EvaluatedModel(model.service, model.training, model.version)
+            if message.HasField("evaluates")
+            else None,
+            packages=app_packages.Summary(tuple(packages.names), packages.size_bytes)
+            if message.HasField("packages")
+            else None,
+        )
     )
 
 
@@ -218,25 +238,51 @@ def _plain(value: Any) -> Any:
     return tuple(value) if isinstance(value, MutableSequence) else value
 
 
-def _packages(message: hanse_pb2.Assignment, title: str) -> app_packages.Summary | None:
-    if not message.HasField("packages"):
-        return None
-    names = tuple(message.packages.names)
-    if len(names) > app_packages.MAXIMUM_PACKAGES or any(len(name) > 100 for name in names):
-        raise InvalidAssignment(f"{title}: the names of its packages are too many or too long")
-    return app_packages.Summary(names, message.packages.size_bytes)
+def check(assignment: Assignment) -> Checked:
+    """Return the assignment as `Checked`, or raise InvalidAssignment with the training and the field."""
+    if problem := next(_find_problems(assignment), None):
+        raise InvalidAssignment(f"training {assignment.namespace[:63]}/{assignment.name[:63]}: {problem}")
+    return Checked(assignment)
 
 
-def _evaluated(message: hanse_pb2.Assignment, title: str) -> EvaluatedModel | None:
-    """Return the model that an assignment evaluates, or None. Its names become names of objects and
-    directories.
+def _find_problems(assignment: Assignment) -> Iterator[str]:
+    source = "app_digest" if assignment.from_bundle else "client_app"
+    for field in ("uid", "namespace", "name", "dataset", source):
+        if not getattr(assignment, field):
+            yield f"the hub sent no {field}"
+    for field, (most_characters, pattern, fault) in _FORMS.items():
+        text = getattr(assignment, field)
+        if text and (len(text) > most_characters or not re.fullmatch(pattern, text)):
+            yield f"its {field} {text[:100]!r} is {fault}"
+    if assignment.aggregator_address and not addresses.is_host_port(assignment.aggregator_address):
+        yield f"{assignment.aggregator_address[:100]!r} is no host:port"
+    for field, text in (("run_config_json", assignment.run_config), ("privacy_json", assignment.privacy)):
+        try:
+            if text and not isinstance(json.loads(text), dict):
+                yield f"{field} is no JSON object"
+        except (ValueError, RecursionError) as error:
+            yield f"{field} is not JSON: {error}"
+    for amounts in (assignment.requests, assignment.limits):
+        if _exceeds([*amounts, *amounts.values()], count=64, characters=meta.MAXIMUM_LABEL_KEY_CHARACTERS):
+            yield "its resources are too many or too long"
+    if _exceeds(
+        assignment.signatures, training_api.MAXIMUM_SIGNATURES, training_api.MAXIMUM_SIGNATURE_CHARACTERS
+    ):
+        yield "its signatures are too many or too long"
+    if max(len(assignment.purpose), len(assignment.creator)) > MAXIMUM_STATEMENT_CHARACTERS:
+        yield "its purpose or the name of its creator is too long"
+    packages, model = assignment.packages, assignment.evaluates
+    if packages is not None and _exceeds(packages.names, app_packages.MAXIMUM_PACKAGES, characters=100):
+        yield "the names of its packages are too many or too long"
+    if model is not None:
+        is_named = meta.is_dns_label(model.service) and meta.is_dns_label(model.training)
+        if (
+            not is_named
+            or len(model.version) > 19
+            or not re.fullmatch(service.VERSION_PATTERN, model.version)
+        ):
+            yield "the model that it evaluates has an invalid name"
 
-    Raises: InvalidAssignment.
-    """
-    if not message.HasField("evaluates"):
-        return None
-    model = message.evaluates
-    named = meta.is_dns_label(model.service) and meta.is_dns_label(model.training)
-    if not named or len(model.version) > 19 or not re.fullmatch(service.VERSION_PATTERN, model.version):
-        raise InvalidAssignment(f"{title}: the model that it evaluates has an invalid name")
-    return EvaluatedModel(model.service, model.training, model.version)
+
+def _exceeds(texts: Sequence[str], count: int, characters: int) -> bool:
+    return len(texts) > count or any(len(text) > characters for text in texts)

@@ -1,6 +1,7 @@
 """A real agent in the test's process, and a hub whose messages the test writes."""
 
 import asyncio
+import contextlib
 import datetime as dt
 import pathlib
 import random
@@ -263,7 +264,14 @@ async def hub(tmp_path: pathlib.Path) -> AsyncIterator[tuple[AgentsHub, str]]:
     (source / "pyproject.toml").write_text('[project]\nname = "x"\nversion = "1"\n')
     (source / "client.py").write_text("app = None\n" * 40)
     hub = AgentsHub(fakes.Authority(), bundle.pack(source))
-    hub.directory = tmp_path / "hub"
+    async with listening(hub, tmp_path / "hub") as address:
+        yield hub, address
+
+
+@contextlib.asynccontextmanager
+async def listening(hub: AgentsHub, directory: pathlib.Path) -> AsyncIterator[str]:
+    """Serve the hub on two listeners, and yield the address of the one for enrollment."""
+    hub.directory = directory
     store = hub.authority.server(COORDINATOR).directory(hub.directory)
     enrollment = grpc.aio.server(interceptors=[interceptors.Guard(ENROLLMENT_SCOPE)])
     control = grpc.aio.server(interceptors=[hub.guard])
@@ -276,6 +284,8 @@ async def hub(tmp_path: pathlib.Path) -> AsyncIterator[tuple[AgentsHub, str]]:
     hub.control_address = f"127.0.0.1:{control_port}"
     await enrollment.start()
     await control.start()
-    yield hub, f"127.0.0.1:{enrollment_port}"
-    await enrollment.stop(0)
-    await control.stop(0)
+    try:
+        yield f"127.0.0.1:{enrollment_port}"
+    finally:
+        await enrollment.stop(0)
+        await control.stop(0)

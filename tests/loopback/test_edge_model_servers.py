@@ -60,7 +60,7 @@ async def evaluate(
 ) -> dict[str, Any]:
     """Have a client evaluate a version, and end as it does. Return its pod."""
     evaluated = hanse_pb2.EvaluatedModel(service="heart", training="hospitals", version=version)
-    assignment = the_hub.assignment(evaluates=evaluated, signatures=signed)
+    assignment = the_hub.assignment(evaluates=evaluated, strategy="Evaluation", rounds=1, signatures=signed)
     assignment.uid, assignment.name = f"u-{version}", f"heart-{version}"
     the_hub.want(assignment)
     pod = await cluster.pod()
@@ -264,7 +264,9 @@ async def test_the_claim_of_a_filtered_client_goes_to_no_other_data_set(
     ]
     await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": rules})
     evaluated = hanse_pb2.EvaluatedModel(service="heart", training="hospitals", version="20")
-    strict, lax = (agent.hub.assignment(evaluates=evaluated) for _ in range(2))
+    strict, lax = (
+        agent.hub.assignment(evaluates=evaluated, strategy="Evaluation", rounds=1) for _ in range(2)
+    )
     lax.uid, lax.dataset = "u2", "weather"
     async with agent.working():
         await agent.hub.hear("datasets")

@@ -550,3 +550,17 @@ async def test_a_training_that_is_created_again_continues_the_count_of_its_appro
         assert "covers 2 replies, and earlier trainings of this name have used 2" in refusal
         await create_again("fourth", "b")
         assert not (await edge.exchange(message("fourth", MODEL), records(MODEL))).header.HasField("error")
+
+
+async def test_the_route_of_an_evaluation_gives_the_app_no_other_message(tmp_path: pathlib.Path) -> None:
+    async with running(tmp_path) as edge:
+        published = routes.RouteDirectory(tmp_path / "routes")
+        await edge.stop()
+        route = published.read()[filtered_edge.NAME]
+        published.publish(route.model_copy(update={"only_message_type": "evaluate"}))
+        await edge.start()
+        for kind in ("train", "query", "train.evaluate"):
+            await edge.hub.send(message(kind, MODEL, kind))
+            assert "has allowed only evaluate messages" in (await edge.hub.receive()).header.error.reason
+        evaluation = await edge.exchange(message("e", MODEL, "evaluate.test", 3), records(TRAINED, loss=0.5))
+    assert dict(content_of(evaluation)) == {"metrics": MetricRecord({"loss": 0.5, "num-examples": 40})}

@@ -176,7 +176,7 @@ class Edge:
                 self._coordinator.agents.report(self.name, uid, report)
             case instructions.RequestCertificate():
                 self._certified_at[uid] = self.world.now()
-                self._facts.append(agent_events.CertificateIssued(uid))
+                self._facts.append(agent_events.CertificateIssued(uid, instruction.assignment.identity))
             case instructions.StartClient(_, assignment, _):
                 self.clients[uid] = Client(self, assignment)
             case instructions.StopClient() if uid in self.clients:

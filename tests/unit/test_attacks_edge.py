@@ -52,6 +52,19 @@ def assignment(**fields: object) -> pb.Assignment:
         {"privacy_json": "[" * 100_000},
         {"privacy_json": "[]"},
         {"run_config_json": "\x00"},
+        *(
+            {field: text}
+            for field in ("namespace", "name", "dataset")
+            for text in ("", "..", "a/b", "x" * 64)
+        ),
+        {"uid": ""},
+        {"uid": "a\nb"},
+        {"image": "a\nb"},
+        {"strategy": "a b"},
+        {"aggregator_server_name": "hub\n"},
+        {"app": pb.AppSource(installed=pb.InstalledApp(client_app="../x:app"))},
+        {"app": pb.AppSource(installed=pb.InstalledApp())},
+        {"resource_limits": {"x" * 1000: "1"}},
     ],
 )
 def test_assignments_that_are_none(fields: dict[str, object]) -> None:

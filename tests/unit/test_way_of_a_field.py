@@ -88,7 +88,7 @@ def test_a_field_for_the_next_start_leaves_a_running_client_alone(name: str) -> 
         events.AssignmentsReceived((before,)),
         events.Decided(before.uid, decision.Allowed("rule")),
         events.BundleFetched(before.uid, before.app_digest),
-        events.CertificateIssued(before.uid),
+        events.CertificateIssued(before.uid, before.identity),
     )
     table.handle(1, events.ClientStarted(before.uid))
     assert table.states() == {before.uid: lifecycle.State.RUNNING}

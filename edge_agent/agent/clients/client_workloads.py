@@ -53,6 +53,8 @@ GATE_ANNOTATION = "hanse.dev/gate"
 LABELS = kube_objects.labels("client")
 """Labels of all clients and of no other pods."""
 
+DATASET_LABEL = "hanse.dev/dataset"
+
 
 AGENT_PODS: Mapping[str, str] = {"app.kubernetes.io/name": "hanse", "app.kubernetes.io/component": "agent"}
 
@@ -102,11 +104,11 @@ class AgentPaths:
     def client_names(self) -> list[str]:
         return sorted(entry.name for entry in self.clients.iterdir()) if self.clients.exists() else []
 
-    def client(self, assignment: assignments.Assignment) -> pathlib.Path:
+    def client(self, assignment: assignments.Checked) -> pathlib.Path:
         """The directory of one assignment's client. It is removed with the assignment."""
         return self.clients / name_of(assignment.uid, assignment.name)
 
-    def state_key(self, assignment: assignments.Assignment) -> pathlib.Path:
+    def state_key(self, assignment: assignments.Checked) -> pathlib.Path:
         """The file with the key that encrypts the client's saved state."""
         return self.client(assignment) / STATE_KEY_NAME
 
@@ -125,7 +127,7 @@ class AgentPaths:
         """The key that signs the clients' passes."""
         return self.state_directory / "pass-authority"
 
-    def client_credentials(self, assignment: assignments.Assignment) -> pathlib.Path:
+    def client_credentials(self, assignment: assignments.Checked) -> pathlib.Path:
         """The certificate with which the gate connects for this client."""
         return self.routes / name_of(assignment.uid, assignment.name) / CREDENTIALS.name
 
@@ -197,7 +199,7 @@ class Upstream:
 
 
 def process(
-    assignment: assignments.Assignment,
+    assignment: assignments.Checked,
     allowed: decision.Allowed,
     *,
     cluster: str,
@@ -229,7 +231,7 @@ def process(
         node_config=dict(node_config),
         state_directory=directory / "state",
         state_key_file=directory / STATE_KEY_NAME,
-        results_directory=None if results is None else results / assignment.namespace / assignment.name,
+        results_directory=None if results is None else results / _locate_results(assignment),
         log_level=log_level,
     )
     return interface.Workload(
@@ -250,7 +252,7 @@ def process(
 
 def pod(
     hub: str,
-    assignment: assignments.Assignment,
+    assignment: assignments.Checked,
     allowed: decision.Allowed,
     offer: offers.Offer,
     prepared: Prepared,
@@ -286,8 +288,7 @@ def pod(
     )
     results = offer.results_mount
     if results is not None:  # an app sees only the results of its own training
-        training_path = f"{assignment.namespace}/{assignment.name}"
-        results = dataclasses.replace(results, sub_path=training_path)
+        results = dataclasses.replace(results, sub_path=_locate_results(assignment))
     scratch = {"emptyDir": {"sizeLimit": settings.scratch_size}}
     return interface.Workload(
         name=name_of(assignment.uid, assignment.name),
@@ -340,6 +341,16 @@ def pod(
     )
 
 
+def _locate_results(assignment: assignments.Checked) -> str:
+    """Return the client's directory within the owner's results.
+
+    No rule judges an evaluation's own name, so that name alone could be the one of another training.
+    """
+    if assignment.evaluates is None:
+        return assignment.training
+    return f"{assignment.training}.{assignment.name}"
+
+
 def _network_check(
     client: config.ClientConfig, settings: ClientSettings, resources: interface.Resources
 ) -> interface.Preparation:
@@ -355,7 +366,7 @@ def _network_check(
     return interface.Preparation(settings.agent_image or settings.default_image, argv, resources=resources)
 
 
-def _configuration(assignment: assignments.Assignment, **fields: Any) -> config.ClientConfig:
+def _configuration(assignment: assignments.Checked, **fields: Any) -> config.ClientConfig:
     """Return a client's configuration. fields: the fields that do not come from the assignment."""
     return config.ClientConfig(
         dataset=assignment.dataset,
@@ -363,6 +374,7 @@ def _configuration(assignment: assignments.Assignment, **fields: Any) -> config.
         training_name=assignment.name,
         training_uid=assignment.uid,
         client_app=assignment.client_app,
+        only_evaluates=assignment.evaluates is not None,
         run_config=json.loads(assignment.run_config),
         promises_privacy=json.loads(assignment.privacy).get("differentialPrivacy") is not None,
         **fields,
@@ -374,14 +386,14 @@ def _models(claim: str) -> interface.Mount:
     return interface.Mount(MODELS, source, read_only=False, one_node=True)
 
 
-def _note(hub: str, assignment: assignments.Assignment) -> str:
+def _note(hub: str, assignment: assignments.Checked) -> str:
     note = assignments.to_text(hub, assignment)
     if len(note) <= MAXIMUM_NOTE_BYTES:
         return note
     return assignments.to_text(hub, dataclasses.replace(assignment, run_config=""))
 
 
-def completed(assignment: assignments.Assignment, client_config: bytes) -> assignments.Assignment:
+def completed(assignment: assignments.Checked, client_config: bytes) -> assignments.Checked:
     """Return the assignment from an annotation, with the run config if that was too long for the annotation.
 
     client_config: the content of the client's CONFIG_NAME file, which also has the run config.
@@ -396,12 +408,12 @@ def gate_mark(gate: interface.Destination, pass_files: Mapping[str, bytes]) -> s
     return f"{addresses.join(gate.ip, gate.port)} {authority}"
 
 
-def labels_of(assignment: assignments.Assignment) -> dict[str, str]:
+def labels_of(assignment: assignments.Checked) -> dict[str, str]:
     """Return the labels with an object's training and data set."""
     return {
         "hanse.dev/training": assignment.name,
         "hanse.dev/training-namespace": assignment.namespace,
-        "hanse.dev/dataset": assignment.dataset,
+        DATASET_LABEL: assignment.dataset,
     }
 
 

@@ -80,7 +80,7 @@ class Environments:
         async for event in self._runtime.events():
             self._events.put_nowait(event)
 
-    def key_of(self, assignment: assignments.Assignment) -> str:
+    def key_of(self, assignment: assignments.Checked) -> str:
         """Return the key of an assignment's environment; empty until it is provided."""
         inputs, key = self._built.get(assignment.uid, (None, ""))
         return key if inputs == (assignment.app_digest, assignment.image, assignment.has_gpu) else ""
@@ -93,7 +93,7 @@ class Environments:
 
     async def provide(
         self,
-        assignment: assignments.Assignment,
+        assignment: assignments.Checked,
         prepare: Callable[[], Awaitable[package_pods.Prepared]],
         report: backends.Report,
         hub_wheels: backends.HubWheels,
@@ -125,7 +125,7 @@ class Environments:
         await self._turns.until_built(attempt, report)
 
     async def _find_or_build(
-        self, assignment: assignments.Assignment, prepared: package_pods.Prepared, report: backends.Report
+        self, assignment: assignments.Checked, prepared: package_pods.Prepared, report: backends.Report
     ) -> tuple[str, interface.Exited | None]:
         """Return the environment's key, which is empty after a failure, and how a pod has ended."""
         try:
@@ -160,7 +160,7 @@ class Environments:
 
     async def _run_pod(
         self,
-        assignment: assignments.Assignment,
+        assignment: assignments.Checked,
         prepared: package_pods.Prepared,
         claim_bytes: int,
         report: backends.Report,

@@ -53,7 +53,7 @@ class Prepared:
 
 def workload(
     name: str,
-    assignment: assignments.Assignment,
+    assignment: assignments.Checked,
     prepared: Prepared,
     settings: client_workloads.ClientSettings,
     *,

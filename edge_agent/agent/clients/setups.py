@@ -35,7 +35,7 @@ other field counts, also one that is added later.
 """
 
 
-def describe_client(assignment: assignments.Assignment, allowed: decision.Allowed) -> Setup:
+def describe_client(assignment: assignments.Checked, allowed: decision.Allowed) -> Setup:
     """Return the setup with which a client would start now."""
     wheels = None if assignment.packages is None or allowed.hub_wheels is None else sorted(allowed.hub_wheels)
     limits = client_workloads.resources(assignment, allowed).limits

@@ -15,7 +15,7 @@ import secrets
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from edge_agent.agent.clients import client_workloads
+from edge_agent.agent.clients import client_workloads, state_ownership
 from edge_agent.agent.platforms import kube_objects
 from federation.kube import client, errors
 from federation.runtime import interface
@@ -26,7 +26,6 @@ _log = logs.get_logger(__name__)
 LABELS = kube_objects.labels("client-state")
 """Labels of all state claims and of no other objects."""
 
-_DATASET_LABEL = "hanse.dev/dataset"
 _SUFFIX = "-state"
 _KEY = client_workloads.STATE_KEY_NAME
 
@@ -47,26 +46,28 @@ class StateClaims:
         self._api = api
         self._settings = settings
 
-    async def provide(self, workload: str, labels: Mapping[str, str]) -> tuple[dict[str, Any], bytes]:
+    async def provide(self, workload: str, owner: state_ownership.Owner) -> tuple[dict[str, Any], bytes]:
         """Return the volume for a client and its encryption key. They are the same each time the client
         starts.
 
         workload: the client's name.
-        labels: additional labels for the objects.
+        owner: the claim of another one is deleted, and the caller tries again.
 
         Raises: interface.RuntimeUnavailable.
         """
         name = workload + _SUFFIX
         try:
-            claim = await self._claim(name, labels)
-            # A hub can reuse a uid. An app must not carry rows to a data set whose rule releases more.
-            dataset = (claim["metadata"].get("labels") or {}).get(_DATASET_LABEL)
-            is_foreign = dataset not in (None, labels.get(_DATASET_LABEL))
+            claim = await self._claim(name, owner)
+            recorded = claim["metadata"].get("labels") or {}
+            is_foreign = state_ownership.is_foreign(recorded, owner)
             if is_foreign:
                 await self.remove(workload)
             if is_foreign or claim["metadata"].get("deletionTimestamp"):
                 raise interface.RuntimeUnavailable(kube_objects.still_deleted(name))
-            key = await self._key(name, labels, claim["metadata"]["uid"])
+            if owner.keys() - recorded.keys():  # an earlier version made it
+                patch = {"metadata": {"labels": dict(owner)}}
+                await self._api.patch("PersistentVolumeClaim", name, self._settings.namespace, patch)
+            key = await self._key(name, owner, claim["metadata"]["uid"])
         except errors.KubernetesError as error:
             raise interface.RuntimeUnavailable(
                 f"the client's state cannot be stored: claim {name}: {error}"

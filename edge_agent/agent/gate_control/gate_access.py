@@ -35,14 +35,14 @@ class GateAccess:
         """Write the gate's certificate. The gate listens once it has one."""
         directory.write(self.routes_directory / routes.SERVER, self._authority.issue_for_gate())
 
-    def issue_pass(self, assignment: assignments.Assignment, copy: int = 0) -> directory.Material:
+    def issue_pass(self, assignment: assignments.Checked, copy: int = 0) -> directory.Material:
         """Return the credentials of a client. Earlier ones stay valid."""
         purpose = local_certificates.compute_purpose(assignment.dataset, assignment.proven_digest)
         name = client_workloads.name_of(assignment.uid, assignment.name)
         return self._authority.issue(local_certificates.Pass(name, copy, purpose))
 
     def route_of(
-        self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
+        self, hub: str, assignment: assignments.Checked, allowed: decision.Allowed, offer: offers.Offer
     ) -> routes.Route:
         name = client_workloads.name_of(assignment.uid, assignment.name)
         return routes.Route(
@@ -70,6 +70,7 @@ class GateAccess:
             run_config=assignment.run_config if allowed.masks or allowed.attestation else None,
             strategy=assignment.strategy if allowed.attestation else None,
             privacy=allowed.privacy,
+            only_message_type=None if assignment.evaluates is None else "evaluate",
             examples=None if allowed.release is None else offer.examples,
         )
 

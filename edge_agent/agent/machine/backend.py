@@ -77,7 +77,7 @@ class MachineBackend(process_backend.ProcessBackend):
 
     def restrict(
         self,
-        assignment: assignments.Assignment,
+        assignment: assignments.Checked,
         decided: decision.Decision,
         eventual: Callable[[], decision.Decision],
     ) -> decision.Decision:
@@ -90,14 +90,14 @@ class MachineBackend(process_backend.ProcessBackend):
         return self.abilities.restrict(assignment, decided, eventual() if is_waiting else decided)
 
     async def provide_environment(
-        self, assignment: assignments.Assignment, report: backends.Report, hub_wheels: backends.HubWheels
+        self, assignment: assignments.Checked, report: backends.Report, hub_wheels: backends.HubWheels
     ) -> None:
         lock = await asyncio.to_thread(backends.announced_lock, self.bundle_store, assignment)
         if assignment.packages is not None:
             await self._environments.provide(assignment, lock, report, hub_wheels)
 
     async def workload(
-        self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
+        self, hub: str, assignment: assignments.Checked, allowed: decision.Allowed, offer: offers.Offer
     ) -> interface.Workload:
         await asyncio.to_thread(self._check, offer)
         client = await super().workload(hub, assignment, allowed, offer)
@@ -120,7 +120,7 @@ class MachineBackend(process_backend.ProcessBackend):
     def _confined(
         self,
         client: interface.Workload,
-        assignment: assignments.Assignment,
+        assignment: assignments.Checked,
         allowed: decision.Allowed,
         offer: offers.Offer,
     ) -> interface.Workload:
@@ -164,7 +164,7 @@ class MachineBackend(process_backend.ProcessBackend):
     async def copy_workload(
         self,
         client: interface.Workload,
-        assignment: assignments.Assignment,
+        assignment: assignments.Checked,
         offer: offers.Offer,
         order: division_files.PartitionRequest,
         copy: int,
@@ -187,7 +187,7 @@ class MachineBackend(process_backend.ProcessBackend):
     def follow_log(self, name: str) -> None:
         """As on a cluster, the hub gets no live log: an app's output may contain the owner's data."""
 
-    async def discard(self, assignment: assignments.Assignment) -> None:
+    async def discard(self, assignment: assignments.Checked) -> None:
         self._environments.forget(assignment.uid)
         await super().discard(assignment)
         if os.path.lexists(directory := self.paths.client(assignment)):  # noqa: ASYNC240

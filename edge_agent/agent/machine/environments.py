@@ -40,7 +40,7 @@ class Environments:
         self._keys: dict[str, str] = {}
         """The environments that assignments need, by uid."""
 
-    def directory_of(self, assignment: assignments.Assignment) -> pathlib.Path:
+    def directory_of(self, assignment: assignments.Checked) -> pathlib.Path:
         """Only after `provide`."""
         return self._store / layout.ENVIRONMENTS / self._keys[assignment.uid]
 
@@ -49,7 +49,7 @@ class Environments:
 
     async def provide(
         self,
-        assignment: assignments.Assignment,
+        assignment: assignments.Checked,
         lock: bytes,
         report: backends.Report,
         hub_wheels: backends.HubWheels,
@@ -77,7 +77,7 @@ class Environments:
         await self._turns.until_built(attempt, report)
 
     def _order(
-        self, assignment: assignments.Assignment, hub_wheels: tuple[str, ...] | None
+        self, assignment: assignments.Checked, hub_wheels: tuple[str, ...] | None
     ) -> orders.BuildRequest:
         # As the gate, it connects only to the host with which the edge has joined, whatever the hub names.
         host, number = addresses.split(self._hub_address)

@@ -34,7 +34,7 @@ class DecisionLog:
 
     def record(
         self,
-        decisions: Iterable[tuple[assignments.Assignment, decision.Decision]],
+        decisions: Iterable[tuple[assignments.Checked, decision.Decision]],
         services: Iterable[tuple[served_models.ServedModel, decision.Decision]] = (),
     ) -> None:
         """Take all current decisions. This does not wait for the disk."""

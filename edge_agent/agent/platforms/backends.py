@@ -39,7 +39,7 @@ class ExistingClient:
 
     name: str
     hub: str
-    assignment: assignments.Assignment
+    assignment: assignments.Checked
     setup: setups.Setup
 
 
@@ -57,7 +57,7 @@ HubWheels = Callable[[], tuple[str, ...] | None]
 """Returns `decision.Allowed.hub_wheels` by the owner's current rules."""
 
 
-def announced_lock(archives: app_downloads.Archives, assignment: assignments.Assignment) -> bytes:
+def announced_lock(archives: app_downloads.Archives, assignment: assignments.Checked) -> bytes:
     """Return the app's lock, if it brings what the policy has decided about. Raises: NoEnvironment."""
     try:
         files = bundle.read(archives.read(assignment.app_digest)) if assignment.from_bundle else {}
@@ -116,7 +116,7 @@ class Backend(abc.ABC):
 
     def restrict(
         self,
-        assignment: assignments.Assignment,
+        assignment: assignments.Checked,
         decided: decision.Decision,
         eventual: Callable[[], decision.Decision],
     ) -> decision.Decision:
@@ -142,7 +142,7 @@ class Backend(abc.ABC):
         return ()
 
     async def provide_environment(
-        self, assignment: assignments.Assignment, report: Report, hub_wheels: HubWheels
+        self, assignment: assignments.Checked, report: Report, hub_wheels: HubWheels
     ) -> None:
         """Return when the app's packages and files are ready for `workload`. It may be cancelled.
 
@@ -153,7 +153,7 @@ class Backend(abc.ABC):
 
     @abc.abstractmethod
     async def workload(
-        self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
+        self, hub: str, assignment: assignments.Checked, allowed: decision.Allowed, offer: offers.Offer
     ) -> interface.Workload:
         """Return the client's workload, after preparing its data, app and credentials.
 
@@ -171,7 +171,7 @@ class Backend(abc.ABC):
     async def copy_workload(
         self,
         client: interface.Workload,
-        assignment: assignments.Assignment,
+        assignment: assignments.Checked,
         offer: offers.Offer,
         order: division_files.PartitionRequest,
         copy: int,
@@ -201,7 +201,7 @@ class Backend(abc.ABC):
         return []
 
     @abc.abstractmethod
-    async def discard(self, assignment: assignments.Assignment) -> None:
+    async def discard(self, assignment: assignments.Checked) -> None:
         """Remove the assignment's files and its client's saved state."""
 
     @abc.abstractmethod

@@ -21,6 +21,7 @@ from edge_agent.agent.clients import (
     package_pods,
     setups,
     state_claims,
+    state_ownership,
 )
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.owner import owner_apps, owner_files, owner_watch
@@ -154,7 +155,7 @@ class KubernetesBackend(backends.Backend):
         return base64.b64decode(secret["data"][client_workloads.CONFIG_NAME])
 
     async def provide_environment(
-        self, assignment: assignments.Assignment, report: backends.Report, hub_wheels: backends.HubWheels
+        self, assignment: assignments.Checked, report: backends.Report, hub_wheels: backends.HubWheels
     ) -> None:
         lock = await asyncio.to_thread(backends.announced_lock, self.bundle_store, assignment)
         if assignment.packages is None:
@@ -178,7 +179,7 @@ class KubernetesBackend(backends.Backend):
         await self._packages.provide(assignment, prepare, report, hub_wheels)
 
     async def workload(
-        self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
+        self, hub: str, assignment: assignments.Checked, allowed: decision.Allowed, offer: offers.Offer
     ) -> interface.Workload:
         if not (assignment.image or self.default_image):
             raise interface.RuntimeFailure(
@@ -236,7 +237,7 @@ class KubernetesBackend(backends.Backend):
     async def copy_workload(
         self,
         client: interface.Workload,
-        assignment: assignments.Assignment,
+        assignment: assignments.Checked,
         offer: offers.Offer,
         order: division_files.PartitionRequest,
         copy: int,
@@ -300,7 +301,7 @@ class KubernetesBackend(backends.Backend):
         """Write the use into the statuses of data sets and policies, soon."""
         self._owner.use(in_use, waiting)
 
-    async def discard(self, assignment: assignments.Assignment) -> None:
+    async def discard(self, assignment: assignments.Checked) -> None:
         """Remove the client's saved state. Its other objects were removed when it ended."""
         if self._packages is not None:
             self._packages.forget(assignment.uid)
@@ -316,9 +317,9 @@ class KubernetesBackend(backends.Backend):
             await self._claims.prune(lambda name: is_wanted(copy_workloads.client_of(name)))
 
     async def _state(
-        self, name: str, assignment: assignments.Assignment, *, needs_claim: bool
+        self, name: str, assignment: assignments.Checked, *, needs_claim: bool
     ) -> tuple[dict[str, Any] | None, bytes]:
         if self._claims is None or not needs_claim:
             # Without a claim a new pod has no saved state, so any key will do.
             return None, secrets.token_bytes(client_workloads.STATE_KEY_BYTES)
-        return await self._claims.provide(name, client_workloads.labels_of(assignment))
+        return await self._claims.provide(name, state_ownership.describe(assignment))

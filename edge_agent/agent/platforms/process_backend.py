@@ -9,11 +9,10 @@ from __future__ import annotations
 import asyncio
 import os
 import pathlib
-import secrets
 import sys
 from collections.abc import Callable, Mapping, Sequence
 
-from edge_agent.agent.clients import app_downloads, client_workloads
+from edge_agent.agent.clients import app_downloads, client_workloads, state_directories
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.owner import owner_files, owner_report
 from edge_agent.agent.platforms import backends
@@ -60,10 +59,12 @@ class ProcessBackend(backends.Backend):
         return await asyncio.to_thread(self._directory.read)
 
     async def workload(
-        self, hub: str, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
+        self, hub: str, assignment: assignments.Checked, allowed: decision.Allowed, offer: offers.Offer
     ) -> interface.Workload:
         location = await asyncio.to_thread(offers.place, offer, self.paths.data)
-        state_key = await asyncio.to_thread(_key_in, self.paths.state_key(assignment))
+        state_key = await asyncio.to_thread(
+            state_directories.provide, self.paths, assignment, is_synced=not self.is_simulated
+        )
         return client_workloads.process(
             assignment,
             allowed,
@@ -78,7 +79,7 @@ class ProcessBackend(backends.Backend):
         )
 
     def _way_out(
-        self, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
+        self, assignment: assignments.Checked, allowed: decision.Allowed, offer: offers.Offer
     ) -> client_workloads.Upstream:
         return client_workloads.Upstream(
             self._gate_address, local_certificates.SERVER_NAME, self.gate.issue_pass(assignment).files
@@ -100,7 +101,7 @@ class ProcessBackend(backends.Backend):
     async def copy_workload(
         self,
         client: interface.Workload,
-        assignment: assignments.Assignment,
+        assignment: assignments.Checked,
         offer: offers.Offer,
         order: division_files.PartitionRequest,
         copy: int,
@@ -131,7 +132,7 @@ class ProcessBackend(backends.Backend):
         tail = self._tails.get(name)
         return await asyncio.to_thread(tail.read_new) if tail is not None else []
 
-    async def discard(self, assignment: assignments.Assignment) -> None:
+    async def discard(self, assignment: assignments.Checked) -> None:
         """Remove the client's directory with its keys and state."""
         name = client_workloads.name_of(assignment.uid, assignment.name)
         self._tails.pop(name, None)
@@ -147,19 +148,6 @@ class ProcessBackend(backends.Backend):
         for name in names:
             if not is_wanted(name):
                 await asyncio.to_thread(processes.remove_tree, self.paths.clients / name)
-
-
-def _key_in(path: pathlib.Path) -> bytes:
-    """Return the key of an earlier start of this client, or a new one."""
-    try:
-        key = path.read_bytes()
-    except FileNotFoundError:
-        key = b""
-    return (
-        key
-        if len(key) == client_workloads.STATE_KEY_BYTES
-        else secrets.token_bytes(client_workloads.STATE_KEY_BYTES)
-    )
 
 
 BYTES_PER_READ = 64 * 1024

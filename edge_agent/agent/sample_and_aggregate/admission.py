@@ -38,11 +38,11 @@ class Admission:
 
     def restrict(
         self,
-        assignment: assignments.Assignment,
+        assignment: assignments.Checked,
         request: decision.Request,
         decided: decision.Decision,
         protection: budget.Protection | None,
-        assigned: Iterable[assignments.Assignment],
+        assigned: Iterable[assignments.Checked],
     ) -> decision.Decision:
         """Return the policy's decision as the data set's privacy changes it. assigned: all of this edge."""
         key = _key(assignment)
@@ -120,5 +120,5 @@ class Admission:
         return ledger
 
 
-def _key(assignment: assignments.Assignment) -> str:
+def _key(assignment: assignments.Checked) -> str:
     return budget.make_account_key(assignment.uid, assignment.dataset)

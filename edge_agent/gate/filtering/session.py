@@ -67,6 +67,7 @@ _UNRELATED_TO_CONTENT = {
     "egress_rule",
     "higher_limits",
     "attestation",
+    "only_message_type",
 }
 """Fields of a route that may change while a stored reply stays valid."""
 
@@ -299,6 +300,11 @@ class Filtering:
         Raises: replies.Refused.
         """
         release, examples = self._release, self._route.examples or 0
+        only_type = self._route.only_message_type
+        if only_type not in (None, message.header.message_type.partition(".")[0]):
+            raise replies.Refused(
+                f"the edge has allowed only {only_type} messages; ask its owner to allow a training"
+            )
         if entry.count > release.maximum_replies:
             raise replies.Refused(
                 f"release.maximumReplies allows {release.maximum_replies:,} replies; ask the edge's owner"

@@ -71,7 +71,7 @@ class DirectBackend(PooledBackend):
         return _NoGate(self.paths.routes, self.paths.gate_state, self.paths.pass_authority)
 
     def _way_out(
-        self, assignment: assignments.Assignment, allowed: decision.Allowed, offer: offers.Offer
+        self, assignment: assignments.Checked, allowed: decision.Allowed, offer: offers.Offer
     ) -> client_workloads.Upstream:
         # This names the fields that need no gate, so that a new restriction is refused too.
         restrictions = dataclasses.replace(

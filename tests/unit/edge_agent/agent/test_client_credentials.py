@@ -78,7 +78,7 @@ def edge(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Ce
 
 async def test_a_hub_that_was_away_for_longer_than_a_certificate_is_good(edge: CertificateRenewal) -> None:
     """It certifies the client when it is back."""
-    assert await edge.renewals.request(ASSIGNMENT) == events.CertificateIssued("u1")
+    assert await edge.renewals.request(ASSIGNMENT) == events.CertificateIssued("u1", ASSIGNMENT.identity)
     await edge.renewed.wait()
     assert sum(when > edge.authority.now + dt.timedelta(hours=1) for when in edge.failed) > 3
     assert edge.issued == 2

@@ -37,7 +37,7 @@ def died(code: int | None = 1) -> events.ClientExited:
 
 
 FETCHED = events.BundleFetched(UID, DIGEST)
-ISSUED = events.CertificateIssued(UID)
+ISSUED = events.CertificateIssued(UID, PLAIN.identity)
 
 
 def running() -> lifecycle.AssignmentStateMachine:
@@ -391,7 +391,9 @@ FACTS = st.sampled_from(
         FETCHED,
         ISSUED,
         events.BundleNotFetched(UID, DIGEST, reasons.ClusterReason.LINK_LOST, "away", may_retry=True),
-        events.CertificateNotIssued(UID, reasons.ClusterReason.CREDENTIALS_REFUSED, "no", may_retry=False),
+        events.CertificateNotIssued(
+            UID, PLAIN.identity, reasons.ClusterReason.CREDENTIALS_REFUSED, "no", may_retry=False
+        ),
         events.GateHolds(UID),
         events.GateHolds(UID, reasons.ClusterReason.NETWORK_NOT_READY, "no name server"),
         events.SessionOpened(),

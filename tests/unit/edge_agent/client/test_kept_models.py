@@ -89,3 +89,13 @@ def test_old_models_are_removed(tmp_path: pathlib.Path) -> None:
 def test_last_words_of_an_app_are_no_record(text: str) -> None:
     """An app can write anything into the termination message."""
     assert words.from_words(text) is None
+
+
+@pytest.mark.parametrize(
+    ("kind", "calls"), [("evaluate", 1), ("evaluate.test", 1), ("train", 0), ("query", 0)]
+)
+def test_an_app_that_may_only_evaluate_gets_no_other_message(kind: str, calls: int) -> None:
+    host.prepare_process(1, 2)
+    context = host.make_context(1, 2, {}, {})
+    reply = kept_models.only_evaluating(app)(asked(0.84, kind), context)
+    assert (len(context.state), reply.has_error()) == (calls, not calls)

@@ -124,3 +124,74 @@ def test_leaving_out_creator_or_purpose_gains_nothing(field: str, pattern: str) 
     assert [outcome(denying, **change) for change in stated] == ["Refused", "Allowed", "Refused"]
     filtering = make_policy({**selector, "release": {"arrays": ["w"]}}, anything)
     assert decision.decide(dataclasses.replace(ASKED, **{field: ""}), [filtering], NOW).release is not None
+
+
+ANY_TRAINING = {"name": "any-training"}
+REJECTED = {"result": "Rejected", "reason": "It sends rows."}
+EVALUATION = dataclasses.replace(ASKED, use=decision.Use.EVALUATION, strategy="Evaluation", rounds=1)
+INSTALLED = dataclasses.replace(ASKED, app_digest="", client_app="study:app", image="study:1")
+
+
+@pytest.mark.promise("Rejected code runs only after a new approval, whichever rule allows its team")
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"purpose": "Other"},
+        {"rounds": 19},
+        {"training": "renamed"},
+        {"namespace": "lab"},
+        {"image": "other:1"},
+    ],
+    ids=lambda change: next(iter(change)),
+)
+def test_rejected_code_needs_an_approval_under_every_rule(change: dict) -> None:
+    changed, rejecting = dataclasses.replace(ASKED, **change), with_verdict(MANUAL, **REJECTED)
+    by_name = {api.APPROVAL_ANNOTATION: changed.terms.training}
+    policies = [rejecting, make_policy(ANY_TRAINING, name="lax", annotations=by_name)]
+    waiting = decision.decide(changed, policies, NOW)
+    assert waiting.terms == changed.terms
+    assert "has rejected this code" in waiting.message
+    assert "It sends rows" not in waiting.message, "the reason may be meant for another team"
+    review = reviews.build_approval_request(changed, waiting.rule, policies, NOW)
+    assert "You have rejected this code in cardiology/hospitals: It sends rows." in review.answer
+    assert (review.automatic_rule, review.leaves[0].startswith("Everything")) == ("", True)
+    assert decision.decide(changed, [rejecting, with_verdict(ANY_TRAINING, about=changed)], NOW).verdict
+
+
+@pytest.mark.parametrize(
+    ("rejected", "asked", "expected"),
+    [
+        (ASKED, dataclasses.replace(ASKED, app_digest=f"sha256:{'b' * 64}"), "Allowed"),
+        (ASKED, INSTALLED, "Allowed"),
+        (ASKED, SERVICE, "Waiting"),
+        (SERVICE, ASKED, "Allowed"),
+        (SERVICE, EVALUATION, "Waiting"),
+        (INSTALLED, dataclasses.replace(INSTALLED, rounds=3), "Waiting"),
+        (INSTALLED, dataclasses.replace(SERVICE, app_digest="", image="study:1"), "Waiting"),
+        (INSTALLED, dataclasses.replace(INSTALLED, image="study:2"), "Allowed"),
+        (INSTALLED, dataclasses.replace(INSTALLED, client_app="other:app"), "Allowed"),
+        (INSTALLED, dataclasses.replace(ASKED, image="study:1"), "Allowed"),
+    ],
+)
+def test_a_rejection_reaches_only_the_same_code(
+    rejected: decision.Request, asked: decision.Request, expected: str
+) -> None:
+    assert outcome(with_verdict({"serve": "Allow"}, about=rejected, **REJECTED), asked) == expected
+
+
+@pytest.mark.parametrize("change", [{"rounds": 10}, {"rounds": 0}, {"strategy": "FedAvg"}, {"strategy": ""}])
+def test_a_training_that_calls_itself_an_evaluation_is_refused(change: dict) -> None:
+    for policy in (with_verdict(MANUAL), make_policy({"serve": "Allow"})):
+        assert outcome(policy, EVALUATION) == "Allowed"
+        assert outcome(policy, EVALUATION, **change) == "Refused"
+
+
+def test_the_evaluations_under_an_approval_have_a_count_of_their_own() -> None:
+    rule = MANUAL | {"release": {"arrays": ["weights"]}}
+    training, evaluation = (
+        decision.decide(asked, [with_verdict(rule)], NOW) for asked in (ASKED, EVALUATION)
+    )
+    assert training.approved_replies == evaluation.approved_replies == 2 * 20 + 10
+    assert len({None, training.approval, evaluation.approval}) == 3
+    by_name = make_policy(rule, annotations={api.APPROVAL_ANNOTATION: "cardiology/hospitals"})
+    assert decision.decide(EVALUATION, [by_name], NOW).approved_replies is None

@@ -454,8 +454,8 @@ SERVE = {"serve": "Allow"}
 )
 def test_who_may_serve(stated: list[dict], allowed: bool) -> None:
     """The rules are about the training that made the model, for its evaluation and for its servers."""
-    for use in (policy.Use.EVALUATION, policy.Use.SERVICE):
-        decided = decide(*stated, use=use, strategy="", rounds=0)
+    for use, strategy, rounds in ((policy.Use.EVALUATION, "Evaluation", 1), (policy.Use.SERVICE, "", 0)):
+        decided = decide(*stated, use=use, strategy=strategy, rounds=rounds)
         assert isinstance(decided, policy.Allowed) is allowed, decided
 
 
@@ -464,7 +464,9 @@ def test_trainings_do_not_need_serve() -> None:
     assert isinstance(decide({"serve": "Deny"}), policy.Allowed)
     closed = {**SERVE, "schedule": {"windows": ["Sat 10:00-11:00"]}}
     assert isinstance(decide(closed, use=policy.Use.SERVICE), policy.Allowed)
-    assert isinstance(decide(closed, use=policy.Use.EVALUATION), policy.Waiting)
+    assert isinstance(
+        decide(closed, use=policy.Use.EVALUATION, strategy="Evaluation", rounds=1), policy.Waiting
+    )
 
 
 def test_a_rule_without_release_lifts_no_filter() -> None:

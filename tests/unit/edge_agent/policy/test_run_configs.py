@@ -67,5 +67,7 @@ def test_other_settings_can_wait_for_an_approval_and_keep_the_release() -> None:
 
 def test_an_evaluation_has_the_limits_of_a_training() -> None:
     serving = RULE | {"serve": "Allow"}
-    assert isinstance(decide({}, serving, use=decision.Use.EVALUATION), decision.Refused)
+    assert isinstance(
+        decide({}, serving, use=decision.Use.EVALUATION, strategy="Evaluation", rounds=1), decision.Refused
+    )
     assert isinstance(decide({}, serving, use=decision.Use.SERVICE), decision.Allowed)

@@ -67,6 +67,12 @@ requests = st.builds(
     confidential=st.booleans(),
     use=st.sampled_from([decision.Use.TRAINING, decision.Use.TRAINING, decision.Use.EVALUATION]),
     image=st.sampled_from(["client:1", "other:1"]),
+).map(
+    lambda request: (
+        dataclasses.replace(request, strategy="Evaluation", rounds=1)
+        if request.use is decision.Use.EVALUATION
+        else request
+    )
 )
 
 

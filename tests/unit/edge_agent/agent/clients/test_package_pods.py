@@ -70,7 +70,11 @@ def test_a_client_mounts_one_environment_read_only() -> None:
 def test_the_gate_does_not_answer_for_a_client_whose_packages_are_on_their_way() -> None:
     table, uid = lifecycle.AssignmentStateMachine(), ASSIGNMENT.uid
     table.handle(0, events.AssignmentsReceived((ASSIGNMENT,)), events.Decided(uid, decision.Allowed("rule")))
-    table.handle(1, events.BundleFetched(uid, ASSIGNMENT.app_digest), events.CertificateIssued(uid))
+    table.handle(
+        1,
+        events.BundleFetched(uid, ASSIGNMENT.app_digest),
+        events.CertificateIssued(uid, ASSIGNMENT.identity),
+    )
     (report,) = table.handle(
         2, events.ClientPreparing(uid, reasons.ClusterReason.FETCHING_PACKAGES, "1 of 2")
     )

@@ -69,7 +69,7 @@ def start() -> lifecycle.AssignmentStateMachine:
         events.AssignmentsReceived((dataclasses.replace(ASSIGNMENT, maximum_restarts=0),)),
         events.Decided(UID, OWNER.decide()),
         events.BundleFetched(UID, ASSIGNMENT.app_digest),
-        events.CertificateIssued(UID),
+        events.CertificateIssued(UID, ASSIGNMENT.identity),
     )
     table.handle(0, events.ClientStarted(UID))
     return table

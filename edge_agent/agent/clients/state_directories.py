@@ -1,0 +1,66 @@
+"""Stores a client's state outside a cluster: a directory for each assignment, with its key and its owner.
+
+`state_claims` does the same in a cluster. A sandbox can write only below `state` in that directory.
+"""
+
+from __future__ import annotations
+
+import errno
+import json
+import os
+import pathlib
+import secrets
+
+from edge_agent.agent.clients import client_workloads, state_ownership
+from federation.runtime import processes
+from federation.system import durable
+from federation.wire import assignments
+
+_OWNER_NAME = "owner.json"
+
+
+def provide(paths: client_workloads.AgentPaths, assignment: assignments.Checked, *, is_synced: bool) -> bytes:
+    """Remove the state of another owner, and return the key of an earlier start or a new one.
+
+    is_synced: the owner's record survives a power failure. A damaged one would cost the state.
+
+    It blocks. Raises: OSError.
+    """
+    directory, owner = paths.client(assignment), state_ownership.describe(assignment)
+    recorded = _read_owner(directory)
+    if recorded is None or state_ownership.is_foreign(recorded, owner):
+        processes.remove_tree(directory)
+        if os.path.lexists(directory):
+            raise OSError(errno.EBUSY, "the state of another client cannot be removed", str(directory))
+    if recorded != owner:
+        processes.make_private_directory(directory)
+        with durable.replacing(directory / _OWNER_NAME, synced=is_synced) as partial:
+            partial.write_text(json.dumps(owner), encoding="utf-8")
+    return _read_key(paths.state_key(assignment)) or secrets.token_bytes(client_workloads.STATE_KEY_BYTES)
+
+
+def _read_owner(directory: pathlib.Path) -> state_ownership.Owner | None:
+    """Return None if the record is damaged."""
+    try:
+        return dict(json.loads((directory / _OWNER_NAME).read_bytes()))
+    except FileNotFoundError:
+        return _read_earlier_owner(directory)
+    except (ValueError, TypeError):
+        return None
+
+
+def _read_earlier_owner(directory: pathlib.Path) -> state_ownership.Owner:
+    """Up to 0.6.0, only the last client's configuration names the data set."""
+    try:
+        configuration = json.loads((directory / client_workloads.CONFIG_NAME).read_bytes())
+        return {client_workloads.DATASET_LABEL: configuration["dataset"]}
+    except (FileNotFoundError, ValueError):
+        return {}
+
+
+def _read_key(path: pathlib.Path) -> bytes | None:
+    try:
+        key = path.read_bytes()
+    except FileNotFoundError:
+        return None
+    return key if len(key) == client_workloads.STATE_KEY_BYTES else None
