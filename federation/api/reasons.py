@@ -152,6 +152,7 @@ class TrainingReason(Documented):
         "min_available_nodes (2 by default), or connect more.",
     )
     ROUND_IN_PROGRESS = "RoundInProgress", "A round is in progress."
+    IMPORTED = "Imported", "The hub was imported, and its coordinator has not looked at the training yet."
     RESUMING = "Resuming", "The aggregator has restarted and reads its journal."
     AGGREGATOR_LOST = "AggregatorLost", "The aggregator has ended or is disconnected; it is being restarted."
     NOT_STARTED = "NotStarted", "The training has not started; see Accepted and QuorumReached."
@@ -346,6 +347,7 @@ class ModelServiceReason(Documented):
         "KeptOlderVersion",
         "Its pods answer with an earlier model, because the newest one is worse than spec.rollout allows.",
     )
+    IMPORTED = "Imported", "The hub was imported, and its coordinator has not looked at the service yet."
     NO_TRAINING = "NoTraining", "The training that spec.model names does not exist yet."
     WAITING_FOR_MODEL = "WaitingForModel", "The training has not completed and has no model yet."
     TRAINING_FAILED = "TrainingFailed", "The training ended without a model."

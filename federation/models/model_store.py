@@ -27,7 +27,7 @@ import fsspec
 import fsspec.core
 
 from federation.api import model_urls
-from federation.models import object_stores, stored_models
+from federation.models import model_versions, object_stores, stored_models
 from federation.system import durable, operating_system
 
 CARD = stored_models.CARD
@@ -45,8 +45,6 @@ SLOWEST_BYTES_PER_SECOND = 250_000
 
 _PACKAGES = {"s3": "obstore", "smb": "smbprotocol"}
 """Schemes whose package has another name than the imported module."""
-_ROUND = re.compile(r"(0|[1-9][0-9]{0,8})(?:-([1-9][0-9]{0,8}))?\Z")
-"""A round, and the number of the training that saved it, if several trainings have had this name."""
 _FILE = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,127}\Z")
 
 _Result = TypeVar("_Result")
@@ -110,48 +108,33 @@ def training_url(store_url: str, namespace: str, name: str) -> str:
     return f"{store_url.rstrip('/')}/{namespace}/{name}"
 
 
-def free_name(url: str, number: int, uid: str, key: Key = NO_KEY) -> str:
-    """Return the directory name below ``training_url`` for the model of a round: `7`, or `7-2` if 7 is taken.
+def add(url: str, card: bytes, files: Mapping[str, bytes | pathlib.Path], key: Key = NO_KEY) -> str:
+    """Store a model below ``training_url``, unless it is there. Return its name, such as `7` or `7-2`.
 
-    It is taken if another training with this name has saved a model there.
-    uid: the training's own uid, as in its model cards.
-
-    Raises: InvalidStoreError, StoreFailed.
+    Raises: as `save`.
     """
-    return _patiently(url, functools.partial(_free_name, url, number, uid, key))
-
-
-def _free_name(url: str, number: int, uid: str, key: Key) -> str:
-    copies = [copy for saved_round, copy in _saved(url, key) if saved_round == number]
-    if not copies:
-        return str(number)
-    newest = _name(number, copies[-1])
-    try:
-        card = json.loads(read(f"{url}/{newest}", CARD, key))
-    except ValueError:
-        card = None
-    is_own = isinstance(card, dict) and card.get("uid") == uid
-    return newest if is_own else _name(number, copies[-1] + 1)
-
-
-def _name(number: int, copy: int) -> str:
-    return str(number) if copy == 1 else f"{number}-{copy}"
+    fields = json.loads(card)
+    versions = _patiently(url, functools.partial(_versions, url, key))
+    if (same := model_versions.find_same(versions, fields)) is not None:
+        return same.name
+    name, fields = model_versions.place(versions, fields)
+    save(f"{url}/{name}", {**files, CARD: f"{json.dumps(fields, indent=2, sort_keys=True)}\n".encode()}, key)
+    return name
 
 
 def save(url: str, files: Mapping[str, bytes | pathlib.Path], key: Key = NO_KEY) -> str:
     """Write the files of one model atomically for readers, and return the URL.
 
     On a local file system they are written beside the target, synced and renamed. Elsewhere the card is
-    written last, because only rounds with a card count. Saving to the same URL again replaces the model. If
-    that fails, the older model stays complete.
+    written last, because only rounds with a card count. A stored model is never replaced.
 
     Args:
-        url: a directory below ``training_url``, with a name from ``free_name``.
+        url: a directory below ``training_url``, whose name `add` chooses.
         files: by plain file name; ``card.json`` must be one of them. A path is copied in chunks.
 
     Raises:
         InvalidStoreError: the URL cannot be used.
-        BlobError: a file name is not plain, or the card is missing.
+        BlobError: a file name is not plain, the card is missing, or the URL has a model.
         StoreFailed: a remote store rejected the files.
         OSError: the disk is full or cannot be written, or a file cannot be read.
     """
@@ -174,46 +157,15 @@ def save(url: str, files: Mapping[str, bytes | pathlib.Path], key: Key = NO_KEY)
 
 def _put(url: str, files: Mapping[str, bytes | pathlib.Path], key: Key) -> None:
     filesystem, path = _open(url, key)
+    with _translated(url, key):
+        if filesystem.exists(f"{path}/{CARD}"):
+            raise BlobError(f"{url} has a model already, and a stored model is never replaced")
+        if filesystem.exists(path):  # an upload or a deletion was interrupted
+            filesystem.rm(path, recursive=True)
     if _is_local(filesystem):
         _save_local(pathlib.Path(path), files)
-        return
-    with _translated(url, key):
-        replaces = filesystem.exists(f"{path}/{CARD}")
-    if not replaces:
+    else:
         _upload(filesystem, path, url, files, key)
-        return
-    fresh, old = (f"{path}/.{kind}-{secrets.token_hex(4)}" for kind in ("new", "old"))
-    try:
-        _upload(filesystem, fresh, url, files, key)
-        with _translated(url, key):
-            _replace(filesystem, path, fresh, old)
-    finally:
-        for leftover in (fresh, old):
-            # the store may be unreachable; neither directory counts as a model
-            with contextlib.suppress(Exception):
-                filesystem.rm(leftover, recursive=True)
-
-
-def _replace(filesystem: Any, path: str, fresh: str, old: str) -> None:
-    """Move the model's files aside and the new ones into their place. If that fails, move them back."""
-    names = [str(file).rsplit("/", 1)[-1] for file in filesystem.ls(path, detail=False)]
-    before = _card_last(name for name in names if _FILE.match(name))
-    filesystem.makedirs(old, exist_ok=True)
-    moved: list[str] = []
-    try:
-        for name in reversed(before):
-            filesystem.mv(f"{path}/{name}", f"{old}/{name}")
-            moved.append(name)
-        for name in _card_last(str(file).rsplit("/", 1)[-1] for file in filesystem.ls(fresh, detail=False)):
-            filesystem.mv(f"{fresh}/{name}", f"{path}/{name}")
-            if not filesystem.exists(f"{path}/{name}"):  # some stores do not report a failed move
-                raise OSError(f"{name} could not be moved in its place")
-    except BaseException:
-        for name in reversed(moved):
-            if filesystem.exists(f"{path}/{name}"):
-                filesystem.rm_file(f"{path}/{name}")
-            filesystem.mv(f"{old}/{name}", f"{path}/{name}")
-        raise
 
 
 def _card_last(names: Iterable[str]) -> list[str]:
@@ -306,23 +258,31 @@ def list_rounds(url: str, key: Key = NO_KEY) -> list[int]:
 
     Raises: InvalidStoreError, StoreFailed.
     """
-    return [number for number, _ in _saved(url, key)]
+    return [version.round for version in model_versions.oldest_first(_versions(url, key))]
 
 
-def _saved(url: str, key: Key) -> list[tuple[int, int]]:
-    """Return the rounds with a card, each with the number of the training with this name that saved it,
-    counted from 1.
-    """
+def _versions(url: str, key: Key) -> list[model_versions.Version]:
+    """Return the models below ``training_url`` that have a card."""
     filesystem, path = _open(url, key)
+    versions = []
     with _translated(url, key):
-        if not filesystem.isdir(path):
-            return []
-        listed = filesystem.ls(path, detail=False)
-        names = (str(entry).rstrip("/").rsplit("/", 1)[-1] for entry in listed)
-        versions = sorted(
-            (int(match[1]), int(match[2] or 1)) for name in names if (match := _ROUND.match(name))
-        )
-        return [version for version in versions if filesystem.exists(f"{path}/{_name(*version)}/{CARD}")]
+        for entry in filesystem.ls(path, detail=False) if filesystem.isdir(path) else ():
+            match = model_versions.NAME.match(str(entry).rstrip("/").rpartition("/")[2])
+            if match is None or not filesystem.exists(file := f"{path}/{match[0]}/{CARD}"):
+                continue
+            is_bucket = url.startswith("s3://")
+            stored_at = filesystem.modified_at(file) if is_bucket else _modified_at(filesystem.info(file))
+            card = _parse_card(filesystem.cat_file(file))
+            versions.append(model_versions.Version(int(match[1]), int(match[2] or 1), card, stored_at))
+    return versions
+
+
+def _parse_card(text: bytes) -> dict[str, Any]:
+    """Return the fields of a card; none if it is damaged."""
+    try:
+        return dict(json.loads(text))
+    except (TypeError, ValueError):
+        return {}
 
 
 def list_models(url: str, key: Key = NO_KEY) -> list[dict[str, Any]]:
@@ -343,7 +303,7 @@ def _list_models(url: str, key: Key) -> list[dict[str, Any]]:
     for name, details in files.items():
         parts = tuple(name.lstrip("/").removeprefix(path.lstrip("/")).strip("/").split("/"))
         sizes[parts[:2]] += int(details.get("size") or 0)
-        if parts[2:] == (CARD,) and _ROUND.match(parts[1]):
+        if parts[2:] == (CARD,) and model_versions.NAME.match(parts[1]):
             with _translated(url, key):
                 is_bucket = url.startswith("s3://")
                 stored_at[parts[:2]] = filesystem.modified_at(name) if is_bucket else _modified_at(details)
@@ -402,12 +362,10 @@ def fetch(url: str, name: str, to: pathlib.Path, key: Key = NO_KEY) -> None:
 def prune(
     url: str, keep_rounds: int, key: Key = NO_KEY, *, latest: int | None = None, in_use: Collection[str] = ()
 ) -> list[int]:
-    """Delete all but the newest ``keep_rounds`` models of a training's name (``training_url``). Return the
+    """Delete the models below ``training_url``, except the ``keep_rounds`` that were stored last. Return the
     deleted rounds.
 
-    The card is deleted first, so that a partly deleted round does not count. The newest round is never
-    deleted.
-    latest: the newest round. Higher ones belong to an earlier training with this name, and stay.
+    latest: models of higher rounds stay, and do not count.
     in_use: the names of directories that stay as well, such as `20-2`.
 
     Raises: InvalidStoreError, StoreFailed, OSError.
@@ -416,14 +374,10 @@ def prune(
 
 
 def _prune(url: str, keep_rounds: int, key: Key, latest: int | None, in_use: Collection[str]) -> list[int]:
-    filesystem, path = _open(url, key)
-    models = [version for version in _saved(url, key) if latest is None or version[0] <= latest]
-    surplus = [version for version in models[: -max(keep_rounds, 1)] if _name(*version) not in in_use]
-    with _translated(url, key):
-        for version in surplus:
-            filesystem.rm_file(f"{path}/{_name(*version)}/{CARD}")
-            filesystem.rm(f"{path}/{_name(*version)}", recursive=True)
-    return [number for number, _ in surplus]
+    surplus = model_versions.surplus(_versions(url, key), keep_rounds, in_use, latest)
+    for version in surplus:
+        delete(f"{url}/{version.name}", key)
+    return [version.round for version in surplus]
 
 
 def _open(url: str, key: Key, patience_seconds: float = object_stores.PATIENCE_SECONDS) -> tuple[Any, str]:
@@ -554,12 +508,7 @@ def _is_local(filesystem: Any) -> bool:
 def _save_local(target: pathlib.Path, files: Mapping[str, bytes | pathlib.Path]) -> None:
     durable.make_directory(target.parent)
     fresh = target.with_name(f".{target.name}.{os.getpid()}.new")
-    old = target.with_name(f".{target.name}.{os.getpid()}.old")
-    # A process that was killed between the two renames below has left the older model under a temporary name.
-    for leftover in target.parent.glob(f".{target.name}.*.old"):
-        if not target.exists():
-            leftover.rename(target)
-    for leftover in target.parent.glob(f".{target.name}.*"):
+    for leftover in target.parent.glob(f".{target.name}.*.new"):  # of a killed process
         shutil.rmtree(leftover, ignore_errors=True)
     fresh.mkdir()
     try:
@@ -569,15 +518,10 @@ def _save_local(target: pathlib.Path, files: Mapping[str, bytes | pathlib.Path])
                 file.flush()
                 operating_system.sync(file.fileno())
         durable.sync(fresh)
-        if target.exists():
-            target.rename(old)
-        fresh.rename(target)
+        fresh.rename(target)  # it fails if another process has stored a model there meanwhile
     except BaseException:
         shutil.rmtree(fresh, ignore_errors=True)
-        if old.exists() and not target.exists():
-            old.rename(target)
         raise
-    shutil.rmtree(old, ignore_errors=True)
     durable.sync(target.parent)
 
 

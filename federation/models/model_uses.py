@@ -44,14 +44,20 @@ def awaited_by(resource: Mapping[str, Any]) -> frozenset[Use]:
         name = None if is_ready else resource["spec"]["model"]["training"]
         sentence = f"ModelService {metadata['name']} needs it"
     else:
-        name = _first_model(Training(resource)).get("training")
+        name = first_training(resource)
         sentence = f"training {metadata['name']} starts from it"
     return frozenset([Use(metadata["namespace"], name, EVERY_VERSION, "", sentence)] if name else [])
 
 
+def first_training(resource: Mapping[str, Any]) -> str | None:
+    """Return the training of its namespace from whose model a FederatedTraining may yet start."""
+    return _first_model(Training(resource)).get("training")
+
+
 def _first_model(training: Training) -> Mapping[str, str]:
     """Return `spec.model.from`; empty if the training will not start again."""
-    if training.has_ended and training.spec.get("retrainPolicy") != "OnChange":
+    may_begin_again = training.may_retry and not training.current_round  # later it has its own copy
+    if training.has_ended and not may_begin_again and training.spec.get("retrainPolicy") != "OnChange":
         return {}
     return (training.spec.get("model") or {}).get("from") or {}
 
@@ -78,6 +84,9 @@ def _of_service(service: Mapping[str, Any]) -> frozenset[Use]:
     if "model" in status and not is_ready:
         # Until a rollout is complete, older pods answer with versions that the status no longer names.
         models.append({"training": status["model"]["training"], "version": EVERY_VERSION})
+    if not status.get("conditions") and not requested.get("version"):
+        # A backup restores it without its status, and the hub has not read which version it had.
+        models.append({"training": requested["training"], "version": EVERY_VERSION})
     sentence = f"ModelService {metadata['name']} {'serves' if is_ready else 'needs'} it"
     return frozenset(
         Use(metadata["namespace"], model["training"], model["version"], model.get("uri", ""), sentence)

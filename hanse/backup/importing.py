@@ -21,7 +21,7 @@ from federation.api.training import CREATOR_ANNOTATION
 from federation.kube import client, errors, stores
 from federation.models.training_view import Training
 from federation.system import version
-from hanse.backup import archives, contents, exporting
+from hanse.backup import archives, contents, exporting, statuses
 from hanse.backup.exporting import CLUSTER, TRAINING
 from hanse.doctor import findings, requirements
 from hanse.hub import hub_settings
@@ -34,6 +34,11 @@ REPLICAS = "hanse.dev/replicas-before-import"
 STOP_SECONDS = 120
 
 _CONTENT = ("data", "binaryData")
+_UNOBSERVED = {
+    CLUSTER: statuses.of_cluster,
+    TRAINING: statuses.of_training,
+    exporting.SERVICE: statuses.of_service,
+}
 
 
 @dataclasses.dataclass
@@ -195,6 +200,8 @@ async def _write_objects(session: Session, archive: archives.Archive, steps: Imp
 
 async def _write_state(api: client.Client, exported: client.Object, live: client.Object) -> None:
     key, status = stores.key_of(live), exported.get("status", {})
+    # The cluster's clock counts, because the coordinator compares this time with its own.
+    status = _UNOBSERVED[key.kind](status, snapshot.moment(live["metadata"]["creationTimestamp"]))
     if key.kind == TRAINING:
         await restored_trainings.adopt_history(api, live, exported["metadata"]["uid"])
         status = status | runs.origin(exported)

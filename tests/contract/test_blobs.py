@@ -28,6 +28,10 @@ class Place:
             f"{self.url}/{number}", {model_store.CARD: b"{}", model_store.MODEL: model}, self.key
         )
 
+    def add(self, number: int, sha256: str, uid: str = "uid", **fields: object) -> str:
+        card = json.dumps({"round": number, "sha256": sha256, "uid": uid, **fields}).encode()
+        return model_store.add(self.url, card, {model_store.MODEL: sha256.encode()}, self.key)
+
 
 server = s3.server
 
@@ -69,39 +73,24 @@ def test_saved_files_are_read_back(place: Place, tmp_path: pathlib.Path) -> None
     assert (tmp_path / "fetched").read_bytes() == model
 
 
-def test_saving_again_replaces(place: Place) -> None:
-    """The same round may be saved twice; the second one counts."""
-    place.save(1, b"first")
-    assert model_store.read(place.save(1, b"second"), model_store.MODEL, place.key) == b"second"
-    assert model_store.list_rounds(place.url, place.key) == [1]
+@pytest.mark.promise("A stored model never changes")
+def test_a_stored_model_is_not_replaced(place: Place) -> None:
+    url = place.save(1, b"first")
+    with pytest.raises(model_store.BlobError, match="never replaced"):
+        place.save(1, b"second")
+    assert model_store.read(url, model_store.MODEL, place.key) == b"first"
 
 
-def test_a_failed_overwrite_leaves_the_older_model_whole(place: Place, tmp_path: pathlib.Path) -> None:
-    """Files that were written before the one that failed do not count."""
+def test_files_of_an_interrupted_upload_do_not_join_the_next_model(
+    place: Place, tmp_path: pathlib.Path
+) -> None:
     url = f"{place.url}/1"
-    older = {model_store.CARD: b"old", model_store.MODEL: b"old", "first.txt": b"old"}
-    model_store.save(url, older, place.key)
-    newer = {model_store.CARD: b"new", model_store.MODEL: tmp_path / "missing", "first.txt": b"new"}
+    files = {model_store.CARD: b"{}", "a.txt": b"old", model_store.MODEL: tmp_path / "missing"}
     with pytest.raises(FileNotFoundError):
-        model_store.save(url, newer, place.key)
-    assert {name: model_store.read(url, name, place.key) for name in older} == older
-    model_store.save(url, {model_store.CARD: b"new", model_store.MODEL: b"new"}, place.key)
-    assert model_store.read(url, model_store.MODEL, place.key) == b"new"
+        model_store.save(url, files, place.key)
+    assert model_store.read(place.save(1, b"new"), model_store.MODEL, place.key) == b"new"
     with pytest.raises(FileNotFoundError):
-        model_store.read(url, "first.txt", place.key)
-
-
-def test_a_model_that_a_killed_process_left_aside_comes_back(tmp_path: pathlib.Path) -> None:
-    """It was killed as it replaced a model; the next one fails, and the older model is there."""
-    url = model_store.training_url(f"file://{tmp_path}", "cardiology", "hospitals")
-    model_store.save(f"{url}/1", {model_store.CARD: b"old"})
-    place = tmp_path / "cardiology/hospitals"
-    (place / "1").rename(place / ".1.99.old")
-    (place / ".1.99.new").mkdir()
-    with pytest.raises(FileNotFoundError):
-        model_store.save(f"{url}/1", {model_store.CARD: b"new", model_store.MODEL: tmp_path / "missing"})
-    assert model_store.read(f"{url}/1", model_store.CARD) == b"old"
-    assert [path.name for path in place.iterdir()] == ["1"]
+        model_store.read(url, "a.txt", place.key)
 
 
 def test_a_model_that_cannot_be_read_leaves_no_round(place: Place, tmp_path: pathlib.Path) -> None:
@@ -123,32 +112,37 @@ def test_prune_keeps_the_newest_by_number(place: Place) -> None:
         model_store.read(f"{place.url}/9", model_store.MODEL, place.key)
 
 
-def test_prune_leaves_what_an_earlier_training_of_this_name_made(place: Place) -> None:
-    """Its rounds have higher numbers; they must not push out the model that was just made."""
+def test_an_unfinished_training_displaces_no_model_of_a_later_round(place: Place) -> None:
     for number in (1, 2, 3, 40):
         place.save(number)
     assert model_store.prune(place.url, 1, place.key, latest=3) == [1, 2]
     assert model_store.list_rounds(place.url, place.key) == [3, 40]
 
 
-def test_another_training_of_the_name_replaces_no_model(place: Place) -> None:
-    """A training with the same name keeps the earlier model, until keepRounds deletes it. A second attempt
-    has its own directory.
-    """
-
-    def save(uid: str) -> str:
-        name = model_store.free_name(place.url, 20, uid, place.key)
-        card = json.dumps({"uid": uid}).encode()
-        model_store.save(
-            f"{place.url}/{name}", {model_store.CARD: card, model_store.MODEL: uid.encode()}, place.key
-        )
-        return name
-
-    assert [save(uid) for uid in ("a", "b", "b", "c")] == ["20", "20-2", "20-2", "20-3"]
+def test_each_other_model_of_a_round_gets_another_name(place: Place) -> None:
+    """After a restore, the same training can end with another model. A repeated attempt stores nothing."""
+    names = [place.add(20, "a"), place.add(20, "b"), place.add(20, "a"), place.add(20, "a", uid="other")]
+    names += [
+        place.add(20, "a", files={"plot.png": 3}),
+        place.add(20, "a", kept={"rounds": 30}),
+        place.add(9, "a"),
+    ]
+    assert names == ["20", "20-2", "20", "20-3", "20-4", "20-5", "9"]
     assert model_store.read(f"{place.url}/20", model_store.MODEL, place.key) == b"a"
-    assert model_store.prune(place.url, 2, place.key, latest=20) == [20]
-    assert model_store.list_rounds(place.url, place.key) == [20, 20]
-    assert save("d") == "20-4"
+
+
+def test_prune_deletes_what_was_stored_first_and_its_name_is_not_used_again(place: Place) -> None:
+    assert [place.add(40, "a"), place.add(40, "b"), place.add(3, "c"), place.add(2, "d")] == [
+        "40",
+        "40-2",
+        "3",
+        "2",
+    ]
+    assert model_store.prune(place.url, 2, place.key, in_use={"40"}) == [40]
+    assert model_store.list_rounds(place.url, place.key) == [40, 3, 2]
+    assert place.add(1, "e") == "1"
+    assert model_store.prune(place.url, 1, place.key) == [40, 3, 2]
+    assert [place.add(40, "f"), place.add(3, "g")] == ["40-3", "3-2"]
 
 
 def test_nothing_saved_is_an_empty_list(place: Place) -> None:

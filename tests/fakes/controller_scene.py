@@ -93,6 +93,8 @@ class Edges:
         self.ended_sessions: list[tuple[str, bool]] = []
         """Clusters whose session was ended, and whether they may connect again."""
         self.aggregator = snapshot.Aggregator()
+        self.without_aggregator: set[str] = set()
+        """The uids of trainings to which `aggregator` does not belong."""
         self.stop: desired.Stop | None = None
         self.roster: tuple[desired.RosterMember, ...] = ()
         self.rules: round_rules.RoundRules | None = None
@@ -144,7 +146,7 @@ class Edges:
         self.aggregator = snapshot.Aggregator()
 
     def observed(self, uid: str) -> snapshot.Aggregator:
-        return self.aggregator
+        return snapshot.Aggregator() if uid in self.without_aggregator else self.aggregator
 
     def direct(
         self,

@@ -173,7 +173,18 @@ class World:
         await self._move_volumes(seconds)
         plan = importing.ImportPlan(stores.Key("Secret", "hanse-ca", hub.NAMESPACE), [], [], [])
         await importing.carry_out(self._session(), archive, plan)
+        await self._assert_nothing_is_shown_at_work()
         self.hub.start_coordinator()
+
+    async def _assert_nothing_is_shown_at_work(self) -> None:
+        """No coordinator runs, no edge is connected, and no pod exists."""
+        for kind in (KIND, edge_clusters.KIND, "ModelService"):
+            for resource in (await self.hub.api.list(kind)).items:
+                status = resource.get("status") or {}
+                true = {entry["type"] for entry in status.get("conditions", ()) if entry["status"] == "True"}
+                assert not true & {"Connected", "Running"} and status.get("phase") != "Running", status
+                assert "Ready" not in true or "Completed" in true, status
+                assert "Training" not in {entry.get("state") for entry in status.get("clusters", ())}, status
 
     async def restore_like_velero(self, seconds: int) -> None:
         """Create all objects again in another cluster, with new uids and without their status."""

@@ -159,18 +159,8 @@ class ModelSaver:
             failpoints.reach("aggregator.model-written")
             archive, files = self._pack_files()
             card = self._card(arrays, number, digest, origin, files)
-            place = model_store.free_name(self._url(), number, config.uid, self._key())
-            model_store.save(
-                f"{self._url()}/{place}",
-                {
-                    model_store.MODEL: file,
-                    model_store.CARD: card.to_json(),
-                    **archive,
-                    **self._app(),
-                    **self._rounds(),
-                },
-                self._key(),
-            )
+            contents = {model_store.MODEL: file, **archive, **self._app(), **self._rounds()}
+            place = model_store.add(self._url(), card.to_json(), contents, self._key())
             file.unlink()
         except (OSError, ValueError, model_store.BlobError) as error:
             if archive and durable.is_full(error):  # the model is worth more than these files
@@ -184,7 +174,7 @@ class ModelSaver:
                 return _more(without, "The journal keeps the finished rounds.")
             reason = reasons.TrainingReason.SERVER_APP_FAILED
             return dataclasses.replace(without, succeeded=False, reason=reason)
-        self._delete_older_models(number)
+        self._delete_older_models(place, None if finished.succeeded else number)
         if about_files := self._about_files or files.about_left_out():
             finished = _more(finished, about_files)
         return dataclasses.replace(
@@ -194,14 +184,17 @@ class ModelSaver:
             model_round=number,
         )
 
-    def _delete_older_models(self, latest: int) -> None:
-        """Apply spec.model.keepRounds. The new model is stored, and an additional older one does no harm."""
+    def _delete_older_models(self, place: str, latest: int | None) -> None:
+        """Apply spec.model.keepRounds. The new model is stored, and an additional older one does no harm.
+
+        latest: the round of an unfinished training. Its model must not displace those of later rounds.
+        """
         if (in_use := self._models_in_use()) is None:
             log.info("older models not removed", error="the hub has not said which are in use")
             return
         try:
             keep_rounds = self._spec.model.keep_rounds
-            model_store.prune(self._url(), keep_rounds, self._key(), latest=latest, in_use=in_use)
+            model_store.prune(self._url(), keep_rounds, self._key(), latest=latest, in_use={*in_use, place})
         except (OSError, model_store.BlobError) as error:
             log.warning("older models not removed", error=str(error))
 

@@ -190,7 +190,7 @@ class Controller:
             fetches=fetches,
         )
         self._ttl_controller = ttl_controller.TtlController(
-            store, self._trainings, self._workloads, now, finished_kept, on_change=self.observe
+            store, self._trainings, self._workloads, self._exports, now, finished_kept, on_change=self.observe
         )
         self.models_in_use = models_in_use.ModelsInUse(self._notify_training, self.notify)
         self.reconciled = 0
@@ -493,6 +493,7 @@ class Controller:
             return None
         if retries.is_due(training):
             return _Outcome(training, plan, recheck_at=await self._retry(key, training))
+        export_at = await self._export(training)  # first, so that the training stays for it
         expires_at = await self._ttl_controller.expire(key, training)
         reconnect_deadline = self._workloads.reconnect_deadline(training)
         return _Outcome(
@@ -501,7 +502,7 @@ class Controller:
             recheck_at=snapshot.earliest(
                 expires_at,
                 reconnect_deadline if reconnect_deadline > now else None,
-                await self._export(training),
+                export_at,
             ),
         )
 

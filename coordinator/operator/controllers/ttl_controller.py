@@ -16,10 +16,11 @@ from typing import Any
 
 from coordinator.operator.planning import runs, snapshot
 from coordinator.operator.storage import cluster_objects, finished_records
-from coordinator.operator.trainings import aggregator_workloads
+from coordinator.operator.trainings import aggregator_workloads, exports
 from federation.api import reasons
 from federation.api import training as api
 from federation.kube import errors, round_history, stores
+from federation.models import model_uses
 from federation.models.training_view import Training
 from federation.runtime import pods
 from federation.telemetry import logs
@@ -28,6 +29,12 @@ _log = logs.get_logger(__name__)
 
 RETRY_SECONDS = 5.0
 """After how long a deletion is tried again that the store refused."""
+
+IN_USE_SECONDS = 60.0
+"""After how long a training is looked at again whose time is over, but which is still needed."""
+
+EXPORT_SECONDS = 86_400.0
+"""How long after its end a training stays for an experiment tracker that fails."""
 
 _HOW_LONG = frozenset(
     {
@@ -61,6 +68,7 @@ class TtlController:
         store: stores.Store,
         trainings: Mapping[stores.Key, stores.Object],
         aggregators: aggregator_workloads.Workloads,
+        trackers: exports.Exports,
         now: Callable[[], float],
         history_limit: int | None,
         *,
@@ -69,6 +77,7 @@ class TtlController:
         self._store = store
         self._trainings = trainings
         self._aggregators = aggregators
+        self._trackers = trackers
         self._now = now
         self._kept = history_limit
         self._on_change = on_change
@@ -146,18 +155,40 @@ class TtlController:
         expires_at = runs.expires_at(training)
         if expires_at is None or expires_at > self._now():
             return expires_at
+        if self._awaits_export(key) or (self._is_first_model(key) and not runs.counts(training.spec)):
+            return self._now() + IN_USE_SECONDS
         if runs.counts(training.spec):
             await self.clear(training)
         else:
             await self._delete(key)
         return None
 
+    def _awaits_export(self, key: stores.Key) -> bool:
+        """Return whether the last export to its experiment tracker is incomplete. A deletion would end it."""
+        training = Training(self._trainings.get(key, {}))
+        ended_at = training.status.completed_at
+        is_recent = ended_at is not None and self._now() < ended_at.timestamp() + EXPORT_SECONDS
+        return is_recent and self._trackers.is_incomplete(training.uid)
+
+    def _is_first_model(self, key: stores.Key) -> bool:
+        """Return whether another training names this one in spec.model.from, and may yet start from it."""
+        return any(
+            other.namespace == key.namespace
+            and other != key
+            and model_uses.first_training(resource) == key.name
+            for other, resource in self._trainings.items()
+        )
+
     async def delete_surplus(self, finished: Iterable[stores.Key]) -> float | None:
-        """Delete finished trainings beyond the limit. Return when to retry, if the store failed."""
+        """Delete finished trainings beyond the limit. Return when to look again, if one is left."""
         again_at = None
         for namespace, name in runs.surplus([self._trainings[key] for key in finished], self._kept):
+            key = stores.Key("FederatedTraining", name, namespace)
+            if self._awaits_export(key) or self._is_first_model(key):
+                again_at = again_at or self._now() + IN_USE_SECONDS
+                continue
             try:
-                await self._delete(stores.Key("FederatedTraining", name, namespace))
+                await self._delete(key)
             except errors.KubernetesError as error:
                 _log.warning(
                     "finished training not deleted", error=str(error), training=f"{namespace}/{name}"
@@ -170,7 +201,7 @@ class TtlController:
         resource = self._trainings.get(key)
         if resource is None or resource["metadata"]["uid"] != training.uid:
             return
-        if self._aggregators.find(training.uid) is not None:
+        if self._aggregators.find(training.uid) is not None or self._trackers.is_running(training.uid):
             return  # its end triggers the next reconcile
         await self.clear(training)
         first = runs.next_status(training.status, self._now()).manifest(defaults=False)

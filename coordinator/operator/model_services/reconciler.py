@@ -15,7 +15,7 @@ from typing import Any
 
 import pydantic
 
-from coordinator.operator.model_services import deleted_trainings, edges, service_objects
+from coordinator.operator.model_services import choice_records, deleted_trainings, edges, service_objects
 from coordinator.operator.planning import edge_serving, prerequisites, served_models
 from coordinator.operator.sessions import links
 from coordinator.operator.storage import cluster_objects, models_in_use
@@ -71,6 +71,7 @@ class ModelServices:
         self._addresses: dict[str, dict[str, str]] = {}
         """By uid: the IP addresses of its Services by name."""
         self._edges = edges.Edges(api, client_image, clock)
+        self._choices = choice_records.ChoiceRecords(api)
         self._planned: set[_Key] = set()
         """The services of which is known what they ask of edges."""
         self._due: set[_Key] = set()
@@ -119,6 +120,7 @@ class ModelServices:
         elif resource["kind"] == KIND and is_gone:
             self._edges.forget(_key_of(resource))
             self._applied.pop(resource["metadata"]["uid"], None)
+            self._choices.forget(resource["metadata"]["uid"])
             self._addresses.pop(resource["metadata"]["uid"], None)
             self._has_work.set()
         else:
@@ -208,7 +210,8 @@ class ModelServices:
         if resource is None or "deletionTimestamp" in resource["metadata"]:
             return None
         try:
-            state, status = await self._reconcile(resource)
+            state, status = await self._reconcile(await self._choices.restored(resource))
+            await self._choices.keep(resource, status)
             await self._write(resource, state, status)
         except errors.KubernetesError as error:
             _log.warning("model service not reconciled", name="/".join(key), error=str(error))

@@ -52,6 +52,15 @@ class Exports:
         last = self._exports.get(uid)
         return None if last is None else last.result
 
+    def is_running(self, uid: str) -> bool:
+        last = self._exports.get(uid)
+        return last is not None and last.ended_at is None and uid not in self._blocked
+
+    def is_incomplete(self, uid: str) -> bool:
+        """Return whether the tracker still lacks something of an ended training, after `reconcile`."""
+        last = self._exports.get(uid)
+        return last is not None and not (last.final and last.ended_at is not None and not last.failures)
+
     async def reconcile(self, training: snapshot.Training, round_number: int) -> float | None:
         """Start an export if one is due. Return when to look again, in Unix seconds."""
         uid, last = training.uid, self._exports.get(training.uid)

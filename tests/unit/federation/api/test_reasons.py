@@ -33,7 +33,7 @@ def test_every_word_is_said_somewhere() -> None:
     """Nobody looks out for one that never comes; outside of the vocabulary, by name or as it is."""
     used_words = {
         word
-        for package in ("coordinator", "edge_agent", "federation")
+        for package in ("coordinator", "edge_agent", "federation", "hanse/backup")
         for path in (ROOT / package).rglob("*.py")
         if path.name not in ("reasons.py", "cluster_reasons.py")
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8")))

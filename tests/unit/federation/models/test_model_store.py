@@ -1,5 +1,7 @@
 """The model store keeps whole models or none."""
 
+import errno
+import os
 import pathlib
 import socket
 import sys
@@ -8,6 +10,7 @@ import threading
 import pytest
 
 from federation.models import model_store
+from tests.fakes import system_calls
 
 
 def store(directory: pathlib.Path) -> str:
@@ -128,3 +131,37 @@ def test_options_of_other_stores_come_from_one_key() -> None:
         with pytest.raises(model_store.InvalidStoreError, match=want) as error:
             model_store.check(url, model_store.Key({"options.json": text}))
         assert "secret" not in str(error.value).replace("Secret", "")
+
+
+def test_models_of_version_0_6_are_as_old_as_their_cards(tmp_path: pathlib.Path) -> None:
+    """They have no lineage. A later model is newer, also in a copy of the store with other times."""
+    url = store(tmp_path)
+    for number, card, stored_at in ((40, b"{}", 100), (3, b"damaged", 200), (2, b'{"lineage": 7}', 300)):
+        model_store.save(f"{url}/{number}", {model_store.CARD: card})
+        os.utime(tmp_path / f"cardiology/hospitals/{number}/card.json", (stored_at, stored_at))
+    for number, stored_at in ((1, 50), (5, 40)):
+        model_store.add(url, b'{"round": %d}' % number, {})
+        os.utime(tmp_path / f"cardiology/hospitals/{number}/card.json", (stored_at, stored_at))
+    assert model_store.list_rounds(url) == [40, 3, 2, 1, 5]
+
+
+def test_what_an_interrupted_process_has_left_goes_with_the_next_model(tmp_path: pathlib.Path) -> None:
+    url, directory = store(tmp_path), tmp_path / "cardiology/hospitals"
+    for name in (".1.99.new", "1", ".12.99.new"):
+        (directory / name).mkdir(parents=True)
+        (directory / name / "part").touch()
+    with pytest.raises(FileNotFoundError):
+        model_store.save(f"{url}/1", {model_store.CARD: b"{}", model_store.MODEL: tmp_path / "missing"})
+    assert [path.name for path in directory.iterdir()] == [".12.99.new"]
+
+
+def test_a_deletion_that_is_interrupted_leaves_no_model_with_missing_files(
+    tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    url = save(store(tmp_path), 1)
+    system_calls.fail(
+        monkeypatch, "unlink", errno.EIO, lambda path, *_: str(path).endswith(model_store.MODEL)
+    )
+    with pytest.raises(OSError, match="Input/output"):
+        model_store.delete(url)
+    assert model_store.list_rounds(store(tmp_path)) == []

@@ -7,11 +7,13 @@ from typing import Any
 
 import pytest
 
-from coordinator.aggregator import hub_messages
+from coordinator.aggregator import final_report, hub_messages
 from coordinator.operator.controllers import controller
 from coordinator.operator.planning import snapshot
+from coordinator.operator.trainings import exports
 from federation.kube import errors, stores
-from tests.fakes import controller_scene
+from federation.runtime import interface as runtimes
+from tests.fakes import controller_scene, resources
 
 KEY, DONE = controller_scene.KEY, controller_scene.DONE
 Scene, scene = controller_scene.Scene, controller_scene.scene
@@ -66,3 +68,89 @@ async def test_a_record_that_cannot_be_read_is_waited_for(scene: Scene) -> None:
     scene.store.before = allowing
     await asyncio.sleep(controller.RETRY_SECONDS)
     await train(scene)
+
+
+async def exists(scene: Scene, name: str = KEY.name) -> bool:
+    return await stores.find(scene.store, KEY.kind, name, KEY.namespace) is not None
+
+
+async def pass_time(scene: Scene, seconds: float) -> None:
+    """Only the controller's own timers make it look again."""
+    scene.now += seconds
+    await asyncio.sleep(seconds + 1)
+
+
+CLEAN_UPS = pytest.mark.parametrize(
+    ("scene", "spec"),
+    [({}, {"ttlSecondsAfterFinished": 0}), ({"finished_kept": 0}, {})],
+    indirect=["scene"],
+    ids=["its time to live", "the hub's limit"],
+)
+
+
+async def finish(scene: Scene, finished: final_report.Finished = DONE) -> None:
+    scene.edges.aggregator = snapshot.Aggregator(progress=hub_messages.Progress(round=3, finished=finished))
+    await scene.notify()
+
+
+@CLEAN_UPS
+async def test_a_training_stays_while_another_may_start_from_it(scene: Scene, spec: dict[str, Any]) -> None:
+    """Neither a training of another team nor its own spec keeps it."""
+    starts_from_it = {"model": {"from": {"training": KEY.name}}, "suspend": True}
+    await scene.apply("tuned", **starts_from_it)
+    await scene.apply("other", suspend=True, model={"from": {"training": "third"}})
+    await scene.store.apply(resources.training("tuned", "oncology", **controller_scene.SPEC | starts_from_it))
+    scene.edges.without_aggregator = {
+        entry["metadata"]["uid"] for entry in (await scene.store.list(KEY.kind)).items
+    }
+    await scene.apply(**spec)
+    await finish(scene)
+    await pass_time(scene, 3600)
+    assert await exists(scene)
+
+    await scene.store.delete(KEY.kind, "tuned", KEY.namespace)
+    await pass_time(scene, 60)
+
+    assert not await exists(scene)
+
+
+async def end_export(scene: Scene, reason: str) -> None:
+    (name,) = (name for name in scene.runtime.running if name.startswith(exports.PREFIX))
+    del scene.runtime.running[name]
+    scene.runtime.happened.put_nowait(
+        runtimes.Exited(name, int(reason != "Logged"), None, (), reason, "Said.")
+    )
+    await scene.settle()
+
+
+TRACKED = {"tracking": {"mlflow": {"url": "https://mlflow.example"}}}
+
+
+@CLEAN_UPS
+@pytest.mark.parametrize("returns", [True, False])
+async def test_a_training_stays_a_day_for_its_tracker(
+    scene: Scene, spec: dict[str, Any], returns: bool
+) -> None:
+    await scene.apply(**spec, **TRACKED)
+    await finish(scene)
+    await end_export(scene, "TrackerUnreachable")
+    assert await exists(scene)
+    scene.now += 86_000
+    await scene.notify()
+    assert await exists(scene)
+
+    if returns:
+        await end_export(scene, "Logged")
+    else:
+        await pass_time(scene, 400)
+
+    assert not await exists(scene)
+
+
+async def test_the_next_run_waits_for_the_last_export(scene: Scene) -> None:
+    await scene.apply(retrainPolicy="OnChange", **TRACKED)
+    await finish(scene)
+    await scene.apply(retrainPolicy="OnChange", clusters={"minimum": 1}, **TRACKED)
+    assert (await scene.status())["phase"] == "Completed"
+    await end_export(scene, "Logged")
+    assert (await scene.status())["run"]["number"] == 2
