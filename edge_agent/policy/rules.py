@@ -288,9 +288,11 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
 
 
 def _read_tls_secret(rule: api.PolicyRule) -> str | None:
-    if rule.serve_tls is not None and rule.serve_tls.secret_name.startswith("hanse-"):
+    if rule.serve_tls is None:
+        return None
+    if rule.serve_tls.secret_name.startswith("hanse-"):
         raise ValueError("serveTls names one of Hanse's own Secrets, which the app could then read")
-    return rule.serve_tls and rule.serve_tls.secret_name
+    return rule.serve_tls.secret_name
 
 
 def _read_maximum_epsilon(rule: api.PolicyRule) -> decimal.Decimal | None:
