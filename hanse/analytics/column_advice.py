@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from federation.analytics import reading
-from federation.analytics.disclosure import columns, headers
+from federation.analytics.disclosure import columns, headers, personal_columns
 from federation.analytics.disclosure.limits import Limits
 from federation.analytics.disclosure.persons import Persons
 from federation.analytics.reader import cells, dates_and_units, notation, table_files
@@ -25,11 +25,13 @@ _WORDS_OF_FREE_TEXT: Final = 5
 _MOST_PHRASES: Final = 10
 """So few different long texts are the answers of a form, and no free text."""
 _KINDS: Final = {
-    "a name": r"(first|last|sur|given|family|full|vor|nach)?[\W_]?name|nom|prénom",
-    "an id": r"id|uid|uuid|mrn|ssn|nhs|passport|insurance[\W_]?(no|number)",
-    "an address": r"address|adresse|street|stra(ss|ß)e|zip|post(al)?[\W_]?code|plz|e-?mail|phone|telefon",
+    "a name": r"name|nom",
+    "an id": r"id|uid|uuid|nhs|passport",
+    "an address": r"street|phone",
     "a date of birth": r"dob|birth[\W_]?(date|day)|date[\W_]of[\W_]birth|geburtsdatum",
 }
+"""Endings of which an owner is warned, beside those of `personal_columns`."""
+_PERSONAL_KINDS: Final = {"names": "a name", "addresses": "an address", "numbers": "an id"}
 
 
 @dataclasses.dataclass(frozen=True)
@@ -142,6 +144,8 @@ def _judge(name: str, column: cells.Column, person: cells.Column | None, limits:
     for kind, pattern in _KINDS.items():
         if re.fullmatch(rf"(.*[\W_])?({pattern})", name):
             return kind
+    if personal := personal_columns.guess(name):
+        return _PERSONAL_KINDS[personal]
     texts = list(column.text_counts)
     if not texts:
         summary = summaries.of_column(reading.Table(columns={name: column}), name)

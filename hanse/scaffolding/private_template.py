@@ -67,6 +67,7 @@ def edge_manifests(rows: int, task: str) -> str:
 def add_columns(directory: Path, partition: table_parts.Partition) -> list[str]:
     """Describe the written parts in columns.json. Return notes. Raises: SimulationError, OSError."""
     files = sorted(directory.glob("edges/*/data/*"))
-    columns, notes = trainer_columns.describe(files, partition.label, partition.task, partition.ignored)
+    unused = [*partition.ignored, *partition.personal]
+    columns, notes = trainer_columns.describe(files, partition.label, partition.task, unused)
     (directory / "app" / "columns.json").write_text(json.dumps(columns, indent=1) + "\n", "utf-8")
     return notes

@@ -9,6 +9,7 @@ The check counts persons, and applies three rules after the hub's settings have 
 `limits` reads what the owner has set, and `persons` has the three rules. The other modules apply them:
 
     columns     who a person is, and which columns name persons
+    personal_columns    which columns seem to have names, addresses or numbers that persons can share
     headers     the names and units of a file, which may be a patient's row
     errors      the text of an exception
     training    the rows from which a template computes its model and its metrics

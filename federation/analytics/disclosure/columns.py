@@ -30,6 +30,7 @@ _PATIENT_NAME: Final = re.compile(
     rf"((patient|proband)(en)?|pat|subject|subj|participant){_NUMBER}|usubjid|mrn"
 )
 """Surely a patient's, such as `subj_no`."""
+_SHARED_NAME: Final = re.compile(r"(last|sur|family|nach)[\W_]?name")
 _STAFF_NAME: Final = re.compile(rf"(user|employee){_NUMBER}")
 _VAGUE_NAME: Final = re.compile(r"patient(in)?|person|subject|participant|(p|study[\W_]?)?id|name")
 """Perhaps a person's, such as `subject` or `id`."""
@@ -96,7 +97,9 @@ def _guess_person(originals: Mapping[str, cells.Column], limits: Limits, *, must
     for name, column in originals.items():
         has_clear_name = bool(_CLEAR_NAME.fullmatch(name))
         may_be_alias = bool(ages and column.texts) and not _AGE_NAME.fullmatch(name)
-        if not (may_be_person(name) or may_be_alias):
+        # Beside patient_id, a last name that repeats is that of several patients.
+        is_named = may_be_person(name) and not (has_patients and _SHARED_NAME.fullmatch(name))
+        if not (is_named or may_be_alias):
             continue
         # An owner may allow patient_id so that a training can group by it. It is still the person.
         if limits.vouches_for(name) and not has_clear_name:
@@ -111,7 +114,7 @@ def _guess_person(originals: Mapping[str, cells.Column], limits: Limits, *, must
             continue
         # Whatever its name, a text that repeats and always has the same age is a person.
         repeats_often = 2 * value_count <= len(column)
-        if may_be_person(name) or (repeats_often and any(_determines(column, age) for age in ages)):
+        if is_named or (repeats_often and any(_determines(column, age) for age in ages)):
             is_second_choice = "name" in name or not may_be_person(name)  # two persons can share a name
             guesses.append((value_count, is_second_choice, name))
     return min(guesses)[-1] if guesses else ""

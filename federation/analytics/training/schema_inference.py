@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
-from federation.analytics.disclosure import columns
+from federation.analytics.disclosure import columns, personal_columns
 from federation.analytics.reader import cells
 from federation.analytics.settings import Settings
 from federation.analytics.training import schema_drift, summaries, tasks
@@ -110,8 +110,14 @@ def _with_task(label: str, by_edge: Mapping[str, Summary], settings: Settings) -
 def _add_column(agreement: Agreement, name: str, parts: _Parts, settings: Settings) -> list[str]:
     """Add a column to the schema if the model can use it. Return remarks about it."""
     schema = agreement.schema
-    if name not in (*settings.categories, *settings.numbers) and is_id(name, parts.values()):
-        return [_about_id(agreement, name, parts, settings)]
+    if name not in (*settings.categories, *settings.numbers):
+        # An edge of 0.6.0 describes such a column like any other.
+        described = [part for part in parts.values() if part.has_values or part.personal]
+        if kind := max((summaries.find_personal(name, part) for part in described), default=""):
+            agreement.warnings.append(_about_personal(name, kind))
+            return [personal_columns.describe(kind)]
+        if is_id(name, parts.values()):
+            return [_about_id(agreement, name, parts, settings)]
     if _has_levels(parts.values()):
         parts = {edge: dataclasses.replace(part, numbers=None, remarks=[]) for edge, part in parts.items()}
     elif problem := schema_drift.about_units(parts):
@@ -183,6 +189,13 @@ def is_id(name: str, all_parts: Iterable[ColumnSummary]) -> bool:
 
 def is_repeated(parts: Collection[ColumnSummary]) -> bool:
     return sum(part.values for part in parts) < _UNIQUE_SHARE * sum(part.filled for part in parts)
+
+
+def _about_personal(name: str, kind: str) -> str:
+    return (
+        f"{name} seems to have {kind} of persons, so the model does not use it. To use it, list it in "
+        "categories in training.yaml."
+    )
 
 
 def about_repeated_id(name: str) -> str:

@@ -18,7 +18,8 @@ import pydantic
 
 from federation.analytics import reading
 from federation.analytics import settings as table_settings
-from federation.analytics.disclosure import limits, training
+from federation.analytics.disclosure import columns as person_columns
+from federation.analytics.disclosure import limits, personal_columns, training
 from federation.analytics.reader import cells, dates_and_units
 from federation.analytics.training import schema, tasks
 
@@ -32,6 +33,7 @@ WITHOUT_UNIT: Final = "numbers without a unit are taken to have the same"
 _SAMPLED_TEXTS: Final = 2000
 _GAP_CODES: Final = (-9999.0, -999.0, -99.0, -9.0, -1.0, 99.0, 999.0, 9999.0, 99999.0)
 _LEAST_CODES: Final = 20
+_ANSWERS: Final = frozenset({"yes", "no", "y", "n", "true", "false", "ja", "nein", "0", "1"})
 _DIGITS: Final = re.compile(r"\d+")
 
 
@@ -58,6 +60,7 @@ class ColumnSummary:
     gap_code: a value such as -999 that is common, and far from the other numbers.
     has_words: some cells among the numbers are texts.
     is_kept: the owner does not let templates use the column.
+    personal: see `find_personal`. The summary then has no figure and no category.
     """
 
     numbers: Moments | None = None
@@ -76,6 +79,7 @@ class ColumnSummary:
     remarks: list[str] = dataclasses.field(default_factory=list)
     problem: str = ""
     is_kept: bool = False
+    personal: str = ""
 
     @property
     def has_values(self) -> bool:
@@ -120,6 +124,9 @@ def summarize(table: reading.Table, settings: table_settings.Settings) -> Summar
         for name in names
         if name not in hidden
     }
+    for name in columns.keys() - {*settings.categories, *settings.numbers}:
+        if kind := find_personal(name, columns[name]):  # a hub of 0.6.0 reads only the problem
+            columns[name] = ColumnSummary(personal=kind, problem=personal_columns.describe(kind))
     classes, target = spellings(table.count_common(table.label)) if is_class else None, None
     if task != tasks.CLASSIFICATION and not labels.why_no_numbers(table.label):
         # With both, the other edges show whether it is a number.
@@ -135,6 +142,21 @@ def summarize(table: reading.Table, settings: table_settings.Settings) -> Summar
         has_rare_label=classes is not None and sum(classes.values()) < len(table),
         matched=sorted(table.matched),
     )
+
+
+def find_personal(name: str, summary: ColumnSummary) -> str:
+    """Return `names`, `addresses` or `numbers` if a column seems to have those of persons; otherwise "".
+
+    A column such as `patient_id` is left to `schema_inference.is_id`, which also warns if it repeats.
+    """
+    kind = summary.personal or personal_columns.guess(name)
+    if not kind or summary.is_kept or (kind == "numbers" and person_columns.may_be_id(name)):
+        return ""
+    if summary.numbers:  # a score, a share, or 0 and 1 as in `sent_email`
+        is_code = summary.is_whole and (summary.values > 2 or summary.numbers.mean > 2)
+        return kind if is_code and kind != "names" else ""
+    answers = {text.casefold() for text in summary.categories or ()}
+    return "" if answers and answers <= _ANSWERS else kind
 
 
 def spellings(counts: Counter[str]) -> dict[str, int]:

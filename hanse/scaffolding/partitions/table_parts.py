@@ -21,6 +21,7 @@ from arro3 import core, io
 
 from federation.analytics import reading, settings
 from federation.analytics.disclosure import columns as person_columns
+from federation.analytics.disclosure import personal_columns
 from federation.analytics.reader import batches, dates_and_units, files, notation, row_reader, table_formats
 from federation.analytics.training import schema_inference, summaries, tasks
 from federation.api import sentences
@@ -43,6 +44,7 @@ class Partition:
     rows: their number at each edge, by its name.
     notes: sentences about what was left out or assumed.
     task, ignored: for a template, what it does with the label, and the columns that it must not use.
+    personal: columns that a template leaves out by itself, unless its settings name them.
     coefficients: about how many a linear model of the table has.
 
     Raises: SimulationError, OSError.
@@ -79,6 +81,7 @@ class Partition:
         self.rows: dict[str, int] = dict(zip(names, np.bincount(self._owners).tolist(), strict=True))
         self.notes = [f"{path.name}: {text}" for text in self._content.left_out]
         self.notes += _about_equal_names(self._layout.header)
+        self.personal: list[str] = []
         self.ignored, self.task, self.coefficients = [self.by] if self.by else [], "", 0
         self.header = self._layout.header
         if self.by and scheme.edges and not self.person:
@@ -137,6 +140,13 @@ class Partition:
                 continue
             self._show(f"looking at the column {name}")
             summary = summaries.of_column(table, name.casefold())
+            if kind := summaries.find_personal(name.casefold(), summary):
+                self.personal.append(name)
+                self.notes.append(
+                    f"column {name} is left out: {personal_columns.describe(kind)}; to use it, list it in "
+                    "categories in training.yaml, or with --private in app/columns.json"
+                )
+                continue
             if not schema_inference.is_id(name.casefold(), [summary]):
                 self.coefficients += len(summary.categories or ()) or 2
                 continue

@@ -79,7 +79,7 @@ def test_each_column_is_used_or_has_a_reason(tmp_path: Path) -> None:
         "seen": [f"{day}/03/2024" for day in range(1, 31)],
         "born": [f"{day:02}/02/1980" for day in range(1, 13)],
         "size": [f"{row} {'cm' if row % 2 else 'mm'}" for row in range(30)],
-        "name": [f"Erika {row}" for row in range(30)],
+        "remark": [f"Erika {row}" for row in range(30)],
         "empty": [""],
         "town": ["Kiel"],
     }
@@ -97,7 +97,7 @@ def test_each_column_is_used_or_has_a_reason(tmp_path: Path) -> None:
             "at north, a date such as 01/02/2024 may have the day or the month first; write it as 2024-02-01",
         ),
         "size": (False, "at north, it has several units (cm, mm); convert it to one"),
-        "name": (False, "no edge has enough persons with the same text, as with ids and free text"),
+        "remark": (False, "no edge has enough persons with the same text, as with ids and free text"),
         "empty": (False, "no edge has values of enough persons in it"),
         "town": (False, "listed in ignore"),
         "extra": (True, "numbers; missing or nearly empty at south"),
@@ -347,3 +347,54 @@ def test_the_settings_hold_beside_a_file_of_columns(tmp_path: Path, config: dict
     else:
         with pytest.raises(ValueError, match=outcome):
             profiling.ask(None, Settings.of(config), file)
+
+
+@pytest.mark.promise(
+    "Columns that seem to be names or addresses stay at the edge unless a training names them"
+)
+@pytest.mark.parametrize(
+    ("name", "values"),
+    [
+        ("First Name", ["Rosa", "Emil", "Ida"]),
+        ("fake_last_name", ["Rosa", "Emil", "Ida"]),
+        ("Vorname", ["Rosa", "Emil", "Ida"]),
+        ("name2", ["Rosa", "Emil", "Ida"]),
+        ("Straße", ["Rosaweg", "Emilweg", "Idaweg"]),
+        ("zip_code", [48103, 48071, 48009]),
+        ("phone_number", [48103, 48071, 48009]),
+    ],
+)
+def test_a_personal_column_is_left_out_until_it_is_named(tmp_path: Path, name: str, values: list) -> None:
+    write(tmp_path / "north/a.csv", {name: values})
+    study, key = Study(tmp_path), name.casefold()
+    is_used, reason = study.about(key)
+    assert not is_used and "of persons" in reason
+    assert not any(text in study.sent.casefold() for text in ("rosa", "480", "481"))
+    assert any(key in warning and "list it in categories" in warning for warning in study.use.warnings)
+    assert len(Study(tmp_path, categories=name).schema.texts[key]) == 3
+
+
+@pytest.mark.parametrize(
+    ("name", "values"),
+    [
+        ("drug_name", ["aspirin", "heparin"]),
+        ("first_name_length", [3, 4, 7]),
+        ("sent_email", [0, 1]),
+        ("email", ["yes", "no"]),
+        ("income_in_zip", [0.25, 0.5, 0.75]),
+    ],
+)
+def test_a_column_that_only_sounds_personal_is_used(tmp_path: Path, name: str, values: list) -> None:
+    write(tmp_path / "north/a.csv", {name: values})
+    assert name in Study(tmp_path).schema.inputs
+
+
+def test_the_hub_leaves_out_the_names_that_an_older_edge_sends(tmp_path: Path) -> None:
+    write(tmp_path / "north/a.csv", {"first_name": ["Rosa", "Emil", "Ida"]})
+    with_names = Study(tmp_path, categories="first_name").summaries
+    assert schema_inference.agree(with_names, Settings()).schema.inputs == ["age"]
+
+
+def test_patients_who_share_a_last_name_are_not_one_person(tmp_path: Path) -> None:
+    write(tmp_path / "north/a.csv", {"patient_id": range(30), "last_name": ["Lind", "Berg", "Moos"]})
+    assert Study(tmp_path).tables["north"].persons.count == 30
