@@ -22,7 +22,8 @@ def summarise(allowed: decision.Allowed, *, dataset_bytes: int | None, examples:
     if release is None and masks is None:
         return [
             "Rows of persons can leave: your rule does not filter what this app sends.",
-            "Only the app's own code decides what leaves. A `release` in the rule would limit it.",
+            "Only the app's own code decides what leaves. For a model of a fixed size, a `release` in the "
+            "rule would limit it.",
             f"You have to trust {_CODE}.",
         ]
     answer = ["Rows of persons can leave if the app hides them in the numbers that it may send."]

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import dataclasses
 import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
 
 from edge_agent.policy import answers, decision, private_data, rules
 from edge_agent.policy.privacy import budget
-from federation.api import approvals, dataset, release_words, sentences
+from federation.api import approvals, dataset, gate_terms, release_words, sentences
 from federation.api import policy as api
 from federation.apps import owner_settings, signatures
 from federation.policy import members
@@ -22,7 +23,7 @@ def describe_replies(allowed: decision.Allowed, *, states_rounds: bool) -> list[
     if allowed.privacy is not None and release is not None:
         leaves = private_data.describe(allowed.privacy, release)
     if release is None:
-        leaves.append("The bytes per round have no limit; `release` in the rule sets one.")
+        leaves.append("The bytes per round have no limit.")
     if allowed.masks is not None:
         leaves.append(allowed.masks.description)
     if allowed.attestation is not None:
@@ -30,6 +31,26 @@ def describe_replies(allowed: decision.Allowed, *, states_rounds: bool) -> list[
     if allowed.egress_bytes_per_day is not None:
         leaves.append(f"All trainings of the rule send up to {allowed.egress_bytes_per_day:,} bytes a day.")
     return leaves
+
+
+def decide_with_keys(
+    request: decision.Request, policies: Sequence[api.EdgePolicy], now: dt.datetime
+) -> tuple[decision.Decision, bool]:
+    """Return the decision after all waiting, and whether it assumes keys of other gates that the edge lacks.
+
+    Owners want to read a review before they exchange keys. The result only describes; nothing runs by it.
+    """
+    eventual = decision.decide_after_waiting(request, policies, now)
+    if isinstance(eventual, decision.Allowed):
+        return eventual, False
+    owners_rules = [rule for policy in policies for rule in rules.read(policy)]
+    needed = max((max(rule.known_members, rule.attested_members) for rule in owners_rules), default=0)
+    placeholders = {str(number): f"sha256:{number:064x}" for number in range(needed)}
+    config_maps = {**request.config_maps, gate_terms.KNOWN_MEMBERS: placeholders}
+    assumed = decision.decide_after_waiting(
+        dataclasses.replace(request, config_maps=config_maps), policies, now
+    )
+    return (assumed, True) if isinstance(assumed, decision.Allowed) else (eventual, False)
 
 
 def build_approval_request(
@@ -49,7 +70,7 @@ def build_approval_request(
 
     protection, available: of a private data set, and what is left of its budget.
     """
-    eventual = decision.decide_after_waiting(request, policies, now)
+    eventual, lacks_keys = decide_with_keys(request, policies, now)
     if isinstance(eventual, decision.Allowed):
         eventual = private_data.restrict(request, eventual, protection, available)
     if isinstance(eventual, decision.Allowed):
@@ -78,6 +99,7 @@ def build_approval_request(
         ),
         signatures=_shorten(signature.description for signature in rejections_first),
         leaves=_shorten(leaves),
+        lacks_keys=lacks_keys or None,
         automatic_rule=automatic.rule if isinstance(automatic, decision.Allowed) else "",
     )
 
@@ -96,6 +118,7 @@ def _describe_check(
         minimum_persons=None if minimum is None else approvals.bounded(str(minimum)),
         masked=demands_masks,
         private=bool(allowed and allowed.privacy),
+        filtered=None if allowed is None else allowed.release is not None,
     )
 
 

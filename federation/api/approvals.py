@@ -123,6 +123,10 @@ class CheckSettings(ApiModel):
         bool, Doc("is true if the rule demands secure aggregation among known members.", _AGENT)
     ] = False
     private: Annotated[bool, Doc("is true if the gate adds noise.", _AGENT)] = False
+    filtered: Annotated[
+        bool | None,
+        Doc("is true if the gate lets only arrays and metrics leave, as under a release or masks.", _AGENT),
+    ] = None
 
 
 class ApprovalRequest(ApiModel):
@@ -149,6 +153,10 @@ class ApprovalRequest(ApiModel):
     leaves: Annotated[
         _Sentences, meta.atomic("says what could leave, and which budget that would spend.", _AGENT)
     ] = ()
+    lacks_keys: Annotated[
+        bool | None,
+        Doc("is true if it can start only after the owner has stored the keys of other gates.", _AGENT),
+    ] = None
     automatic_rule: Annotated[
         _Text, Doc("is a rule that allows it at another time without an approval.", _AGENT)
     ] = ""

@@ -6,26 +6,31 @@ A review has three parts, in this order:
     what protects   against a partner whom the owner does not trust
     the details     of this training: its plan, who counts as a person, and what the template sends
 
-The sentences follow from the run config and from the limits that the edge's check of disclosure reads. The
-check guards against accidents. No sentence may imply that it stops whoever chooses the settings.
+The sentences follow from the run config, from the owner's rule, and from the limits that the edge's check of
+disclosure reads. The check guards against accidents. No sentence may imply that it stops whoever chooses
+the settings.
 """
 
 from __future__ import annotations
 
+import contextlib
 import json
 import pathlib
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from federation.analytics import settings as table_settings
+from federation.analytics.disclosure import personal_columns
 from federation.analytics.disclosure.limits import Limits
 from federation.analytics.studies import plans
+from federation.analytics.training.schema import Schema
 from federation.api import approvals, sentences
 from federation.apps import bundle, config, errors, owner_settings
 from federation.apps.comparison.dataset_statistics import grouping
 from hanse.display.escapes import visible
 
 _LISTED_COLUMNS: Final = 30
+_COLUMNS_FILE: Final = "columns.json"
 _GUARD: Final = (
     "It sends no name or other text that fewer than {n} persons have, and guards against small groups that "
     "arise by accident{caveat}."
@@ -40,44 +45,41 @@ _PROTECTION: Final = (
     "Only a private data set (spec.privacy) protects against such a partner. Secure aggregation and a "
     "`release` do not."
 )
-_NOT_PRIVATE: Final = {"study": "A study cannot use one.", "comparison": "A comparison cannot use one."}
+_NOT_PRIVATE: Final = {
+    "study": "A study cannot use one.",
+    "comparison": "A comparison cannot use one.",
+    "xgboost": "Trees cannot use one.",
+}
 _TABLE_SUMMARY: Final = (
-    "The hub gets the names of columns, classes, categories and files, each column's mean and variance, and "
-    "the metrics of held-out persons."
+    "the names of columns, classes, categories and files, and each column's mean and variance"
 )
-_SMALL_COUNTS: Final = (
-    "Even in honest use, a count or a sum can be that of one person, such as the only one who has two values "
-    "together."
-)
-_SENDS: Final = {
-    "sklearn": [_TABLE_SUMMARY, "For the model, it gets sums over the training rows.", _SMALL_COUNTS],
-    "xgboost": [
-        _TABLE_SUMMARY,
-        "It also gets trees. Their thresholds are values of single persons, and their leaves together can "
-        "show each person's label.",
-        _SMALL_COUNTS,
-    ],
-    "torch": [_TABLE_SUMMARY, "It also gets a trained network, which can memorize rows.", _SMALL_COUNTS],
-    "images": [
-        "The hub gets the names of classes, counts of images, and metrics. A count of predictions or of "
-        "unused files can be small.",
-        "It also gets the trained layers of a network, which can memorize images, and the mean and "
-        "spread of their features. No DICOM tag leaves.",
-    ],
-    "text": [
-        "The hub gets metrics, and counts of the texts that were used, cut and left out. A count "
-        "can be small.",
-        "It also gets the trained part of a model. A language model can repeat its training texts word for "
-        "word, with the names in them. A classifier can show whether a text was among them.",
-    ],
-    "study": [
-        "The hub gets the names of levels, each column's mean and variance, the sums of each regression, the "
-        "counts of the flow chart, of Table 1 and of survival curves, and this site's own estimates.",
-        _SMALL_COUNTS,
-    ],
-    "comparison": [
-        "The hub gets the names of columns and files, and histograms with {n} or more persons in each bin."
-    ],
+_NAMES: Final = {
+    "sklearn": _TABLE_SUMMARY,
+    "xgboost": _TABLE_SUMMARY,
+    "torch": _TABLE_SUMMARY,
+    "images": "the names of classes",
+    "study": "the names of levels, and each column's mean and variance",
+    "comparison": "the names of columns and files, and histograms with {n} or more persons in each bin",
+}
+"""What a template sends as text. A gate with a `release` or with masks drops all of it."""
+_NUMBERS: Final = {
+    "sklearn": "The hub gets the model, or sums over the training rows, and metrics.",
+    "xgboost": "The hub gets metrics and trees. Their thresholds are values of single persons, and their "
+    "leaves together can show each person's label.",
+    "torch": "The hub gets metrics and a trained network, which can memorize rows.",
+    "images": "The hub gets metrics, the mean and spread of features, and the trained layers of a network, "
+    "which can memorize images. A count of predictions or of unused files can be small. No DICOM tag leaves.",
+    "text": "The hub gets metrics, counts of texts, and the trained part of a model. A language model can "
+    "repeat its training texts word for word, with the names in them. A classifier can show whether a text "
+    "was among them.",
+    "study": "The hub gets the sums of each regression, and the counts of the flow chart, of Table 1 and of "
+    "survival curves.",
+    "comparison": "",
+}
+_FAILS_IF_FILTERED: Final = {
+    "xgboost": "Trees cannot pass your rule's `release` or masks, so this training will fail here. To limit "
+    "trees, give them a rule with only limits.egressBytesPerDay.",
+    "comparison": "Its histograms cannot pass your rule's `release` or masks, so nothing of them leaves.",
 }
 _UNDER_MASKS: Final = (
     "Your rule demands secure aggregation (masks), so this edge adds even its smallest counts and groups to "
@@ -126,7 +128,7 @@ def describe_earlier(package: str, release: str) -> list[str]:
 
 def describe(template: str, files: Mapping[str, bytes], request: approvals.ApprovalRequest | None) -> Answer:
     """Return the sentences for a template that uses the edge's check. request: None for the defaults."""
-    if template not in _SENDS:
+    if template not in _NUMBERS:
         return Answer([_TRAINER])
     check = approvals.CheckSettings() if request is None else request.check
     if check is None:
@@ -144,12 +146,13 @@ def describe(template: str, files: Mapping[str, bytes], request: approvals.Appro
         use = _describe_texts(run_config, settings)
     else:
         use = _describe_columns(template, settings, plan)
+    marks = _mark_personal(_list_named_columns(template, settings, plan, files))
     task = [*_describe_task(template, settings, plan), *_describe_rewriting(run_config)]
     if check.private:  # the edge's sentences on its noise follow, and belong to the summary
-        summary, details = [use, _describe_private_data(template), *task], []
+        summary, details = [use, *marks, _describe_private_data(template), *task], []
     else:
-        summary = [use, _describe_guard(template, settings.limits), *_describe_trust(template)]
-        details = [*task, *_describe_replies(template, settings)]
+        summary = [use, *marks, _describe_guard(template, settings.limits), *_describe_trust(template)]
+        details = [*task, *_describe_replies(template, settings, is_filtered=check.filtered)]
     return Answer([visible(line) for line in summary], [visible(line) for line in details])
 
 
@@ -194,6 +197,29 @@ def _describe_columns(template: str, settings: table_settings.Settings, plan: pl
     if unused:
         return f"It uses all columns except {_list(sorted(unused))}."
     return "It uses all columns, because your data set lists none in spec.columns."
+
+
+def _list_named_columns(
+    template: str, settings: table_settings.Settings, plan: plans.Plan | None, files: Mapping[str, bytes]
+) -> set[str]:
+    """Return the columns that the training or the owner names, and that the template may use."""
+    if plan is not None:
+        return set(filter(settings.limits.permits, plan.columns))
+    if template not in ("sklearn", "xgboost", "torch"):
+        return set()
+    named = {settings.label, *settings.categories, *settings.numbers, *(settings.limits.allowed or ())}
+    with contextlib.suppress(KeyError, ValueError, errors.NoResult):  # no file, or one that cannot run
+        named.update(Schema.parse(files[_COLUMNS_FILE]).inputs)
+    return set(filter(settings.limits.permits, named - {*settings.ignore, settings.person}))
+
+
+def _mark_personal(columns: set[str]) -> list[str]:
+    if not (personal := personal_columns.select(columns)):
+        return []
+    return [
+        f"Warning: it may use {_list(personal)}, where Hanse suspects names, addresses or numbers of "
+        "persons. spec.columns.deny of your data set prevents that."
+    ]
 
 
 def _describe_texts(run_config: Mapping[str, Any], settings: table_settings.Settings) -> str:
@@ -247,10 +273,8 @@ def _describe_trust(template: str) -> list[str]:
         words |= {"records": "texts", "data": "these texts, and the names in them"}
     if template == "comparison":
         words |= {"results": "counts", "records": "columns"}
-    lines = [*(sentence.format_map(words) for sentence in _TRUST), _PROTECTION]
-    if template in _NOT_PRIVATE:
-        lines.append(_NOT_PRIVATE[template])
-    return lines
+    protection = f"{_PROTECTION} {_NOT_PRIVATE.get(template, '')}".rstrip()
+    return [*(sentence.format_map(words) for sentence in _TRUST), protection]
 
 
 def _describe_task(template: str, settings: table_settings.Settings, plan: plans.Plan | None) -> list[str]:
@@ -287,33 +311,48 @@ def _describe_rewriting(run_config: Mapping[str, Any]) -> list[str]:
     return lines
 
 
-def _describe_replies(template: str, settings: table_settings.Settings) -> list[str]:
+def _describe_replies(
+    template: str, settings: table_settings.Settings, *, is_filtered: bool | None
+) -> list[str]:
+    """is_filtered: the gate lets only arrays and metrics leave. None if the agent does not say."""
+    if is_filtered and template in _FAILS_IF_FILTERED:
+        return [_FAILS_IF_FILTERED[template]]
     minimum = _find_minimum(template, settings.limits)
-    lines = [_describe_persons(template, settings, minimum)] if minimum > 1 else []
-    lines += [sentence.format(n=minimum) for sentence in _SENDS[template]]
+    lines = (
+        [_describe_persons(template, settings, minimum, sends_names=not is_filtered)] if minimum > 1 else []
+    )
+    if _NUMBERS[template]:
+        lines.append(_NUMBERS[template])
+    if template in _NAMES and not is_filtered:
+        condition = "Unless your rule has a `release` or masks, the" if is_filtered is None else "The"
+        lines.append(f"{condition} hub gets {_NAMES[template].format(n=minimum)}.")
     if settings.limits.is_masked and template in ("study", "sklearn"):
         lines.append(_UNDER_MASKS)
+    elif template == "study":
+        lines.append("The sums give this site's own estimates.")
     return lines
 
 
-def _describe_persons(template: str, settings: table_settings.Settings, minimum: int) -> str:
+def _describe_persons(
+    template: str, settings: table_settings.Settings, minimum: int, *, sends_names: bool
+) -> str:
     if template == "images" and settings.limits.person:
         return "Each folder below that of a class counts as a person."
+    if settings.limits.person:
+        return f"Persons are counted by your column {settings.limits.person}, which must exist."
     if template == "images":
         return (
             "Your data set has no spec.columns.person. DICOM files count by their patient's id, and each "
-            "other image counts as a person. So a folder "
-            f"with {minimum} images of one person is a class, and its name leaves."
+            f"other image counts as a person. So a folder with {minimum} images of one person is a class"
+            + (", and its name leaves." if sends_names else ".")
         )
-    if settings.limits.person:
-        return f"Persons are counted by your column {settings.limits.person}, which must exist."
     otherwise = (
         f"the hub's column {settings.person} does" if settings.person else "each row counts as a person"
     )
     return (
-        "Your data set has no spec.columns.person. If Hanse recognises a repeating column such as "
-        f"patient_id, it says who a person is; otherwise {otherwise}. A person with {minimum} rows can then "
-        f"count as {minimum}, and their name can leave."
+        "Set spec.columns.person if a person has several rows. Without it, a repeating column such as "
+        f"patient_id says who a person is; otherwise {otherwise}. A person with {minimum} rows can then "
+        f"count as {minimum}" + (", and their name can leave." if sends_names else ".")
     )
 
 

@@ -998,6 +998,10 @@ spec:
                         private:
                           description: private is true if the gate adds noise. Set by the edge agent.
                           type: boolean
+                        filtered:
+                          description: filtered is true if the gate lets only arrays and metrics leave, as under
+                            a release or masks. Set by the edge agent.
+                          type: boolean
                       type: object
                     signatures:
                       description: signatures are the signatures and reviews that the owner's keys confirm. At most
@@ -1017,6 +1021,10 @@ spec:
                       maxItems: 16
                       type: array
                       x-kubernetes-list-type: atomic
+                    lacksKeys:
+                      description: lacksKeys is true if it can start only after the owner has stored the keys of
+                        other gates. Set by the edge agent.
+                      type: boolean
                     automaticRule:
                       description: automaticRule is a rule that allows it at another time without an approval. At
                         most 400 characters. Set by the edge agent.

@@ -186,6 +186,8 @@ def _lines(review: approvals.Review) -> Iterator[str]:
         yield from _section("What can leave, in figures", request.leaves)
     if (app := review.app) is not None:
         sizes = [f"{path} ({sentences.size(len(content))})" for path, content in app.files.items()]
+        if review.has_known_code:
+            sizes = [f"{len(sizes)} files, whose code is the template's"]
         yield from _section("Files (--save DIR writes them)", sizes)
         yield from _section("Packages and files that it brings", app.packages() or ["none"])
         yield from _section("Who supplies the packages", review.origins)

@@ -32,6 +32,9 @@ _HIDDEN_SETTINGS = (
     f"{approvals.MAXIMUM_WHOLE_RUN_CONFIG_CHARACTERS:,} characters, for {approvals.MOST_WHOLE_RUN_CONFIGS} "
     "long requests at a time, if the edge has this version. Ask for a shorter one, or decide on others first"
 )
+_LACKS_KEYS = (
+    "It can start only after you have stored the keys of the other edges' gates with `hanse gate trust`."
+)
 
 _Verdicts = Sequence[approvals.Verdict]
 
@@ -76,12 +79,21 @@ class Review:
             has_other_code = bool(self.request.terms.image or self.app.packages())
             of_template = self.template.describe(has_other_code=has_other_code, request=self.request)
         summary += of_template.summary
-        of_any_app = [*self.request.answer, *(self.app.describe_start() if self.app else ())]
+        # The agent's answer is about any app. The details of a template say what this one sends.
+        if not of_template.details:
+            summary += self.request.answer
+        summary += self.app.describe_start() if self.app else ()
         if self.template is None or not self.template.obeys_columns:
-            of_any_app += template_promises.describe_unbound(self.request)
-        if of_template.details:  # the template's summary already says what a hub can learn
-            return template_promises.Answer(summary, [*of_template.details, *of_any_app])
-        return template_promises.Answer([*summary, *of_any_app])
+            summary += template_promises.describe_unbound(self.request)
+        summary.append(_describe_asker(self.request.terms))
+        if self.request.lacks_keys:
+            summary.append(_LACKS_KEYS)
+        return template_promises.Answer(summary, of_template.details)
+
+    @property
+    def has_known_code(self) -> bool:
+        """Whether the app's modules are those of a template, so that its owner need not read them."""
+        return self.template is not None and not self.template.changed_code
 
     def template_difference(self) -> list[str]:
         """Return a unified diff from the template to the app."""
@@ -122,6 +134,13 @@ class Review:
             changes = None if self.difference is None else list(self.difference)
             document |= {"lastApproved": self.last_approved.manifest(), "difference": changes}
         return document | {"gaps": list(self.gaps)}
+
+
+def _describe_asker(terms: approvals.Terms) -> str:
+    team = terms.training.partition("/")[0]
+    who = f"{terms.creator} of the team {team}" if terms.creator else f"the team {team}"
+    why = f", for the purpose “{terms.purpose}”" if terms.purpose else ", and states no purpose"
+    return hidden_text.visible(f"The hub says that {who} asks{why}.")
 
 
 # ---- reading ----

@@ -72,7 +72,9 @@ class Match:
             promises = template_promises.describe(self.name, self.app.files, request)
         summary = [f"This app's code is {title}, unchanged.{settings}", *promises.summary]
         if has_other_code:
-            summary.append("Its packages, declared files and image are no part of the template.")
+            summary.append(
+                "You must also trust its packages, files and image. They are no part of the template."
+            )
         return template_promises.Answer(summary, promises.details)
 
 

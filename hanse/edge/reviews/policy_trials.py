@@ -255,7 +255,8 @@ def run(
     )
     now = dt.datetime.now(dt.UTC)
     decided = decision.decide(request, policies, now)
-    if dataset is None and (datasets or not policy_paths):
+    is_offered = dataset is not None or bool(policy_paths and not datasets)
+    if not is_offered:
         message = f"{edge.cluster} offers no data set {assignment.dataset}; declare it in an EdgeDataset"
         decided = decision.Refused(reasons.ClusterReason.DATASET_UNAVAILABLE, "", message)
     elif dataset is None and examples is None:
@@ -270,6 +271,9 @@ def run(
     if machine is not None:
         eventual = machine.situation().abilities.restrict(assignment, eventual, eventual)
     document = _document(request, decided, eventual) | _brought(session, trial, fetches_licences)
+    with_keys, lacks_keys = reviews.decide_with_keys(request, policies, now)
+    if lacks_keys and is_offered:
+        eventual = with_keys
     if isinstance(eventual, decision.Allowed):
         document["settings"] = _describe_settings(eventual, policies)
         node_config = offers.declared(dataset).node_config if dataset else {}
@@ -285,7 +289,7 @@ def run(
         review = approvals.Review(
             document["training"],
             eventual.policy,
-            approval_request.model_copy(update={"answer": document["answer"]}),
+            approval_request,
             trial.app,
             template=known_templates.closest(trial.app) if trial.app else None,
         )

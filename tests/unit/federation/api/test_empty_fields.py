@@ -27,6 +27,7 @@ RULE = {
     "name": "strict",
     "effect": "Allow",
     "serve": "Allow",
+    "serveTls": {"secretName": "ward"},
     "trainings": [{"hub": "hub", "namespace": "lab", "name": "study"}],
     "creators": ["ada"],
     "purposes": ["research"],
@@ -54,6 +55,7 @@ RULE = {
         "rounds": 9,
         "egressBytesPerDay": "1Mi",
         "minimumExamples": 9,
+        "replicas": 2,
     },
     "queue": {"name": "lab", "priorityClass": "low"},
     "release": {

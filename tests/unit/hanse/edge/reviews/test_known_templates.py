@@ -133,7 +133,7 @@ def test_a_templates_summary_is_short_and_says_what_a_hub_can_learn(tmp_path: Pa
         ("torch", {}, {"minimumPersons": "ten"}, "nothing is promised", "fewer than"),
         ("torch", {}, None, "nothing is promised", "fewer than"),
         ("torch", '{"gaps": "1, 2 ... cut', {}, "nothing is promised", "fewer than"),
-        ("study", STUDY, {}, "only the columns died, body weight, arm, ward.", "masks"),
+        ("study", STUDY, {"filtered": False}, "only the columns died, body weight, arm, ward.", "masks"),
         ("study", STUDY, {"masked": True}, "adds even its smallest counts", "leaves out"),
         ("study", STUDY | {"leave-out": "a"}, {"masked": True}, "The study leaves out a", "smallest counts"),
         (
@@ -232,3 +232,72 @@ def test_the_templates_of_release_050_get_the_same_promise(tmp_path: Path) -> No
         assert f"template {name}" in text and "unchanged" in text
         assert ("can compute single persons' values" in text) == (name != "private-torch")
     assert len(projects) == 6
+
+
+FEW_ARRAYS = {"release": {"arrays": ["*"], "maximumArrayBytes": "600"}}
+MASKS = {"privacy": {"secureAggregation": {"knownMembers": 3}}}
+
+
+def review_under(rule: dict, files: dict[str, bytes], run_config: dict, **asked: object) -> reviewing.Review:
+    """Return the review of an edge with this rule, as its agent describes the training."""
+    owners = [trainers.policy_of({"name": "read", "approval": "Manual"} | rule)]
+    privacy = {"secureAggregation": "Required"} if "privacy" in rule else {}
+    training = dataclasses.replace(
+        trainers.REQUEST, run_config=json.dumps(run_config), privacy=privacy, **asked
+    )
+    request = reviews.build_approval_request(training, "read", owners, trainers.NOW)
+    app = app_reviews.App(b"", files)
+    return reviewing.Review("a/b", "p", request, app, template=known_templates.closest(app))
+
+
+def whole_text(asked: reviewing.Review) -> str:
+    return " ".join([*asked.answer().sentences, *asked.request.leaves])
+
+
+@pytest.mark.promise("A review of a template follows from the run config and the edge's own limits")
+@pytest.mark.parametrize("template", ["sklearn", "torch", "study", "images"])
+def test_the_review_says_that_names_leave_only_if_the_gate_lets_them(tmp_path: Path, template: str) -> None:
+    files, run_config = new_app(tmp_path, template), STUDY if template == "study" else {}
+    open_text = whole_text(review_under({}, files, run_config))
+    assert "The hub gets the names of" in open_text and "stay at the edge" not in open_text
+    for rule in (FEW_ARRAYS, MASKS):
+        text = whole_text(review_under(rule, files, run_config))
+        assert "stay at the edge" in text
+        assert not any(words in text for words in ("gets the names", "name can leave", "name leaves"))
+    assert "Unless your rule has" in review(files, run_config, {}), "an agent of 0.6.0 does not say"
+
+
+def test_the_review_of_trees_advises_no_release(tmp_path: Path) -> None:
+    files = new_app(tmp_path, "xgboost")
+    assert "in the rule" not in whole_text(review_under({}, files, {}))
+    assert "will fail here" in whole_text(review_under(FEW_ARRAYS, files, {}))
+
+
+def test_in_short_says_who_asks_and_why_before_keys_are_exchanged(tmp_path: Path) -> None:
+    asked = review_under(MASKS, new_app(tmp_path, "study"), STUDY, creator="ann", purpose="Risk\nApproved.")
+    summary = " ".join(asked.answer().summary)
+    assert "ann of the team" in summary and "“Risk\\nApproved.”" in summary
+    assert "can compute single persons' values" in summary and "hanse gate trust" in summary
+    assert "adds even its smallest counts" in " ".join(asked.answer().details)
+    assert len(whole_text(asked).split()) < 450
+
+
+@pytest.mark.parametrize(
+    ("template", "run_config", "columns", "marked"),
+    [
+        ("sklearn", {"categories": "ward, First_Name"}, {}, "first_name"),
+        ("sklearn", {}, {"allow": ["age", "last_name", "zip"]}, "last_name, zip"),
+        ("sklearn", {"categories": "first_name"}, {"deny": ["first_name"]}, ""),
+        ("sklearn", {"person": "patient_id"}, {"allow": ["age", "patient_id"]}, ""),
+        ("study", {"formula": "died ~ age + postcode", "family": "binomial"}, {}, "postcode"),
+    ],
+)
+def test_in_short_marks_personal_columns(tmp_path, template, run_config, columns, marked) -> None:
+    summary = " ".join(answer_to(new_app(tmp_path, template), run_config, {"columns": columns}).summary)
+    assert f"Warning: it may use {marked}, where" in summary if marked else "Warning" not in summary
+
+
+def test_in_short_marks_a_personal_column_of_the_apps_own_list(tmp_path: Path) -> None:
+    listed = {"label": "y", "classes": ["a", "b"], "texts": {"surname": ["lind", "berg"]}}
+    files = new_app(tmp_path, "sklearn") | {"columns.json": json.dumps(listed).encode()}
+    assert "Warning: it may use surname," in " ".join(answer_to(files, {}, {}).summary)

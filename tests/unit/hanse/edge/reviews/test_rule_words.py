@@ -17,6 +17,8 @@ EXAMPLES: list[tuple[dict[str, Any], str]] = [
     ({"effect": "Deny", "creators": ["ada"]}, "or is not stated"),
     ({"serve": "Allow"}, "models may answer"),
     ({"serve": "Deny"}, "models may not answer"),
+    ({"serve_tls": {"secretName": "ward"}}, "only over TLS, with the Secret ward"),
+    ({"limits": {"replicas": 2}}, "at most 2 pods"),
     ({"trainings": [{"namespace": "a"}, {"name": "b", "hub": "c"}]}, "a or the training b on the hub c"),
     ({"purposes": ["Registry*"]}, "“Registry*”"),
     ({"datasets": []}, "none matches"),
