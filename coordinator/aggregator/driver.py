@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import copy
 import dataclasses
 import functools
 import threading
@@ -18,15 +19,16 @@ from typing import NoReturn, Protocol, TypeVar
 
 from flwr.app import Message
 
-from coordinator.aggregator import progress_collector
+from coordinator.aggregator import client_ledger, progress_collector, state_losses
 from coordinator.aggregator.journal import database, entries
 from coordinator.aggregator.recording import assembly
-from coordinator.aggregator.rounds import events, instructions
+from coordinator.aggregator.rounds import events, instructions, retries
 from coordinator.aggregator.rounds import machine as rounds
 from federation.api import reasons, training
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
 from federation.wire import codec
+from federation.wire import hanse_pb2 as pb
 
 log = logs.get_logger(__name__)
 
@@ -62,7 +64,10 @@ class TrainingOver(BaseException):
 
 
 class Session(Protocol):
-    """A client's open session, for the driver. Calls never block, and come from the event loop."""
+    """A client's open session, for the driver. Calls never block, and come from the event loop.
+
+    A session and its client know a message by the id of its current attempt; see `client_ledger`.
+    """
 
     def send(self, message_id: str, message: codec.OutgoingMessage) -> None:
         """Queue a message, or send it again if the client does not have it."""
@@ -70,8 +75,8 @@ class Session(Protocol):
     def confirm(self, message_id: str) -> None:
         """Tell the client that its reply to this message need not be sent again."""
 
-    def withdraw(self, message_id: str) -> None:
-        """Tell the client that its reply to this message is no longer needed."""
+    def withdraw(self, message_id: str, hang_seconds: float) -> None:
+        """Tell the client that its reply to this message is no longer needed. See `retries.hang_seconds`."""
 
     def has_begun(self, message_id: str) -> bool:
         """Whether the client has the message or a part of it. It may be asked after the session's end."""
@@ -94,6 +99,11 @@ class ReceivedReply:
     build: Callable[[str], Message]
     entry: tuple[entries.Received, bytes] | None = None
     transfer: assembly.Transfer | None = None
+
+    def to(self, message_id: str) -> ReceivedReply:
+        """Return the reply to an attempt as the reply to its message."""
+        entry = self.entry and (self.entry[0].model_copy(update={"message_id": message_id}), self.entry[1])
+        return dataclasses.replace(self, message_id=message_id, entry=entry)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -162,6 +172,9 @@ class Driver:
         self._on_change = on_change
         self._sessions: dict[int, Session] = {}
         self._pushed: dict[str, Push] = {}
+        self._ledger = client_ledger.ClientLedger({}, lambda *_: None, client_ledger.NoJournal())
+        self._sent_before: dict[int, list[str]] = {}
+        """By node that has not connected yet, the open messages that an earlier process has sent to it."""
         self._arrived: dict[tuple[str, int], ReceivedReply] = {}
         self._late_replies: dict[str, ReceivedReply] = {}
         self._missed: dict[int, Push] = {}  # by node, so that slow clients cost at most two models each
@@ -192,6 +205,11 @@ class Driver:
         """Set when clients without a message to resend are admitted, see `_will_resend`."""
         self._will_resend: Callable[[int], bool] = lambda _: False
 
+    def use_ledger(self, ledger: client_ledger.ClientLedger) -> None:
+        """Take what earlier processes knew of the clients. Call it before any client is admitted."""
+        self._ledger = ledger
+        self._progress.set_state_losses(ledger.losses())
+
     # -- from the event loop: sessions and the coordinator ---------------------------------------
 
     def handle(self, *new_events: events.Event) -> None:
@@ -202,9 +220,10 @@ class Driver:
             self._execute(instruction)
         self._on_change()
 
-    def advanced(self, node: int, message_id: str, transfer: events.Transfer) -> None:
+    def advanced(self, node: int, wire_id: str, transfer: events.Transfer) -> None:
         """Note how far a transfer is. The state machine needs that only with its next event."""
-        if transfer.direction is training.Direction.DOWNLOAD or self.awaits(message_id, node):
+        if transfer.direction is training.Direction.DOWNLOAD or self.awaits(wire_id, node):
+            message_id = self._ledger.message_of(wire_id, node)
             event = events.TransferAdvanced(message_id, node, transfer, self.now())
             self._advances[node, message_id, transfer.direction] = event
 
@@ -227,6 +246,31 @@ class Driver:
         self._progress.set_obstacle(reasons.TrainingReason.STORAGE_FULL if missing else "", missing)
         self._on_change()
 
+    def greeted(self, node: int, last_settled: str) -> None:
+        """A client is about to be `connected`. last_settled: see ClientHello.
+
+        If the journal has gone back in time, the client will not answer a message that it is done with.
+        """
+        sent_before, is_ahead = self._sent_before.pop(node, ()), self._ledger.is_ahead(last_settled)
+        for message_id in sent_before:
+            if message_id in self._pushed and (
+                is_ahead or self._ledger.wire_id(message_id, node) == last_settled
+            ):
+                self._ledger.renew(message_id, node)
+        if is_ahead and node not in self._latest_sessions:
+            self._note_loss(node, state_losses.JOURNAL, state_losses.Kind.OLDER)
+
+    def reply_begins(self, node: int, header: pb.MessageHeader) -> None:
+        """Compare the state from which a client has answered with that of its earlier replies."""
+        for part, kind in self._ledger.note_marks(node, header.reply_to_message_id, header.state_marks):
+            self._note_loss(node, part, kind)
+
+    def _note_loss(self, node: int, part: str, kind: state_losses.Kind) -> None:
+        loss = state_losses.Loss(self._machine.round, part, kind, self._machine.cluster(node))
+        log.warning("state out of step", cluster=loss.cluster, detail=state_losses.describe([loss]))
+        self._ledger.note_loss(node, loss)
+        self._progress.set_state_losses(self._ledger.losses())
+
     def connected(self, node: int, session: Session) -> None:
         """A ready client opened a session. It replaces the node's previous session, which has already been
         closed.
@@ -243,9 +287,15 @@ class Driver:
     def replied(self, node: int, reply: ReceivedReply) -> None:
         """A reply was received and checked, or was refused because of its header."""
         failpoints.reach("aggregator.reply-received")
-        self._arrived.setdefault((reply.message_id, node), reply)
-        counted = self.awaits(reply.message_id, node)
-        if self.may_finish(reply.message_id, node) and self._over is None:
+        wire_id = reply.message_id
+        if not (message_id := self._ledger.message_of(wire_id, node)):
+            self._when_durable(self._confirm, wire_id, node)
+            return
+        if message_id != wire_id:
+            reply = reply.to(message_id)
+        self._arrived.setdefault((message_id, node), reply)
+        counted = self.awaits(wire_id, node)
+        if self.may_finish(wire_id, node) and self._over is None:
             del self._finishing[node]  # the message for which this reply counts may be the next
         self.handle(events.ReplyArrived(reply.message_id, node, reply.verdict, self.now()))
         if self._misses(reply.message_id, node):
@@ -258,15 +308,18 @@ class Driver:
             message = f"{self._machine.cluster(node)}: {why}; spec.updateChecks.onViolation is FailTraining"
             self.handle(events.StopAsked(reasons.TrainingReason.UPDATES_REFUSED, message))
 
-    def awaits(self, message_id: str, node: int) -> bool:
+    def awaits(self, wire_id: str, node: int) -> bool:
         """Whether a reply of this node to this message is still wanted."""
-        push = self._pushed.get(message_id)
+        push = self._pushed.get(self._ledger.message_of(wire_id, node))
         return push is not None and push.node == node
 
-    def may_finish(self, message_id: str, node: int) -> bool:
+    def may_finish(self, wire_id: str, node: int) -> bool:
         """Whether the node is to answer this message although its round is over."""
         push = self._finishing.get(node)
-        return push is not None and push.message_id == message_id
+        return push is not None and self._wire_id(push) == wire_id
+
+    def _wire_id(self, push: Push) -> str:
+        return self._ledger.wire_id(push.message_id, push.node)
 
     def _miss(self, push: Push) -> None:
         """Keep a message that was settled without its reply. A node finishes one at a time."""
@@ -277,8 +330,8 @@ class Driver:
         elif (
             session is not None
             and events.kind_of(push.outgoing.header.message_type) is events.Kind.TRAIN
-            and session.has_begun(push.message_id)
-            and not (earlier and session.has_begun(earlier.message_id))  # a restarted client has lost it
+            and session.has_begun(self._wire_id(push))
+            and not (earlier and session.has_begun(self._wire_id(earlier)))  # a restart has lost it
         ):
             self._finishing[push.node] = push
 
@@ -287,13 +340,14 @@ class Driver:
         missed = self._missed.get(node)
         return missed is not None and missed.message_id == message_id
 
-    def outgoing(self, message_id: str, node: int) -> codec.OutgoingMessage | None:
+    def outgoing(self, wire_id: str, node: int) -> codec.OutgoingMessage | None:
         """Return the message to which a reply of this node may belong, to compare the two.
 
         It is not settled yet, the node may finish it, or it is the last that was settled without its reply.
         """
-        if self.may_finish(message_id, node):
+        if self.may_finish(wire_id, node):
             return self._finishing[node].outgoing
+        message_id = self._ledger.message_of(wire_id, node)
         push = self._pushed.get(message_id) or self._missed.get(node)
         return push.outgoing if push and (push.message_id, push.node) == (message_id, node) else None
 
@@ -316,6 +370,7 @@ class Driver:
         waits: bool,
         sender: events.Sender,
         round_number: int | None,
+        first_round: int = 0,
         again: bool = False,
         arrived: Sequence[tuple[int, ReceivedReply]] = (),
     ) -> None:
@@ -331,9 +386,17 @@ class Driver:
                 self._batches[batch_id] = closed
             self._pushed.update((push.message_id, push) for push in pushes)
             outgoing = tuple(
-                events.Outgoing(push.message_id, push.node, now + push.expires_at_unix - unix_now)
+                events.Outgoing(
+                    push.message_id,
+                    push.node,
+                    now + push.expires_at_unix - unix_now,
+                    push.outgoing.header.message_type,
+                    self._ledger.given_up(push.message_id, push.node),
+                )
                 for push in pushes
             )
+            for push in pushes if again else ():
+                self._sent_before.setdefault(push.node, []).append(push.message_id)
             for node, reply in arrived:
                 self._arrived[reply.message_id, node] = reply
             clusters = {push.message_id: self._machine.cluster(push.node) for push in pushes}
@@ -354,6 +417,7 @@ class Driver:
                     checked=len(pushes) > 1 or sender is events.Sender.STRATEGY,
                     sender=sender,
                     round=round_number,
+                    first_round=first_round,
                     again=again,
                     answered=frozenset(reply.message_id for _, reply in arrived),
                 ),
@@ -425,6 +489,7 @@ class Driver:
                     message.round,
                     message.reply is not None,
                     getattr(message.reply.verdict, "examples", None) if message.reply is not None else None,
+                    message.push.outgoing.header.message_type,
                 )
                 for message in late
             )
@@ -534,17 +599,21 @@ class Driver:
     def _execute(self, instruction: instructions.Instruction) -> None:
         match instruction:
             case instructions.SendMessage(message_id, node):
-                if (session := self._sessions.get(node)) and (push := self._pushed.get(message_id)):
-                    self._sent_count += 1
-                    session.send(message_id, push.outgoing)
+                if self._ledger.wire_id(message_id, node) == message_id:
+                    self._send(message_id, node)
+                else:  # the next process must know the id that the client answers
+                    self._when_durable(self._send, message_id, node)
+            case instructions.RenewMessage(message_id, node):
+                self._ledger.renew(message_id, node)
+            case instructions.KeepError(message_id, node, error):
+                self._ledger.give_up(message_id, node, (error.code, error.reason))
             case instructions.ConfirmReply(message_id, node):
                 # After this the client deletes its reply, so the journal must have it first.
-                confirm = functools.partial(self._confirm, message_id, node)
-                self._journal.when_durable(functools.partial(self._loop.call_soon_threadsafe, confirm))
-            case instructions.WithdrawMessage(message_id, node) if not self.may_finish(message_id, node):
+                self._when_durable(self._confirm, self._ledger.wire_id(message_id, node), node)
+            case instructions.WithdrawMessage(message_id, node):
                 # After this the client may skip the message, so the closed batch must be durable first.
-                withdraw = functools.partial(self._withdraw, message_id, node)
-                self._journal.when_durable(functools.partial(self._loop.call_soon_threadsafe, withdraw))
+                if not self.may_finish(wire_id := self._ledger.wire_id(message_id, node), node):
+                    self._when_durable(self._withdraw, wire_id, node)
             case instructions.SettleMessage(message_id, outcome):
                 self._settle(message_id, outcome)
             case instructions.CloseBatch(batch_id, message_ids, missing):
@@ -562,7 +631,7 @@ class Driver:
                     self._journal.append(entries.Dropped(message_id=message_id))
             case instructions.DiscardReply(message_id, node, why):
                 reply = self._arrived.pop((message_id, node), None)
-                counts = self.outgoing(message_id, node) is not None
+                counts = self.outgoing(self._ledger.wire_id(message_id, node), node) is not None
                 if reply is not None and counts and why is instructions.WhyDiscarded.TRAINING_OVER:
                     self._write(reply)  # the next process can use it, if the training is only paused
                 log.info("reply discarded", message_id=message_id, node_id=node, reason=why)
@@ -581,6 +650,18 @@ class Driver:
             case instructions.ReportRound():
                 self._progress.round(instruction, self._wall_clock())
 
+    def _when_durable(self, call: Callable[[str, int], None], message_id: str, node: int) -> None:
+        self._journal.when_durable(functools.partial(self._loop.call_soon_threadsafe, call, message_id, node))
+
+    def _send(self, message_id: str, node: int) -> None:
+        if (session := self._sessions.get(node)) and (push := self._pushed.get(message_id)):
+            wire_id, outgoing = self._wire_id(push), push.outgoing
+            if wire_id != message_id:
+                outgoing = codec.OutgoingMessage(copy.copy(outgoing.header), outgoing.arrays)
+                outgoing.header.message_id = wire_id
+            self._sent_count += 1
+            session.send(wire_id, outgoing)
+
     def _confirm(self, message_id: str, node: int) -> None:
         failpoints.reach("aggregator.reply-written")
         if session := self._sessions.get(node):
@@ -589,7 +670,7 @@ class Driver:
 
     def _withdraw(self, message_id: str, node: int) -> None:
         if session := self._sessions.get(node):
-            session.withdraw(message_id)
+            session.withdraw(message_id, retries.hang_seconds(self._machine.rules))
 
     def _write(self, reply: ReceivedReply) -> None:
         if reply.entry is not None:

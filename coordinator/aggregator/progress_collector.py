@@ -10,10 +10,10 @@ import collections
 import dataclasses
 import math
 import threading
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from coordinator.aggregator import hub_messages, participation
+from coordinator.aggregator import hub_messages, participation, state_losses
 from coordinator.aggregator.recording import recorder
 from coordinator.aggregator.rounds import events, instructions
 from federation.api import failures, reasons, training
@@ -106,6 +106,7 @@ class Collector:
         self._obstacle = ("", "")
         self._quorum_round: instructions.ReportRound | None = None
         self._diverged = ""
+        self.state_losses: Sequence[state_losses.Loss] = ()
         self._round_started_at = 0.0
         self._metrics: dict[tuple[int, str], Mapping[str, float]] = {}
         self._unreported: collections.deque[tuple[int, str]] = collections.deque(maxlen=training.KEPT_METRICS)
@@ -132,6 +133,9 @@ class Collector:
         if report.reason == reasons.ClusterReason.CLIENT_APP_FAILED:
             message = failures.message(message[:MAXIMUM_TEXT_CHARACTERS], self._pop_traceback(report.cluster))
             report = dataclasses.replace(report, message=message.partition("\n")[0])
+        if report.next_step:
+            error, separator, traceback = message.partition("\n")
+            message = f"{error.rstrip('.')}; {report.next_step}{separator}{traceback}"
         self.recorder.reported(report)
         with self._lock:
             entry = self._clusters.setdefault(report.cluster, _Cluster())
@@ -182,6 +186,11 @@ class Collector:
         """Set what the app did differently when it ran again after a crash. The hub keeps this."""
         with self._lock:
             self._diverged = difference[:MAXIMUM_TEXT_CHARACTERS]
+
+    def set_state_losses(self, losses: Sequence[state_losses.Loss]) -> None:
+        """Set what did not fit the journal at clients. The hub shows it together with a divergence."""
+        with self._lock:
+            self.state_losses = losses
 
     def resumed(self, number: int, now: float) -> None:
         """Resume a round that an earlier process had started. now: Unix seconds."""
@@ -362,7 +371,7 @@ class Collector:
                 phase=self._phase,
                 message=why or self._message,
                 reason=reason or self._reason,
-                diverged=self._diverged,
+                diverged=f"{self._diverged} {state_losses.describe(self.state_losses)}".strip(),
                 unevaluated_round=self._unevaluated_round,
                 round_started_at=self._round_started_at,
                 clusters={

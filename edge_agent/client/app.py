@@ -23,6 +23,7 @@ from flwr.clientapp import ClientApp
 
 from edge_agent.client import (
     app_generators,
+    hangs,
     kept_models,
     link,
     message_handler,
@@ -77,37 +78,43 @@ def _run(config: client_config.ClientConfig, generators: randomness.Randomness) 
         return _leave(config, reasons.ClusterReason.NETWORK_NOT_RESTRICTED, str(error))
     prepare_process(config)
     logs.adopt("flwr")
-    inbox: queue.Queue[Message | link.End] = queue.Queue()
-    saved, withdrawn, process = _saved_state(config), message_handler.Withdrawn(), shutdown.Shutdown()
+    arrivals: queue.Queue[str | link.End] = queue.Queue()
+    saved, inbox, process = _saved_state(config), message_handler.Inbox(), shutdown.Shutdown()
+    watchdog = hangs.Watchdog(config.termination_log)
 
     def over(end: link.End) -> None:
-        inbox.put(end)
+        arrivals.put(end)
         process.begins(end.exit_status, end.message)
 
     exchange = link.ExchangeLink(
         config.aggregator_address,
         config.aggregator_server_name,
         credentials.CredentialDirectory(config.credential_directory),
-        on_message=inbox.put,
+        on_message=lambda message: arrivals.put(inbox.put(message)),
         on_end=over,
         on_confirmed=saved.confirmed if saved is not None else lambda _: None,
-        on_withdrawn=withdrawn.add,
+        on_withdrawn=inbox.withdraw,
+        on_overdue=watchdog.limit,
         rng=random.Random(),  # noqa: S311  (spreads retries, not used for security)
     )
     if problem := gpu_check.problem(interface.granted_gpus(os.environ), with_torch=True):
         log.error("gpu not usable", detail=problem)
         return _refuse(exchange, reasons.ClusterReason.GPU_NOT_USABLE, problem)
     try:
-        client = Client(config, generators, exchange, saved, withdrawn, process.interruptible)
+        client = Client(config, generators, exchange, saved, watchdog, process.interruptible)
     except CannotWork as error:
+        if error.reason is not None and error.may_pass:
+            return _leave(config, error.reason, str(error))
         return _refuse(exchange, error.reason, str(error)) if error.reason else 1
     if client.is_script:
         atexit.register(client.finish)  # the agent's SIGTERM often comes before the aggregator's goodbye
     exchange.start()
-    while isinstance(item := inbox.get(), Message):
-        client.take(item)
-        needs_collection = is_large(item)
-        del item  # frees its arrays before those of the next message arrive
+    while isinstance(item := arrivals.get(), str):
+        if (message := inbox.pop(item)) is None:
+            continue
+        client.take(message)
+        needs_collection = is_large(message)
+        del message  # frees its arrays before those of the next message arrive
         if needs_collection:
             gc.collect()
     process.acknowledge()
@@ -116,11 +123,14 @@ def _run(config: client_config.ClientConfig, generators: randomness.Randomness) 
 
 
 class CannotWork(Exception):
-    """The client ends before its first message. reason: for the aggregator; None if a restart may help."""
+    """The client ends before its first message. reason: for the aggregator; None if a restart may help.
 
-    def __init__(self, reason: reasons.ClusterReason | None, message: str) -> None:
+    may_pass: an earlier process got further, so only the agent learns the reason, and restarts the client.
+    """
+
+    def __init__(self, reason: reasons.ClusterReason | None, message: str, *, may_pass: bool = False) -> None:
         super().__init__(message)
-        self.reason = reason
+        self.reason, self.may_pass = reason, may_pass
 
 
 class Client:
@@ -132,7 +142,7 @@ class Client:
         generators: randomness.Randomness,
         exchange: link.ExchangeLink,
         saved: saved_state.SavedState | None,
-        withdrawn: message_handler.Withdrawn,
+        watchdog: hangs.Watchdog,
         around_app: Callable[[shutdown.App], shutdown.App] = lambda app: app,
     ) -> None:
         """Import the app, change to its directory, and open `saved`.
@@ -145,7 +155,9 @@ class Client:
             log.error("client app not loadable", detail=str(error), exc_info=True)
             frames = failures.app_frames("\n".join(_app_code(config).traceback(error.__cause__ or error)))
             location = f" ({frames[-1].location})" if frames else ""
-            raise CannotWork(reasons.ClusterReason.APP_NOT_LOADABLE, f"{error}{location}") from error
+            was_loaded = saved is not None and saved.exists()
+            reason = reasons.ClusterReason.APP_NOT_LOADABLE
+            raise CannotWork(reason, f"{error}{location}", may_pass=was_loaded) from error
         self._script = client_app if isinstance(client_app, scripts.ClientScript) else None
         variables = None
         if self._script is not None and saved is not None:
@@ -158,8 +170,8 @@ class Client:
             raise CannotWork(reasons.ClusterReason.STATE_LOST, str(error)) from error
         except OSError as error:
             log.error("state of the client app not read", detail=str(error))
-            reason = reasons.ClusterReason.STORAGE_FULL if durable.is_full(error) else None
-            raise CannotWork(reason, str(error)) from error
+            cause = reasons.ClusterReason.STORAGE_FULL if durable.is_full(error) else None
+            raise CannotWork(cause, str(error)) from error
         run_id, node_id = _run_and_node(config)
         context = host.make_context(run_id, node_id, config.node_config, run_config, state)
         app: shutdown.App = older_clients.adapted(client_app)
@@ -169,9 +181,8 @@ class Client:
         if config.only_evaluates:
             app = kept_models.only_evaluating(app)
         models = None if config.kept_model is None else kept_models.KeptModels(config.kept_model, config)
-        self._worker = worker.Worker(
-            around_app(app if models is None else models.around(app)), context, _app_code(config)
-        )
+        app = watchdog.around(app if models is None else models.around(app))
+        self._worker = worker.Worker(around_app(app), context, _app_code(config))
         self._results = _results(config)
         self._handler = message_handler.MessageHandler(
             self._worker,
@@ -179,7 +190,6 @@ class Client:
             send=exchange.send,
             send_log=exchange.send_log,
             generators=kept_generators,
-            withdrawn=withdrawn,
             adds_noise=lambda: generators.protects,
             encoding=lambda: exchange.encoding,
         )

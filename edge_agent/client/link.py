@@ -101,6 +101,7 @@ class ExchangeLink:
         on_end: Callable[[End], None],
         on_confirmed: Callable[[str], None] = lambda _: None,
         on_withdrawn: Callable[[str], None] = lambda _: None,
+        on_overdue: Callable[[float], None] = lambda _: None,
         rng: random.Random,
         loop: asyncio.AbstractEventLoop | None = None,
         share: Callable[[bytes, bytes], bytes] = lambda _, content: content,
@@ -109,6 +110,7 @@ class ExchangeLink:
 
         on_confirmed: receives the transfer id of each reply that the aggregator has confirmed.
         on_withdrawn: receives the id of each message whose reply is no longer needed.
+        on_overdue: receives `hang_seconds` with each such message.
         loop: one that many links share. The caller then awaits `run` on it, in place of `start`.
         share: takes a received array's digest and bytes, and may return an equal object.
         """
@@ -119,6 +121,8 @@ class ExchangeLink:
         self._on_end = on_end
         self._on_confirmed = on_confirmed
         self._on_withdrawn = on_withdrawn
+        self._on_overdue = on_overdue
+        self._last_settled = ""
         self._rng = rng
         self._share = share
         self._arriving = _Arriving()
@@ -285,6 +289,7 @@ class ExchangeLink:
             knows_differences=True,
             reports_positions=True,
             can_pace=True,
+            last_settled=self._last_settled,
         )
         greeted_at = self._loop.time()
         await call.write([pb.ClientFrame(hello=hello)])
@@ -306,7 +311,7 @@ class ExchangeLink:
         self._confirmations.short_wait_seconds = first.welcome.short_wait_seconds
         # its confirmation was lost with an earlier connection
         for transfer_id in sorted(waiting - self._outbox.waiting):
-            self._on_confirmed(transfer_id)
+            self._confirmed(transfer_id)
         self._retry_seconds = FIRST_RETRY_SECONDS
         failpoints.reach("client.link-up")
         log.info("link up", node_id=first.welcome.node_id, protocol=first.welcome.protocol)
@@ -361,12 +366,18 @@ class ExchangeLink:
             case "received":
                 if self._outbox.received(frame.received):
                     failpoints.reach("client.reply-confirmed")
-                    self._on_confirmed(frame.received.transfer_id)
+                    self._confirmed(frame.received.transfer_id)
             case "withdrawn":
+                self._last_settled = frame.withdrawn.message_id
                 self._on_withdrawn(frame.withdrawn.message_id)
+                self._on_overdue(frame.withdrawn.hang_seconds)
             case "goodbye":
                 return End(frame.goodbye.reason, frame.goodbye.message)
         return None
+
+    def _confirmed(self, transfer_id: str) -> None:
+        self._last_settled = outbox.answered_by(transfer_id) or ""
+        self._on_confirmed(transfer_id)
 
     def _report_position(self) -> None:
         is_due = self._loop.time() >= self._arriving.reported_at + POSITION_SECONDS

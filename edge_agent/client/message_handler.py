@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import contextlib
 import time
-from collections.abc import Callable, Container, Iterable
+from collections.abc import Callable, Iterable
 
-from flwr.app import Message
+from flwr.app import Message, RecordDict
 
 from edge_agent.client import rounding, saved_generators, saved_state, worker
 from federation.flower import messages as flower_messages
@@ -25,24 +25,36 @@ REMEMBERED_WITHDRAWN = 1000
 """How many withdrawn messages are remembered. The oldest are forgotten, as they may never arrive."""
 
 
-class Withdrawn:
-    """The messages whose replies are no longer needed. One thread adds messages and another one reads."""
+class Inbox:
+    """The messages that wait for the app. One thread puts and withdraws them, and another one pops them.
+
+    A withdrawn one is dropped at once. Otherwise a slow client would hold one model for each round.
+    """
 
     def __init__(self) -> None:
-        self._ids: dict[str, None] = {}
+        self.withdrawn: dict[str, None] = {}
+        """The ids of the messages whose replies are no longer needed, oldest first."""
+        self._messages: dict[str, Message] = {}
 
-    def add(self, message_id: str) -> None:
-        """The message may be skipped if the app has not started on it."""
-        self._ids[message_id] = None
-        if len(self._ids) > REMEMBERED_WITHDRAWN:
-            del self._ids[next(iter(self._ids))]
+    def put(self, message: Message) -> str:
+        """Hold a message, and return its id."""
+        message_id: str = message.metadata.message_id
+        if message_id not in self.withdrawn:
+            self._messages[message_id] = message
+        return message_id
 
-    def __len__(self) -> int:
-        return len(self._ids)
+    def withdraw(self, message_id: str) -> None:
+        self.withdrawn[message_id] = None
+        if len(self.withdrawn) > REMEMBERED_WITHDRAWN:
+            del self.withdrawn[next(iter(self.withdrawn))]
+        self._messages.pop(message_id, None)
 
-    def __contains__(self, message_id: object) -> bool:
-        """Whether the reply to this message is no longer needed."""
-        return message_id in self._ids
+    def pop(self, message_id: str) -> Message | None:
+        """Return a message that was put here; None if it was withdrawn."""
+        message = self._messages.pop(message_id, None)
+        if message is None:
+            log.info("message skipped, its reply is no longer needed", message_id=message_id)
+        return message
 
 
 class MessageHandler:
@@ -56,7 +68,6 @@ class MessageHandler:
         send: Callable[[codec.OutgoingMessage], None],
         send_log: Callable[[Iterable[str]], None],
         generators: saved_generators.SavedGenerators | None = None,
-        withdrawn: Container[str] = (),
         adds_noise: Callable[[], bool] = lambda: False,
         encoding: Callable[[], pb.ReplyEncoding] = pb.ReplyEncoding,
     ) -> None:
@@ -66,13 +77,12 @@ class MessageHandler:
         send: sends a reply until the aggregator confirms it.
         send_log: sends lines of the log.
         generators: the app's, opened; None to save none.
-        withdrawn: messages to skip.
         adds_noise: whether replies may contain privacy noise.
         encoding: how the aggregator wants replies.
         """
         self._encoding, self._generators = encoding, generators
         self._app, self._saved_state, self._send, self._send_log = app, saved, send, send_log
-        self._withdrawn, self._adds_noise = withdrawn, adds_noise
+        self._adds_noise = adds_noise
         for reply in saved.replies() if saved is not None else ():
             log.info("kept reply is offered", transfer_id=reply.header.message_id)
             send(reply)
@@ -83,16 +93,15 @@ class MessageHandler:
         Raises: OSError if the app's state can neither be saved nor be marked as lost.
         """
         message_id = message.metadata.message_id
-        if message_id in self._withdrawn:
-            log.info("message skipped, its reply is no longer needed", message_id=message_id)
-            return
         if self._saved_state is not None:
             if self._saved_state.was_answered(message_id):
                 log.info("message was answered before", message_id=message_id)
                 return  # its reply is already queued, or the aggregator has it
             if not self._saved_state.continues(message_id):
                 log.warning("the training restarted, and the app's state is reset", message_id=message_id)
-                self._app.forget()
+                self._app.restore(RecordDict())
+            elif (earlier_state := self._saved_state.state_before_failure(message_id)) is not None:
+                self._app.restore(earlier_state)
         if (number := flower_messages.round_of(message)) is not None:
             logs.bind(round=number)
         log.debug("app is asked", message_id=message_id)
@@ -101,10 +110,11 @@ class MessageHandler:
         is_rounded = encoding.rounded and message.metadata.message_type.partition(".")[0] == "train"
         # Taken before the app runs, because apps change the arrays of their message.
         request = flower_messages.to_wire(message) if encoding.differences or is_rounded else None
-        with self._generators.answering(message) if self._generators else contextlib.nullcontext():
+        unsaved = contextlib.nullcontext(saved_generators.Attempt())
+        with self._generators.answering(message) if self._generators else unsaved as attempt:
             began = time.monotonic()
             answer = self._app.answer(message)
-            took_seconds = time.monotonic() - began
+            took_seconds, attempt.has_failed = time.monotonic() - began, answer.reply.has_error()
         failpoints.reach("client.app-answered")
         if answer.traceback_tail:
             self._send_log(answer.traceback_tail)
@@ -118,6 +128,8 @@ class MessageHandler:
             reply = rounding.rounded(reply, request)
         reply.request = request
         reply.header.working_seconds = took_seconds
+        if attempt.mark is not None:
+            reply.header.state_marks.append(attempt.mark)
         if self._saved_state is None:
             self._send(reply)
         else:

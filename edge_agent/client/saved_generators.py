@@ -9,12 +9,13 @@ whole reply to the disk before sending it.
 
 The numbers may be noise that protects people, and equal noise on two different results reveals their
 difference. Two rules prevent that. The file is synced before the reply is sent. And earlier states are used
-only for a message with the same id and the same content.
+only for a message with the same content, if it has the same id or its last attempt gave no result.
 """
 
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import hashlib
 import pathlib
 from collections.abc import Callable, Iterator
@@ -27,6 +28,8 @@ from edge_agent.client import app_generators, encrypted_files, numbered_files
 from federation.flower import messages as flower_messages
 from federation.system import durable, operating_system
 from federation.telemetry import logs
+from federation.wire import hanse_pb2 as pb
+from federation.wire import outbox, state_marks
 
 log = logs.get_logger(__name__)
 
@@ -49,17 +52,29 @@ class _Before(_Model):
     message_id: str
     content_digest: str
     states: str
+    changed_by: str = ""
+    has_failed: bool = False
 
 
 class _Saved(_Model):
     """Holds the generators' states as they are stored.
 
     latest, unsaved: the results of `AppGenerators.read`.
+    changed_by: the last message during which the app drew a number.
     """
 
     latest: str
     before: tuple[_Before, ...] = ()
     unsaved: tuple[str, ...] = ()
+    changed_by: str = ""
+
+
+@dataclasses.dataclass
+class Attempt:
+    """One call of the app. The caller sets `has_failed`, and afterwards finds the `mark` for its reply."""
+
+    has_failed: bool = False
+    mark: pb.StateMark | None = None
 
 
 class SavedGenerators:
@@ -103,20 +118,45 @@ class SavedGenerators:
         _report(self.unrestored)
 
     @contextlib.contextmanager
-    def answering(self, message: Message) -> Iterator[None]:
+    def answering(self, message: Message) -> Iterator[Attempt]:
         """Let the app answer in this block. Afterwards the reply may be sent."""
-        key = message.metadata.message_id, _content_digest(message)
+        message_id, digest, attempt = message.metadata.message_id, _content_digest(message), Attempt()
         for earlier in self._saved.before:
-            if (earlier.message_id, earlier.content_digest) == key:
+            if (earlier.message_id, earlier.content_digest) == (message_id, digest):
                 _report(self._generators.restore(earlier.states))
                 self._has_latest = False
-                yield
+                yield attempt
+                attempt.mark = self._mark(earlier)
                 return
+        self._undo_failed_attempt(message_id, digest)
         if not self._has_latest:
             _report(self._generators.restore(self._saved.latest))
             self._has_latest = True
-        yield
-        self._save(_Before(message_id=key[0], content_digest=key[1], states=self._saved.latest))
+        yield attempt
+        before = _Before(
+            message_id=message_id,
+            content_digest=digest,
+            states=self._saved.latest,
+            changed_by=self._saved.changed_by,
+            has_failed=attempt.has_failed,
+        )
+        self._save(before)
+        attempt.mark = self._mark(before)
+
+    def _undo_failed_attempt(self, message_id: str, content_digest: str) -> None:
+        last = self._saved.before[-1] if self._saved.before else None
+        if last is None or not last.has_failed or last.content_digest != content_digest:
+            return
+        if outbox.is_same_message(last.message_id, message_id):
+            self._saved = self._saved.model_copy(
+                update={"latest": last.states, "changed_by": last.changed_by}
+            )
+            self._has_latest = self._is_written = False
+
+    def _mark(self, before: _Before) -> pb.StateMark:
+        """A failed attempt may be undone, so the aggregator must not expect its draws."""
+        after = before.changed_by if before.has_failed else self._saved.changed_by
+        return pb.StateMark(part=state_marks.GENERATORS, before=before.changed_by, after=after)
 
     def _save(self, before: _Before) -> None:
         latest, names = self._generators.read()
@@ -125,7 +165,10 @@ class SavedGenerators:
             return
         unconfirmed = [earlier for earlier in self._saved.before if self._is_unconfirmed(earlier.message_id)]
         self._saved = _Saved(
-            latest=latest, before=(*unconfirmed, before)[-MOST_UNCONFIRMED:], unsaved=unsaved
+            latest=latest,
+            before=(*unconfirmed, before)[-MOST_UNCONFIRMED:],
+            unsaved=unsaved,
+            changed_by=self._saved.changed_by if latest == self._saved.latest else before.message_id,
         )
         self._write()
 

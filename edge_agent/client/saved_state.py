@@ -38,6 +38,9 @@ because the aggregator may already have the reply, and its next message then exp
 
 The state belongs to one history of messages (see `outbox.history_of`). If the aggregator restarts the
 training from the beginning, the app's state is reset.
+
+An app that fails may leave its state half changed. So the state before an error reply is kept until the next
+answer, and another attempt at that message starts from it.
 """
 
 from __future__ import annotations
@@ -58,7 +61,7 @@ from edge_agent.client.numbered_files import name_of, number_of
 from federation.flower import messages as flower_messages
 from federation.system import durable, failpoints, operating_system, strict_paths
 from federation.telemetry import logs
-from federation.wire import codec, outbox
+from federation.wire import codec, outbox, state_marks
 from federation.wire import hanse_pb2 as pb
 
 log = logs.get_logger(__name__)
@@ -95,6 +98,10 @@ class _Commit(pydantic.BaseModel):
     state: int = 0
     replies: tuple[tuple[int, str], ...] = ()
     """Number and message id, in the order of answering."""
+    changed_by: str = ""
+    """The last message whose successful answer changed the state."""
+    before_failure: tuple[str, int] | None = None
+    """A message whose failed answer changed the state, and the state before it."""
 
 
 @dataclasses.dataclass(slots=True)
@@ -145,7 +152,8 @@ class SavedState:
         # The numbers of the last answer, the last commit, the last synced commit, and the state.
         self._last = self._number = self._durable = self._state = 0
         self._described: bytes | None = _described(flower_messages.content_to_wire(RecordDict()))
-        self._answered = ""
+        self._answered = self._changed_by = ""
+        self._before_failure: tuple[str, int] | None = None
         self._unconfirmed: dict[str, _SavedReply] = {}
         self._answered_earlier: set[str] = set()
         self._has_work, self._closing = threading.Event(), threading.Event()
@@ -214,7 +222,13 @@ class SavedState:
         except _UNREADABLE as error:
             raise self._damaged(str(error)) from error
         self._number, self._answered, self._state = number, commit.answered, commit.state
+        self._changed_by, self._before_failure = commit.changed_by, commit.before_failure
         self._described = _described(flower_messages.content_to_wire(state))
+        if commit.before_failure and name_of(_STATE, commit.before_failure[1]) not in [
+            *names,
+            name_of(_STATE, 0),
+        ]:
+            self._before_failure = None  # removed after a later answer that needed no commit
         self._read_replies(commit, names, unreadable)
         return state
 
@@ -266,6 +280,23 @@ class SavedState:
         """Whether a message belongs to the same history as the state. The first message always does."""
         return not self._answered or outbox.history_of(self._answered) == outbox.history_of(message_id)
 
+    def state_before_failure(self, message_id: str) -> RecordDict | None:
+        """Return the state for another attempt at a message whose failed answer has changed it."""
+        if not self._is_another_attempt(message_id):
+            return None
+        assert self._before_failure is not None
+        try:
+            return self._read_state(self._before_failure[1])
+        except (*_UNREADABLE, OSError) as error:
+            log.warning("kept work not readable", path=str(self._directory), detail=str(error))
+            self._changed_by, self._before_failure = self._before_failure[0], None  # so the hub learns of it
+            return None
+
+    def _is_another_attempt(self, message_id: str) -> bool:
+        return self._before_failure is not None and outbox.is_same_message(
+            self._before_failure[0], message_id
+        )
+
     def was_answered(self, message_id: str) -> bool:
         """Whether an earlier process answered this message and saved the reply, even if it has been confirmed
         since.
@@ -307,6 +338,7 @@ class SavedState:
             # After a restart of the training the state is written even if it is equal to that of the old
             # history, so that a restarted client does not take it for the old one.
             changed, state_number = described != self._described or (begins and len(state) > 0), self._state
+            self._note_answer(message_id, reply, begins=begins, is_changed=described != self._described)
             changed |= has_noise
             if changed:
                 state_number = number
@@ -325,7 +357,13 @@ class SavedState:
                 replies = [
                     (saved.number, saved_id) for saved_id, saved in self._unconfirmed.items() if saved.written
                 ]
-            commit = _Commit(answered=message_id, state=state_number, replies=tuple(replies))
+            commit = _Commit(
+                answered=message_id,
+                state=state_number,
+                replies=tuple(replies),
+                changed_by=self._changed_by,
+                before_failure=self._before_failure,
+            )
             self._write_commit(number, commit, durable=changed)
             log.debug("answer kept", message_id=message_id)
             failpoints.reach("client.commit-written")
@@ -347,6 +385,20 @@ class SavedState:
         if not self._has_thread:
             self._prune()
         self._has_work.set()
+
+    def _note_answer(
+        self, message_id: str, reply: codec.OutgoingMessage, *, begins: bool, is_changed: bool
+    ) -> None:
+        """Record what an answer did to the state, and mark the reply with it."""
+        before = self._changed_by = "" if begins else self._changed_by
+        has_failed = reply.header.HasField("error")
+        if is_changed and not has_failed:
+            self._changed_by = message_id
+        if not (has_failed and self._is_another_attempt(message_id)):
+            can_go_back = has_failed and is_changed and self._described is not None
+            with self._lock:
+                self._before_failure = (message_id, 0 if begins else self._state) if can_go_back else None
+        reply.header.state_marks.add(part=state_marks.STATE, before=before, after=self._changed_by)
 
     def confirmed(self, transfer_id: str) -> None:
         """Record that the aggregator has a reply, by its transfer id. Its file is removed soon."""
@@ -456,7 +508,8 @@ class SavedState:
 
     def _valid_files(self) -> frozenset[str]:
         names = {name_of(_COMMIT, self._number), name_of(_COMMIT, self._durable or self._number)}
-        names |= {name_of(_STATE, self._state)} if self._state else set()
+        states = {self._state, self._before_failure[1] if self._before_failure else 0} - {0}
+        names |= {name_of(_STATE, number) for number in states}
         replies = {name_of(_REPLY, saved.number) for saved in self._unconfirmed.values() if saved.written}
         return frozenset(names | replies)
 

@@ -60,7 +60,8 @@ class ScriptState:
         ]
         self._changed: set[str] = set()
         self._lost = self._at_start.keys() - comparable.keys()
-        self._has_answered = False
+        self._record: object = None
+        """What the last call has put into `context.state`."""
         self.is_incomplete = False
         """Whether a restart has reset something."""
 
@@ -74,17 +75,17 @@ class ScriptState:
 
         def call(message: Message, context: Context) -> object:
             record = context.state.get(RECORD)
-            if not self._has_answered and record is not None:
+            if record is not None and record is not self._record:  # after a restart, or a failed attempt
                 self._restore(record)
             elif self._changed and record is None:  # the training has begun again, and this process has not
                 self._report(sorted(self._changed))
-            self._has_answered = True
             if self.is_incomplete:  # each time, because a restarted aggregator has forgotten it
                 send_log([failures.NOT_EXACT])
             try:
                 return app(message, context)
             finally:
                 self._save(context)
+                self._record = context.state.get(RECORD)
 
         return call
 

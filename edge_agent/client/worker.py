@@ -46,8 +46,7 @@ class Worker:
         self._app_code = app_code or tracebacks.AppCode()
         self._initial_configs = {name: dict(getattr(context, name)) for name in _CONFIGS}
         self._run_id, self._node_id = context.run_id, context.node_id
-        self._state = context.state
-        self._changes = json.loads(str(self._state.pop(CHANGES)["json"])) if CHANGES in self._state else {}
+        self.restore(context.state)
 
     @property
     def state(self) -> RecordDict:
@@ -57,9 +56,12 @@ class Worker:
         changes = ConfigRecord({"json": json.dumps(self._changes, sort_keys=True)})
         return RecordDict({**self._state, CHANGES: changes})
 
-    def forget(self) -> None:
-        """Reset the app's state and its configs."""
-        self._state, self._changes = RecordDict(), {}
+    def restore(self, state: RecordDict) -> None:
+        """Continue from an earlier value of `state`. An empty one resets the app's state and its configs."""
+        self._state = state
+        self._changes: dict[str, Any] = (
+            json.loads(str(state.pop(CHANGES)["json"])) if CHANGES in state else {}
+        )
 
     def _context(self) -> Context:
         """Return the context for the next message. It is a new object, so that a restart makes no

@@ -46,6 +46,7 @@ class Card:
     gate_notices: by cluster, what its gate has done in any round, as words of `api.release.Notice`.
     protection: `masks`: the hub could read only sums of updates. `noise_at`: the clusters that added noise
         for a private data set.
+    state_losses: each `cluster` whose state was out of step in a `round`, with the `part` and the `kind`.
     Units: examples are those that a cluster reported for its last round.
     """
 
@@ -71,6 +72,7 @@ class Card:
     base_models: Mapping[str, str] = field(default_factory=dict)
     gate_notices: Mapping[str, Sequence[str]] = field(default_factory=dict)
     protection: Mapping[str, Any] = field(default_factory=dict)
+    state_losses: Sequence[Mapping[str, Any]] = ()
 
     def to_json(self) -> bytes:
         """Return the card as indented JSON with sorted keys, so that equal cards give equal files."""

@@ -18,7 +18,7 @@ class _Finder(importlib.abc.MetaPathFinder):
         self._name, self._call = name, call
         self._is_searching = False
 
-    def find_spec(self, fullname: str, *_: object) -> importlib.machinery.ModuleSpec | None:  # type: ignore[override]  # only the name matters
+    def find_spec(self, fullname: str, *_: object) -> importlib.machinery.ModuleSpec | None:
         if fullname != self._name or self._is_searching:
             return None
         self._is_searching = True

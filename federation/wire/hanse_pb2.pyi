@@ -809,7 +809,7 @@ class AggregatorFrame(_message.Message):
     def __init__(self, welcome: _Optional[_Union[ClientWelcome, _Mapping]] = ..., begin: _Optional[_Union[TransferBegin, _Mapping]] = ..., chunk: _Optional[_Union[TransferChunk, _Mapping]] = ..., received: _Optional[_Union[TransferReceived, _Mapping]] = ..., goodbye: _Optional[_Union[Goodbye, _Mapping]] = ..., withdrawn: _Optional[_Union[MessageWithdrawn, _Mapping]] = ..., encoding: _Optional[_Union[ReplyEncoding, _Mapping]] = ..., arrived: _Optional[_Union[TransferPosition, _Mapping]] = ...) -> None: ...
 
 class ClientHello(_message.Message):
-    __slots__ = ("protocol", "held", "receiving", "warm", "knows_differences", "reports_positions", "can_pace")
+    __slots__ = ("protocol", "held", "receiving", "warm", "knows_differences", "reports_positions", "can_pace", "last_settled")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     HELD_FIELD_NUMBER: _ClassVar[int]
     RECEIVING_FIELD_NUMBER: _ClassVar[int]
@@ -817,6 +817,7 @@ class ClientHello(_message.Message):
     KNOWS_DIFFERENCES_FIELD_NUMBER: _ClassVar[int]
     REPORTS_POSITIONS_FIELD_NUMBER: _ClassVar[int]
     CAN_PACE_FIELD_NUMBER: _ClassVar[int]
+    LAST_SETTLED_FIELD_NUMBER: _ClassVar[int]
     protocol: ProtocolRange
     held: _containers.RepeatedScalarFieldContainer[bytes]
     receiving: TransferPosition
@@ -824,7 +825,8 @@ class ClientHello(_message.Message):
     knows_differences: bool
     reports_positions: bool
     can_pace: bool
-    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., held: _Optional[_Iterable[bytes]] = ..., receiving: _Optional[_Union[TransferPosition, _Mapping]] = ..., warm: _Optional[bool] = ..., knows_differences: _Optional[bool] = ..., reports_positions: _Optional[bool] = ..., can_pace: _Optional[bool] = ...) -> None: ...
+    last_settled: str
+    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., held: _Optional[_Iterable[bytes]] = ..., receiving: _Optional[_Union[TransferPosition, _Mapping]] = ..., warm: _Optional[bool] = ..., knows_differences: _Optional[bool] = ..., reports_positions: _Optional[bool] = ..., can_pace: _Optional[bool] = ..., last_settled: _Optional[str] = ...) -> None: ...
 
 class ClientWelcome(_message.Message):
     __slots__ = ("protocol", "node_id", "run_id", "receiving", "chunk_bytes", "encoding", "wants_positions", "paces", "short_wait_seconds")
@@ -895,10 +897,12 @@ class TransferReceived(_message.Message):
     def __init__(self, transfer_id: _Optional[str] = ...) -> None: ...
 
 class MessageWithdrawn(_message.Message):
-    __slots__ = ("message_id",)
+    __slots__ = ("message_id", "hang_seconds")
     MESSAGE_ID_FIELD_NUMBER: _ClassVar[int]
+    HANG_SECONDS_FIELD_NUMBER: _ClassVar[int]
     message_id: str
-    def __init__(self, message_id: _Optional[str] = ...) -> None: ...
+    hang_seconds: float
+    def __init__(self, message_id: _Optional[str] = ..., hang_seconds: _Optional[float] = ...) -> None: ...
 
 class ClientFailure(_message.Message):
     __slots__ = ("reason", "message", "log_tail")
@@ -911,7 +915,7 @@ class ClientFailure(_message.Message):
     def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., log_tail: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class MessageHeader(_message.Message):
-    __slots__ = ("message_id", "reply_to_message_id", "run_id", "source_node_id", "destination_node_id", "group_id", "message_type", "created_at", "ttl_seconds", "error", "records", "has_content", "source_task_id", "destination_task_id", "omitted", "working_seconds", "filters", "notices")
+    __slots__ = ("message_id", "reply_to_message_id", "run_id", "source_node_id", "destination_node_id", "group_id", "message_type", "created_at", "ttl_seconds", "error", "records", "has_content", "source_task_id", "destination_task_id", "omitted", "working_seconds", "filters", "notices", "state_marks")
     MESSAGE_ID_FIELD_NUMBER: _ClassVar[int]
     REPLY_TO_MESSAGE_ID_FIELD_NUMBER: _ClassVar[int]
     RUN_ID_FIELD_NUMBER: _ClassVar[int]
@@ -930,6 +934,7 @@ class MessageHeader(_message.Message):
     WORKING_SECONDS_FIELD_NUMBER: _ClassVar[int]
     FILTERS_FIELD_NUMBER: _ClassVar[int]
     NOTICES_FIELD_NUMBER: _ClassVar[int]
+    STATE_MARKS_FIELD_NUMBER: _ClassVar[int]
     message_id: str
     reply_to_message_id: str
     run_id: int
@@ -948,7 +953,18 @@ class MessageHeader(_message.Message):
     working_seconds: float
     filters: _containers.RepeatedScalarFieldContainer[str]
     notices: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, message_id: _Optional[str] = ..., reply_to_message_id: _Optional[str] = ..., run_id: _Optional[int] = ..., source_node_id: _Optional[int] = ..., destination_node_id: _Optional[int] = ..., group_id: _Optional[str] = ..., message_type: _Optional[str] = ..., created_at: _Optional[float] = ..., ttl_seconds: _Optional[float] = ..., error: _Optional[_Union[MessageError, _Mapping]] = ..., records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., has_content: _Optional[bool] = ..., source_task_id: _Optional[int] = ..., destination_task_id: _Optional[int] = ..., omitted: _Optional[_Iterable[bytes]] = ..., working_seconds: _Optional[float] = ..., filters: _Optional[_Iterable[str]] = ..., notices: _Optional[_Iterable[str]] = ...) -> None: ...
+    state_marks: _containers.RepeatedCompositeFieldContainer[StateMark]
+    def __init__(self, message_id: _Optional[str] = ..., reply_to_message_id: _Optional[str] = ..., run_id: _Optional[int] = ..., source_node_id: _Optional[int] = ..., destination_node_id: _Optional[int] = ..., group_id: _Optional[str] = ..., message_type: _Optional[str] = ..., created_at: _Optional[float] = ..., ttl_seconds: _Optional[float] = ..., error: _Optional[_Union[MessageError, _Mapping]] = ..., records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., has_content: _Optional[bool] = ..., source_task_id: _Optional[int] = ..., destination_task_id: _Optional[int] = ..., omitted: _Optional[_Iterable[bytes]] = ..., working_seconds: _Optional[float] = ..., filters: _Optional[_Iterable[str]] = ..., notices: _Optional[_Iterable[str]] = ..., state_marks: _Optional[_Iterable[_Union[StateMark, _Mapping]]] = ...) -> None: ...
+
+class StateMark(_message.Message):
+    __slots__ = ("part", "before", "after")
+    PART_FIELD_NUMBER: _ClassVar[int]
+    BEFORE_FIELD_NUMBER: _ClassVar[int]
+    AFTER_FIELD_NUMBER: _ClassVar[int]
+    part: str
+    before: str
+    after: str
+    def __init__(self, part: _Optional[str] = ..., before: _Optional[str] = ..., after: _Optional[str] = ...) -> None: ...
 
 class MessageError(_message.Message):
     __slots__ = ("code", "reason", "has_reason")

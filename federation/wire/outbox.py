@@ -41,6 +41,7 @@ DEFER_SECONDS = 0.02
 """How long a confirmation waits for other frames. It only frees memory and disk space of the other side."""
 
 _REPLY_SUFFIX = ".reply"
+_NUMBER_DIGITS = 20
 
 
 def reply_id(message_id: str) -> str:
@@ -60,6 +61,17 @@ def history_of(message_id: str) -> str:
     history. The state of a client's app belongs to one history.
     """
     return message_id.partition("-")[0].partition(".")[0]
+
+
+def number_of(message_id: str) -> int:
+    """Return the number in an id of the form PREFIX-NUMBER-NODE; 0 for any other text."""
+    number = message_id.rpartition("-")[0].rpartition("-")[2]
+    return int(number) if number.isdecimal() and len(number) < _NUMBER_DIGITS else 0
+
+
+def is_same_message(message_id: str, other_id: str) -> bool:
+    """Whether two ids are attempts at one message."""
+    return history_of(message_id) == history_of(other_id) and number_of(message_id) == number_of(other_id) > 0
 
 
 def another_prefix(prefix: str, word: str) -> str:

@@ -138,17 +138,18 @@ class Client:
     ) -> None:
         self.credentials = own
         self.ended: concurrent.futures.Future[link.End] = concurrent.futures.Future()
-        self.inbox: queue.Queue[Message | None] = queue.Queue()
+        self.arrivals: queue.Queue[str | None] = queue.Queue()
+        self.inbox = message_handler.Inbox()
         self.confirmed: list[str] = []
-        self.withdrawn = message_handler.Withdrawn()
+        self.withdrawn = self.inbox.withdrawn
         self.link = link.ExchangeLink(
             address,
             server_name,
             own,
-            on_message=self.inbox.put,
+            on_message=lambda message: self.arrivals.put(self.inbox.put(message)),
             on_end=self._end,
             on_confirmed=self._confirmed,
-            on_withdrawn=self.withdrawn.add,
+            on_withdrawn=self.inbox.withdraw,
             rng=random.Random(cluster),
         )
         self._keep = keep
@@ -160,7 +161,6 @@ class Client:
             keep,
             send=self.link.send,
             send_log=self.link.send_log,
-            withdrawn=self.withdrawn,
             encoding=lambda: self.link.encoding,
         )
         self._thread = threading.Thread(target=self._run, daemon=True)
@@ -196,11 +196,12 @@ class Client:
 
     def _end(self, end: link.End) -> None:
         self.ended.set_result(end)
-        self.inbox.put(None)
+        self.arrivals.put(None)
 
     def _run(self) -> None:
-        while (message := self.inbox.get()) is not None:
-            self._handler.take(message)
+        while (message_id := self.arrivals.get()) is not None:
+            if (message := self.inbox.pop(message_id)) is not None:
+                self._handler.take(message)
 
 
 class RecordingJournal(database.Journal):
@@ -612,7 +613,7 @@ class Session:
         self.confirmed.append(message_id)
         self.safe.set()
 
-    def withdraw(self, message_id: str) -> None:
+    def withdraw(self, message_id: str, hang_seconds: float) -> None:
         self.withdrawn.append(message_id)
 
     def has_begun(self, message_id: str) -> bool:

@@ -132,7 +132,7 @@ def test_several_replies_that_nobody_has_come_each_to_its_message(
     with pending(federation, *messages) as replies:
         assert edge.reached.acquire()
         federation.until(lambda: federation.cluster_progress("zurich").bytes_sent > 0)
-        until(lambda: client.inbox.qsize() == 2)
+        until(lambda: client.arrivals.qsize() == 2)
         federation.on_loop(proxy.freeze)
         edge.gate.set()
         until(lambda: edge.files().count("reply") == 3)

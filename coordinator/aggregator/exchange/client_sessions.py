@@ -234,9 +234,10 @@ class Session:
             self._arrived = position
             self._wake.set()
 
-    def withdraw(self, message_id: str) -> None:
+    def withdraw(self, message_id: str, hang_seconds: float) -> None:
         self._client.outbox.drop(message_id)
-        self.control(pb.AggregatorFrame(withdrawn=pb.MessageWithdrawn(message_id=message_id)))
+        withdrawn = pb.MessageWithdrawn(message_id=message_id, hang_seconds=hang_seconds)
+        self.control(pb.AggregatorFrame(withdrawn=withdrawn))
 
     def terminate(self, reason: str, message: str) -> None:
         self._terminating = True

@@ -193,6 +193,7 @@ class Exchange(pb_grpc.ExchangeServicer):
             short_wait_seconds=self._short_wait_seconds,
         )
         session.traffic.link_up(first.hello)
+        self._driver.greeted(client.node, first.hello.last_settled)
         client.replace(session, first.hello)
         self._driver.connected(client.node, session)
         try:
@@ -396,6 +397,7 @@ class Exchange(pb_grpc.ExchangeServicer):
             text = f"{header.message_id[:100]} says that it answers {header.reply_to_message_id[:100]}"
             refused = _unreadable(client, text)
         else:
+            self._driver.reply_begins(client.node, header)
             sent = self._driver.outgoing(answered, client.node)
             try:
                 if sent is None:  # the state machine has the reason, and nothing is written

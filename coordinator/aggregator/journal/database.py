@@ -76,6 +76,7 @@ class Journal:
         self._lock = threading.Lock()
         self._writing = False
         self._unwritten: list[tuple[entries.Any, bytes]] = []
+        self._unwritten_facts: dict[str, str] = {}
         self._waiting: list[Callable[[], object]] = []
         self._wake = threading.Event()
         self._flush_now = threading.Event()
@@ -171,6 +172,11 @@ class Journal:
             for array in entries.stored_in(entry):
                 self.segments.mark_referenced(array.segment, array.offset)
 
+    def append_fact(self, name: str, value: str) -> None:
+        """Set a fact without waiting for the disk. It is written together with the appended entries."""
+        with self._lock:
+            self._unwritten_facts[name] = value
+
     def when_durable(self, call: Callable[[], object]) -> None:
         """Call `call` when everything appended until now is durable; never, if the disk fails.
 
@@ -180,7 +186,7 @@ class Journal:
         with self._lock:
             if self._closed:
                 return
-            if pending := bool(self._unwritten or self._waiting or self._writing):
+            if pending := bool(self._unwritten or self._unwritten_facts or self._waiting or self._writing):
                 self._waiting.append(call)
         if pending:
             self._wake.set()
@@ -409,8 +415,9 @@ class Journal:
         with self._lock:
             batch, self._unwritten = self._unwritten, []
             calls, self._waiting = self._waiting, []
-            self._writing = bool(batch)
-        if not batch:
+            facts, self._unwritten_facts = self._unwritten_facts, {}
+            self._writing = bool(batch or facts)
+        if not batch and not facts:
             return calls
         rows: list[tuple[int, str, bytes, int]] = []
         try:
@@ -426,12 +433,14 @@ class Journal:
                 self._connection.executemany(
                     "insert into entries (number, line, attachment, checksum) values (?, ?, ?, ?)", rows
                 )
+                self._connection.executemany("insert or replace into facts values (?, ?)", facts.items())
                 failpoints.reach("aggregator.entries-sync")
                 self._connection.execute("commit")
                 failpoints.reach("aggregator.entries-written")
         except errors.DiskFull as error:
             with self._lock:
                 self._unwritten[:0], self._waiting[:0] = batch, calls
+                self._unwritten_facts = facts | self._unwritten_facts
                 self._writing = False
             self.disk_space.start_waiting(
                 "journal", sum(len(line) + len(attachment) for _, line, attachment, _ in rows), error

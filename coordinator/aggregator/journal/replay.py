@@ -162,7 +162,7 @@ class Replay:
             case entries.Closed():
                 self._closed[entry.batch_id] = entry.outcomes
             case entries.Received():
-                self._received.setdefault(entry.message_id, entry)
+                self._received[entry.message_id] = entry  # an error may be followed by another attempt
             case entries.Dropped() | entries.Resumed():
                 pass
 

@@ -37,6 +37,12 @@ TABLES = (
 PREFIX = "prefix"
 """The fact with the prefix of message ids. It changes when entries are discarded."""
 
+PREFIXES = "prefixes"
+"""The fact with the prefix of each process, and the last number that is valid with it."""
+
+CLIENT = "client-"
+"""The beginning of the name of a client's fact, before its node id. See `client_ledger`."""
+
 ROUNDS = "rounds"
 """The fact with the number of rounds, if the manifest may still increase it."""
 

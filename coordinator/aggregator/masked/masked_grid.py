@@ -18,12 +18,12 @@ from coordinator.aggregator import driver
 from coordinator.aggregator.journal import entries
 from coordinator.aggregator.masked import rounding, strategies, supervision, updates
 from coordinator.aggregator.rounds import events, instructions, sentences
-from coordinator.aggregator.serverapp import call_history, grid, observer
+from coordinator.aggregator.serverapp import grid, observer
 from federation.api import gate_terms, reasons
 from federation.api import sentences as api_sentences
 from federation.flower import messages as flower_messages
 from federation.masks import keys, messages, rules, unmasking
-from federation.wire import codec, npy
+from federation.wire import codec, npy, outbox
 from federation.wire import hanse_pb2 as pb
 
 _Answer = TypeVar("_Answer", bound=messages.Message)
@@ -249,7 +249,7 @@ class MaskedGrid(grid.HanseGrid):
             list(arrived.values()), masks, weight, self._spool_directory, self._rounding.see
         )
         self._rounding.end_batch(len(arrived), weight)
-        are_plain = call_history.number_of(sent[0][1].header.message_id) <= self._plain_ids
+        are_plain = outbox.number_of(sent[0][1].header.message_id) <= self._plain_ids
         replies = [update.reply for update in arrived.values()]
         app_replies = self.supervisor.replies(replies, combined, are_plain=are_plain, number=phase.number)
         return _by_node([*app_replies, *errors])

@@ -13,6 +13,7 @@ from coordinator.aggregator.rounds import (
     events,
     instructions,
     records,
+    retries,
     round_rules,
     sentences,
     transitions,
@@ -28,7 +29,7 @@ _REMEMBERED_MESSAGES = 10_000
 _REMEMBERED_OF_EACH_NODE = 100
 
 # The kinds of timers. At equal times, those that end single messages come before those that close a batch.
-EXPIRY, GRACE, DEADLINE, ROUND_GRACE = range(4)
+EXPIRY, GRACE, DEADLINE, ROUND_GRACE, RETRY = range(5)
 
 
 class Batches(records.Ledger):
@@ -75,13 +76,17 @@ class Batches(records.Ledger):
             length,
             tolerant=pushed.sender is not events.Sender.STRATEGY,
             is_for_gates=pushed.sender is events.Sender.MASKS,
+            is_of_older_api=pushed.sender is events.Sender.OLDER_API,
+            first_round=pushed.first_round,
             opened_at=self._now,
             timeout_seconds=pushed.timeout_seconds,
             unreplayed=set(pushed.answered),
         )
         begins_round = checked
         if _is_round(batch) and batch.round != self._training_round.number:
-            self._training_round = records.RoundRecord(batch.round, self._rules)
+            self._training_round = records.RoundRecord(
+                batch.round, self._rules, len(self._training_round.asked)
+            )
             begins_round |= pushed.sender is events.Sender.OLDER_API
         self._open_batches[batch.batch_id] = batch
         self._fresh_list_due, self._asks = True, 0
@@ -89,9 +94,13 @@ class Batches(records.Ledger):
             message = records.MessageRecord(
                 outgoing.message_id, outgoing.node, self._numbers, batch, outgoing.expires_at
             )
+            message.message_type = outgoing.message_type
+            message.error = instructions.Error(*outgoing.given_up) if outgoing.given_up else None
             self._numbers += 1
             self._messages[message.message_id] = message
             batch.add(message)
+        if _is_round(batch):
+            self._training_round.asked.update(message.node for message in batch.messages)
         batch.pending = {message.node: self._node(message.node).name for message in batch.in_order()}
         if not self._live:
             self._abandon(batch, *self._end)
@@ -143,11 +152,16 @@ class Batches(records.Ledger):
         """Send a new message, hold it until its node connects, or settle it at once."""
         node = self._node(message.node)
         node.open[message.message_id] = message
-        if node.late_replies and _is_round(message.batch):
+        if _is_round(message.batch) and not all(_may_stand_in(late, message) for late in node.late_replies):
+            self._drop_late_replies(node)
+        if message.error is not None:
+            why = message.error.reason.removeprefix(f"{node.name}: ")
+            self._settle(message, MessageFact.NODE_GONE, message.error, why)
+        elif node.late_replies and _is_round(message.batch):
             self._stand_in(message, node.late_replies.pop(0))
+        elif message.message_id in message.batch.unreplayed:
+            return  # its reply is the next event
         elif not node.reachable:
-            if message.message_id in message.batch.unreplayed:
-                return
             why = node.why or "it is not connected"
             self._settle(message, MessageFact.NODE_GONE, _unavailable(node, why), why)
         elif node.state is transitions.Node.CONNECTED:
@@ -297,6 +311,9 @@ class Batches(records.Ledger):
             )
         )
         self._retire(batch)
+        for message in ordered:
+            if batch.waits and message.state is transitions.Message.EXPIRED:
+                self._emit(instructions.WithdrawMessage(message.message_id, message.node))
 
     def _retire(self, batch: records.BatchRecord) -> None:
         """Record that the batch is closed, and forget the oldest closed batches."""
@@ -340,6 +357,8 @@ class Batches(records.Ledger):
         message.batch.unreplayed.discard(reply.message_id)
         if message.node != reply.node:
             self._discard(reply, WhyDiscarded.NODE_MISMATCH)
+        elif message.is_open and self._is_retry_due(message, reply.verdict):
+            self._retry(message, reply)
         elif message.is_open:
             self._answer(message, reply)
             self._emit(instructions.ConfirmReply(reply.message_id, reply.node))
@@ -351,8 +370,27 @@ class Batches(records.Ledger):
             elif before in (transitions.Message.MISSING, transitions.Message.STOOD_IN):
                 self._late(message, reply)
             else:
+                if message.error is not None:
+                    self._emit(instructions.KeepError(message.message_id, message.node, message.error))
                 self._discard(reply, WhyDiscarded.DUPLICATE if before in _ANSWERED else WhyDiscarded.LATE)
         self._check_batch(message.batch)
+
+    def _is_retry_due(self, message: records.MessageRecord, verdict: events.Verdict) -> bool:
+        return isinstance(verdict, events.Errored) and retries.is_due(
+            message, verdict, self._node(message.node), self._training_round, self._rules
+        )
+
+    def _retry(self, message: records.MessageRecord, reply: events.ReplyArrived) -> None:
+        """Leave a message open that was answered with an error, and send it again after a delay."""
+        assert isinstance(reply.verdict, events.Errored)
+        delay = retries.delay_seconds(message.retries)
+        message.retries += 1
+        self._discard(reply, WhyDiscarded.TRIED_AGAIN)
+        self._emit(instructions.RenewMessage(message.message_id, message.node))
+        self._set_timer(self._now + delay, RETRY, message.message_id)
+        node, (reason, text) = self._node(message.node), _about_error(reply.verdict)
+        next_step = f"retry {message.retries} of {self._rules.maximum_retries} in {sentences.seconds(delay)}"
+        self._report_cluster(node, reasons.ClusterState.TRAINING, reason, text, next_step=next_step)
 
     def _answer(self, message: records.MessageRecord, reply: events.ReplyArrived) -> None:
         """Settle an open message with the reply of its node."""
@@ -368,31 +406,29 @@ class Batches(records.Ledger):
                 self._settle(message, fact, instructions.Reply(message.message_id, examples), "")
                 self._report_cluster(node, reasons.ClusterState.REPORTED, examples=examples)
                 if _is_round(message.batch):
-                    node.newest_counted = max(node.newest_counted, message.number)
+                    node.newest_counted, node.has_trained = max(node.newest_counted, message.number), True
             case events.Refused(reason=reason, message=text):
                 why = f"its reply was refused, {reason}: {sentences.brief(text)}"
                 error = instructions.Error(instructions.REPLY_REFUSED, f"{node.name}: {why}")
                 self._settle(message, fact, error, why)
                 refused = reasons.ClusterReason.UPDATE_REFUSED
                 self._report_cluster(node, reasons.ClusterState.READY, refused, f"{reason}: {text}")
-            case events.Errored(release.STOPPED_CODE as code, text):
-                self._settle(message, fact, instructions.Error(code, text), sentences.REPLY_STOPPED)
-                stopped = reasons.ClusterReason.REPLY_STOPPED
-                self._report_cluster(node, reasons.ClusterState.READY, stopped, text)
             case events.Errored(code, text):
-                self._settle(message, fact, instructions.Error(code, text), sentences.APP_FAILED)
-                failed = reasons.ClusterReason.CLIENT_APP_FAILED
-                self._report_cluster(node, reasons.ClusterState.READY, failed, f"error {code}: {text}")
+                why = sentences.REPLY_STOPPED if code == release.STOPPED_CODE else sentences.APP_FAILED
+                self._settle(message, fact, instructions.Error(code, text), why)
+                self._report_cluster(node, reasons.ClusterState.READY, *_about_error(reply.verdict))
 
     def _late(self, message: records.MessageRecord, reply: events.ReplyArrived) -> None:
         """Keep, use or discard a late reply to a message that was settled without it."""
         node = self._node(message.node)
+        waiting = next((m for m in node.open.values() if _is_round(m.batch)), None)
         usable = (
             isinstance(reply.verdict, events.Accepted)
             and _is_round(message.batch)
             and message.batch.rules.late_replies is training.LateReplies.NEXT_ROUND
             and message.number > node.newest_counted
             and node.wanted
+            and (waiting is None or _may_stand_in(message, waiting))
         )
         if not usable:
             self._discard(reply, WhyDiscarded.LATE)
@@ -401,8 +437,7 @@ class Batches(records.Ledger):
             return
         assert isinstance(reply.verdict, events.Accepted)
         message.examples = reply.verdict.examples
-        node.newest_counted = message.number
-        waiting = next((m for m in node.open.values() if _is_round(m.batch)), None)
+        node.newest_counted, node.has_trained = message.number, True
         self._emit(instructions.KeepReply(message.message_id, node.node))
         if waiting is not None:
             self._stand_in(waiting, message)
@@ -428,7 +463,7 @@ class Batches(records.Ledger):
             message = records.MessageRecord(
                 late_message.message_id, late_message.node, self._numbers, batch, None, state
             )
-            message.examples = late_message.examples
+            message.examples, message.message_type = late_message.examples, late_message.message_type
             self._numbers += 1
             self._messages[late_message.message_id] = message
             if not late_message.arrived:
@@ -471,6 +506,8 @@ class Batches(records.Ledger):
         self._step_message(message, fact)
         node, failure = self._node(message.node), None
         node.open.pop(message.message_id, None)
+        if isinstance(outcome, instructions.Error) and fact in (MessageFact.NODE_GONE, MessageFact.EXPIRED):
+            message.error = outcome
         is_stopped = isinstance(outcome, instructions.Error) and outcome.code == release.STOPPED_CODE
         if fact is MessageFact.REPLY_ERROR and not is_stopped:
             failure = round_rules.Failure(node.name, why, reasons.TrainingReason.CLIENT_APP_FAILED)
@@ -492,6 +529,9 @@ class Batches(records.Ledger):
         error = instructions.Error(instructions.MESSAGE_EXPIRED, f"{self._node(message.node).name}: {why}")
         self._settle(message, MessageFact.EXPIRED, error, why)
         self._report_overdue(message, why)
+        if not message.batch.waits:  # otherwise when its batch is closed, which records the result
+            self._emit(instructions.KeepError(message.message_id, message.node, error))
+            self._emit(instructions.WithdrawMessage(message.message_id, message.node))
 
     def _report_overdue(
         self,
@@ -519,6 +559,19 @@ _ANSWERED = frozenset(
 def _is_round(batch: records.BatchRecord) -> bool:
     """Whether replies to the batch are updates of a round. Only these can be replaced by late ones."""
     return batch.kind is events.Kind.TRAIN and batch.waits
+
+
+def _may_stand_in(late: records.MessageRecord, message: records.MessageRecord) -> bool:
+    """Whether both messages ask for the same action, in one start of a strategy."""
+    is_of_start = late.batch.round >= message.batch.first_round or late.batch.round == message.batch.round
+    return is_of_start and late.message_type == message.message_type
+
+
+def _about_error(error: events.Errored) -> tuple[reasons.ClusterReason, str]:
+    """Return the reason and the message of a cluster that has answered with an error."""
+    if error.code == release.STOPPED_CODE:
+        return reasons.ClusterReason.REPLY_STOPPED, error.reason
+    return reasons.ClusterReason.CLIENT_APP_FAILED, f"error {error.code}: {error.reason}"
 
 
 def _unavailable(node: records.NodeRecord, why: str) -> instructions.Error:

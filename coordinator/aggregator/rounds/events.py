@@ -142,6 +142,7 @@ class Late:
     round: int
     arrived: bool
     examples: int | None = None
+    message_type: str = ""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -165,11 +166,17 @@ class Resumed:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Outgoing:
-    """One message of a batch. If `expires_at` is None, it expires with its batch."""
+    """One message of a batch. If `expires_at` is None, it expires with its batch.
+
+    message_type: with its action.
+    given_up: the code and reason of the error with which an earlier process has settled it for good.
+    """
 
     message_id: str
     node: int
     expires_at: float | None = None
+    message_type: str = ""
+    given_up: tuple[int, str] | None = None
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -180,6 +187,7 @@ class BatchPushed:
         quorum. While such a batch is open, the list of nodes does not change.
     checked: False if a waiting Train batch is only a part of a round, so that the rules do not apply to it.
     round: the number of the round, if the driver knows it. Otherwise checked Train batches are counted.
+    first_round: of the strategy's current start. Late replies of earlier rounds belong to another model.
     again: an earlier process had sent the batch, so the quorum was already checked at its beginning.
     answered: messages whose replies an earlier process received. They are reported next, and count even if
         their nodes have gone.
@@ -196,6 +204,7 @@ class BatchPushed:
     again: bool = False
     answered: frozenset[str] = frozenset()
     sender: Sender = Sender.STRATEGY
+    first_round: int = 0
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

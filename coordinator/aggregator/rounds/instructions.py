@@ -19,6 +19,7 @@ class WhyDiscarded(enum.StrEnum):
     DUPLICATE = "Duplicate"
     LATE = "Late"
     TRAINING_OVER = "TrainingOver"
+    TRIED_AGAIN = "TriedAgain"
 
 
 class Phase(enum.StrEnum):
@@ -90,6 +91,26 @@ class WithdrawMessage:
 
     message_id: str
     node: int
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class RenewMessage:
+    """Begin another attempt at a message: from now on, its client takes it for a new one."""
+
+    message_id: str
+    node: int
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class KeepError:
+    """Record the result of a message at once, because its client is about to learn that it is settled.
+
+    A restarted aggregator would otherwise wait for a reply that never comes.
+    """
+
+    message_id: str
+    node: int
+    error: Error
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -189,7 +210,7 @@ class StopApp:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class ReportCluster:
-    """The status of one cluster. `examples` is from its last accepted reply."""
+    """The status of one cluster. `examples` is from its last accepted reply. next_step: follows the error."""
 
     node: int
     cluster: str
@@ -198,6 +219,7 @@ class ReportCluster:
     message: str = ""
     round: int = 0
     examples: int | None = None
+    next_step: str = ""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -226,6 +248,8 @@ Instruction = (
     | SendMessage
     | ConfirmReply
     | WithdrawMessage
+    | RenewMessage
+    | KeepError
     | SettleMessage
     | CloseBatch
     | AcceptRound

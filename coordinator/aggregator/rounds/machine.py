@@ -34,7 +34,10 @@ within their grace period. Further requests only add new nodes, so that an app t
 samples that many finds them. A message to a node that has gone meanwhile is answered with error 5 at once.
 
 Late replies: see training.LateReplies. A late reply is always discarded if it is older than a used reply of
-the same node, so that an old update never follows a newer one.
+the same node, so that an old update never follows a newer one. It counts only for the same action, and in the
+same start of a strategy.
+
+An error reply that would end the training leaves its message open for another attempt; see `retries`.
 """
 
 from __future__ import annotations
@@ -234,6 +237,11 @@ class RoundMachine(batches.Batches):
             self._step_message(message, MessageFact.LINK_BACK)
             self._emit(instructions.SendMessage(message.message_id, node.node))
 
+    def _send_again(self, message: records.MessageRecord) -> None:
+        if self._node(message.node).state is transitions.Node.CONNECTED:  # otherwise when it connects
+            self._step_message(message, MessageFact.LINK_BACK)
+            self._emit(instructions.SendMessage(message.message_id, message.node))
+
     def _link_lost(self, node: records.NodeRecord) -> None:
         self._step_node(node, NodeFact.LINK_LOST)
         if node.state is not transitions.Node.AWAY:
@@ -257,7 +265,7 @@ class RoundMachine(batches.Batches):
         for entry in roster:
             node = self._node(entry.node)
             node.cluster = node.cluster or entry.cluster
-            before = node.state
+            node.has_trained, before = number > 1, node.state
             self._step_node(node, NodeFact.REMEMBERED)
             if node.state is transitions.Node.AWAY and before is not transitions.Node.AWAY:
                 node.why = "it has not come back since the aggregator was restarted"
@@ -427,7 +435,7 @@ class RoundMachine(batches.Batches):
         """Return the earliest timer that is still valid, and delete invalid ones before it."""
         while self._timers:
             time, kind, key = self._timers[0]
-            if kind == batches.EXPIRY:
+            if kind in (batches.EXPIRY, batches.RETRY):
                 message = self._messages.get(str(key))
                 is_valid = message is not None and message.is_open
             elif kind == batches.GRACE:
@@ -451,6 +459,8 @@ class RoundMachine(batches.Batches):
                     continue  # the batch's deadline ends it
                 self._expire(message, "no reply before the message's time to live was over")
                 self._check_batch(message.batch)
+            elif kind == batches.RETRY:
+                self._send_again(self._messages[str(key)])
             elif kind == batches.GRACE:
                 if not self._node(int(key)).pending_reason:
                     self._grace_over(self._node(int(key)))

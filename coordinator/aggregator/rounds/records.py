@@ -39,6 +39,7 @@ class NodeRecord:
     open: dict[str, MessageRecord] = dataclasses.field(default_factory=dict)
     late_replies: list[MessageRecord] = dataclasses.field(default_factory=list)
     newest_counted: int = -1  # the number of its newest Train message whose own reply was used
+    has_trained: bool = False  # its app has worked, so an error may pass
 
     @property
     def name(self) -> str:
@@ -81,6 +82,9 @@ class MessageRecord:
     batch: BatchRecord
     expires_at: float | None
     state: transitions.Message = transitions.Message.HELD
+    message_type: str = ""
+    error: instructions.Error | None = None  # its result, unless that is a reply of its node
+    retries: int = 0
     examples: int | None = None
     progress: events.TransferAdvanced | None = None
     downloaded_bytes: int = 0
@@ -109,6 +113,8 @@ class BatchRecord:
     deadline_seconds: float | None
     tolerant: bool = False
     is_for_gates: bool = False
+    is_of_older_api: bool = False
+    first_round: int = 0  # of the strategy's start
     opened_at: float = 0.0  # or when a needed cluster last waited for quota
     timeout_seconds: float | None = None  # the app's own limit
     extended_until: float | None = None  # set once downloads have moved the deadline
@@ -178,10 +184,15 @@ class BatchRecord:
 
 @dataclasses.dataclass(slots=True)
 class RoundRecord:
-    """All Train batches of one round. rules: those at its start."""
+    """All Train batches of one round. rules: those at its start.
+
+    asked_before: how many nodes the previous round asked. The older API asks them one by one.
+    """
 
     number: int
     rules: round_rules.RoundRules
+    asked_before: int = 0
+    asked: set[int] = dataclasses.field(default_factory=set)
     failed: dict[int, round_rules.Failure] = dataclasses.field(default_factory=dict)
 
 
@@ -217,9 +228,10 @@ class Ledger:
         reason: str = "",
         message: str = "",
         examples: int | None = None,
+        next_step: str = "",
     ) -> None:
         report = instructions.ReportCluster(
-            node.node, node.name, state, str(reason), message, self._round, examples
+            node.node, node.name, state, str(reason), message, self._round, examples, next_step
         )
         if self._last_cluster_reports.get(node.node) != report:
             self._last_cluster_reports[node.node] = report

@@ -29,6 +29,7 @@ class RoundRules:
     over_provision_fraction: 0 to 1, how many more clusters are asked than a batch uses; 0: it uses all.
     rounds: from spec.strategy; 0 if only the app's ServerApp knows the number.
     deadline_from: when a batch's deadline begins; None: when it is sent.
+    maximum_retries: from spec.client.maximumRestarts, see `retries`.
 
     The hub's operator sets the others, and they do not change:
     link_grace_seconds: how long a cluster may be disconnected before it counts as lost.
@@ -48,6 +49,7 @@ class RoundRules:
     link_grace_seconds: float = 30.0
     start_grace_seconds: float = 10.0
     start_deadline_seconds: float | None = None
+    maximum_retries: int = 0
 
     def needed(self, recipients: int, *, tolerant: bool = False) -> int:
         """Return how many of the `recipients` clusters must report. tolerant: see `Tally`."""
@@ -78,7 +80,8 @@ def of_spec(spec: training.FederatedTrainingSpec, rounds: int = 0) -> RoundRules
     round_fields: dict[str, Any] = {name: getattr(spec.round, name) for name in names}
     for name in ("minimum_fraction", "over_provision_fraction"):
         round_fields[name] = Fraction(round_fields[name])
-    return RoundRules(quorum=spec.clusters.minimum, rounds=rounds, **round_fields)
+    retries = spec.client.maximum_restarts
+    return RoundRules(quorum=spec.clusters.minimum, rounds=rounds, maximum_retries=retries, **round_fields)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

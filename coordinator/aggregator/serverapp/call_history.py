@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import itertools
-import secrets
 import sys
 import threading
 import time
@@ -19,15 +17,24 @@ from typing import NoReturn, TypeVar
 
 from flwr.app import Array, Message
 
+from coordinator.aggregator import client_ledger
 from coordinator.aggregator import driver as driver_module
-from coordinator.aggregator.journal import database, entries, errors, late_replies, replay, schema
+from coordinator.aggregator.journal import (
+    database,
+    entries,
+    errors,
+    late_replies,
+    message_ids,
+    replay,
+    schema,
+)
 from coordinator.aggregator.rounds import events
 from federation.api import reasons
 from federation.flower import arrays as flower_arrays
 from federation.flower import messages as flower_messages
 from federation.system import failpoints
 from federation.telemetry import logs
-from federation.wire import codec, digests, outbox
+from federation.wire import codec, digests
 from federation.wire import hanse_pb2 as pb
 
 log = logs.get_logger(__name__)
@@ -45,11 +52,6 @@ GOES_ON = (
     "What it did from that call on is discarded and repeated, as spec.server.onDivergence says, and the "
     "model may differ from that of a run without a restart."
 )
-
-
-def number_of(message_id: str) -> int:
-    """Return the number in the id that `History.batch` gave a message."""
-    return int(message_id.split("-")[-2])
 
 
 class History:
@@ -87,10 +89,9 @@ class History:
         self._late_pushes: dict[str, driver_module.Push] = {}
         self.resumes = not self._replay.empty
         """Whether there was an earlier process."""
-        self._prefix = journal.fact(schema.PREFIX, lambda: secrets.token_hex(4))
         self.recorded_ids = self._replay.messages
         """How many messages and batches of earlier processes have an id."""
-        self._numbers = itertools.count(1 + self.recorded_ids)
+        self._ids = message_ids.MessageIds(journal, self.recorded_ids)
         self._threads, self._unwaited = self._replay.threads, self._replay.unwaited
         self._under_way: dict[str, entries.SentMessage] = {}
         """Messages of batches without a waiting caller, until the app fetches their replies."""
@@ -122,6 +123,9 @@ class History:
     def attach(self, driver: driver_module.Driver) -> None:
         """Set the driver. Clients are admitted at once if there is nothing to replay."""
         self._driver = driver
+        driver.use_ledger(
+            client_ledger.ClientLedger(self._journal.facts, self._journal.append_fact, self._ids)
+        )
         if self._admitted:
             driver.admit()
 
@@ -154,15 +158,11 @@ class History:
             before = self._recorded(lambda: self._replay.push(calls, main=main, in_phases=self.in_phases))
             if before is not None:
                 return before
-            batch_id = f"{self._prefix}-batch-{next(self._numbers)}"
-            messages = tuple(
-                entries.SentMessage(
-                    message_id=f"{self._prefix}-{next(self._numbers)}-{call.node:x}",
-                    node=call.node,
-                    fingerprint=call.fingerprint,
-                )
-                for call in calls
-            )
+            batch_id, new_ids = self._ids.of_batch(call.node for call in calls)
+        messages = tuple(
+            entries.SentMessage(message_id=message_id, node=call.node, fingerprint=call.fingerprint)
+            for message_id, call in zip(new_ids, calls, strict=True)
+        )
         pushed = entries.Pushed(
             batch_id=batch_id, kind=kind, round=number, waits=waits, main=main, messages=messages
         )
@@ -213,11 +213,11 @@ class History:
         if ids := self._unfetched_ids(pushed):
             push(ids, self._arrived(pushed))
 
-    def pull(self, message_ids: Iterable[str]) -> tuple[list[entries.Outcome], list[Message]]:
+    def pull(self, awaited_ids: Iterable[str]) -> tuple[list[entries.Outcome], list[Message]]:
         """Return new replies since the last call: results for replies that were fetched before a restart, and
         messages for others.
         """
-        requested_ids, main = list(message_ids), self._on_main()
+        requested_ids, main = list(awaited_ids), self._on_main()
         with self._lock:
             recorded = self._recorded(lambda: self._replay.pull(requested_ids, main=main))
             if recorded is not None:
@@ -329,9 +329,6 @@ class History:
 
         Raises: JournalUnusable.
         """
-        with self._lock:
-            following = next(self._numbers)
-            self._numbers = itertools.count(following)
         snapshot = entries.Snapshot(
             start=place.start,
             round=server_round,
@@ -339,7 +336,7 @@ class History:
             after=place.after,
             until=self._journal.position(),
             calls=0,
-            messages=following - 1,
+            messages=self._ids.last_number,
             nodes=self._last_nodes or self._replay.known_nodes,
             state_bytes=0,
             arrays=(),
@@ -376,7 +373,8 @@ class History:
             log.warning("app diverged", detail=str(error))
             self._on_divergence(self._journal.fact(schema.DIVERGED, lambda: f"{difference} {GOES_ON}"))
             # do this first: removed entries have used numbers, and the next process may not know it
-            self._change_id_prefix()
+            kept = replay.Replay(entry for entry, _ in self._journal.recovered[: error.position])
+            self._ids.discard_after(kept.messages)
             self._journal.cut(error.position)
             self._late = _late_in(self._journal.recovered)
             known_nodes, number = self._replay.known_nodes, self._replay.round
@@ -386,13 +384,6 @@ class History:
             )
             self._replay.remember(known_nodes, number)
             return None
-
-    def _change_id_prefix(self) -> None:
-        """Use another prefix for message ids, because numbers are used again and clients remember answered
-        messages.
-        """
-        prefix = outbox.another_prefix(self._prefix, secrets.token_hex(4))
-        self._prefix = self._journal.replace_fact(schema.PREFIX, prefix)
 
     def _go_live(self) -> None:
         if self._live:

@@ -282,6 +282,7 @@ class HanseGrid(Grid):
                 waits=batch.pushed.waits,
                 sender=self._sender_of(phase),
                 round_number=phase.number,
+                first_round=self._watcher.numbering.first_round,
                 again=not batch.new,
                 arrived=[
                     self._history.received(reply, phase.messages[message_id].outgoing.header)

@@ -288,6 +288,7 @@ class ModelSaver:
             data_use=data_use.written_in(self._app_directory),
             gate_notices=notices,
             protection={"masks": self._spec.masks_updates, "noise_at": noisy},
+            state_losses=[dataclasses.asdict(loss) for loss in self._progress.state_losses],
         )
 
     def _url(self) -> str:

@@ -10,6 +10,7 @@ from flwr.app import Message
 from coordinator.aggregator.journal import database, schema
 from coordinator.aggregator.serverapp import call_history
 from federation.flower import randomness
+from federation.wire import outbox
 
 
 class NoiseSecret:
@@ -35,5 +36,5 @@ class NoiseSecret:
         self.randomness.replied(
             f"{reply.metadata.reply_to_message_id} {reply.has_error()}".encode()
             for reply in replies
-            if call_history.number_of(reply.metadata.reply_to_message_id) > self._older_ids
+            if outbox.number_of(reply.metadata.reply_to_message_id) > self._older_ids
         )

@@ -31,6 +31,12 @@ class Numbering:
         with self._lock:
             return self._before + self._app_round
 
+    @property
+    def first_round(self) -> int:
+        """The first round of the current start, numbered continuously."""
+        with self._lock:
+            return self._before + 1
+
     def through(self, app_round: int) -> int:
         """Convert a round of the current start to its continuous number."""
         with self._lock:

@@ -74,12 +74,13 @@ class ClientSide:
         while not self._failure_mark.exists():  # noqa: ASYNC110  (the agent writes it)
             await asyncio.sleep(POLL_SECONDS)
 
-    def withdraw(self, message_id: str) -> None:
+    def withdraw(self, message_id: str, hang_seconds: float) -> None:
         """Tell the copy that it need not answer. It remembers that, so the message cannot be asked again."""
         self._rejections.pop(message_id, None)
         if message_id in self._unanswered:
             self._unanswered.remove(message_id)
-            self._send(pb.AggregatorFrame(withdrawn=pb.MessageWithdrawn(message_id=message_id)))
+            withdrawn = pb.MessageWithdrawn(message_id=message_id, hang_seconds=hang_seconds)
+            self._send(pb.AggregatorFrame(withdrawn=withdrawn))
 
     def end(self, goodbye: pb.Goodbye) -> None:
         """Pass a goodbye on to the connected client. A later client belongs to a resumed training."""

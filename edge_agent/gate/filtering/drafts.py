@@ -18,7 +18,7 @@ from federation.api.text import globs
 from federation.wire import codec, limits, outbox
 from federation.wire import hanse_pb2 as pb
 
-WITHHELD = "the app failed or broke the release rule; ask the edge's owner, who sees the cause"
+WITHHELD = api.WITHHELD
 """All that the hub learns about a cause that the app or the data can influence."""
 
 

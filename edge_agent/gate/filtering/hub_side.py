@@ -59,7 +59,7 @@ class HubSide:
         self._wake = asyncio.Event()
         self._failures = 0
         self._reports_positions = False
-        self._arriving_id = ""
+        self._arriving_id = self._last_settled = ""
         self._greeted_at = 0.0
 
     def send(self, reply: codec.OutgoingMessage) -> None:
@@ -89,6 +89,7 @@ class HubSide:
             warm=True,
             reports_positions=True,
             can_pace=True,
+            last_settled=self._last_settled,
         )
         self._greet(hello)
         self._greeted_at = time.monotonic()
@@ -160,5 +161,6 @@ class HubSide:
             self._wake.set()
 
     async def _settle(self, message_id: str) -> None:
+        self._last_settled = message_id[: limits.MAX_ID_CHARACTERS]
         await self._on_settled(message_id)
         self._outbox.keep_only(lambda reply_id: outbox.answered_by(reply_id) in self._spool.entries)

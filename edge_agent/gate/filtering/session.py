@@ -200,7 +200,8 @@ class Filtering:
 
     def _withdraw(self, message_id: str) -> None:
         for copy in self._copies:
-            copy.withdraw(message_id)
+            # The owner's limit, because the hub must not decide how long a copy may work.
+            copy.withdraw(message_id, hang_seconds=2.0 * self._release.reply_deadline_seconds)
 
     # -- step 1 ----------------------------------------------------------------------------------------------
 

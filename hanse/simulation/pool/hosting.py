@@ -30,7 +30,7 @@ from typing import NoReturn
 
 from flwr.app import Message
 
-from edge_agent.client import app, link, message_handler, saved_state, shutdown
+from edge_agent.client import app, hangs, link, message_handler, saved_state, shutdown
 from edge_agent.client import config as client_config
 from federation.api import reasons
 from federation.apps import environment as app_environment
@@ -58,8 +58,8 @@ class _Step(enum.Enum):
     EXIT_HANDLERS = enum.auto()
 
 
-Turns = queue.SimpleQueue[tuple["_HostedClient", Message | _Step] | None]
-"""A client and what it is to do. None ends the process."""
+Turns = queue.SimpleQueue[tuple["_HostedClient", str | _Step] | None]
+"""A client, and the id of a message or another step. None ends the process."""
 
 
 class _HostedClient:
@@ -80,15 +80,16 @@ class _HostedClient:
             settings.state_key_file.read_bytes(),
             has_thread=False,
         )
-        self.withdrawn = message_handler.Withdrawn()
+        self.inbox, self.watchdog = message_handler.Inbox(), hangs.Watchdog(settings.termination_log)
         self.exchange = link.ExchangeLink(
             settings.aggregator_address,
             settings.aggregator_server_name,
             credentials.CredentialDirectory(settings.credential_directory),
-            on_message=lambda message: turns.put((self, message)),
+            on_message=lambda message: turns.put((self, self.inbox.put(message))),
             on_end=lambda _: None,
             on_confirmed=self.saved.confirmed,
-            on_withdrawn=self.withdrawn.add,
+            on_withdrawn=self.inbox.withdraw,
+            on_overdue=self.watchdog.limit,
             rng=random.Random(),  # noqa: S311  (spreads retries, not used for security)
             loop=asyncio.get_running_loop(),
             share=arrays.share,
@@ -133,9 +134,12 @@ class Host:
         threading.Thread(target=self._run_links, args=(agents,), name="exchange", daemon=True).start()
         with self._leftovers.watching():
             while (turn := self._turns.get()) is not None and not self._is_closing:
-                self._take_turn(*turn)
-                needs_collection = isinstance(turn[1], Message) and app.is_large(turn[1])
-                del turn
+                hosted, task = turn
+                if (work := hosted.inbox.pop(task) if isinstance(task, str) else task) is None:
+                    continue
+                self._take_turn(hosted, work)
+                needs_collection = isinstance(work, Message) and app.is_large(work)
+                del turn, hosted, work
                 if needs_collection:
                     gc.collect()
         self._is_leaving = True
@@ -215,13 +219,15 @@ class Host:
         try:
             with self._entered(hosted, state.importing, None):
                 hosted.client = app.Client(
-                    hosted.settings, state.generators, hosted.exchange, hosted.saved, hosted.withdrawn
+                    hosted.settings, state.generators, hosted.exchange, hosted.saved, hosted.watchdog
                 )
         except app.CannotWork as error:
             if error.reason is None:
                 raise
             if error.reason is reasons.ClusterReason.APP_NOT_LOADABLE and self._has_imported:
                 hosted.needs_process = "the app cannot be imported twice in one process"
+            elif error.may_pass:
+                raise
             hosted.exchange.refuse(error.reason, str(error))
             return
         if hosted.client.is_script:

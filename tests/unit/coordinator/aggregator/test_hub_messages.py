@@ -100,7 +100,7 @@ def test_the_rules_of_a_manifest_count() -> None:
     rules = round_rules.of_spec(spec, 9)
 
     assert rules == round_rules.RoundRules(
-        3, Fraction(1, 2), 30, training.LateReplies.NEXT_ROUND, 0, rounds=9
+        3, Fraction(1, 2), 30, training.LateReplies.NEXT_ROUND, 0, rounds=9, maximum_retries=3
     )
     assert hub_messages.rules_from_wire(hub_messages.rules_to_wire(rules)) == rules
 

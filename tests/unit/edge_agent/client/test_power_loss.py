@@ -20,18 +20,20 @@ QUICK = 2
 CONFIRMED = {1, 5}
 
 
-def answer(disk: power.Disk, numbers: range) -> None:
-    """Run one client, which answers these messages."""
+def answer(disk: power.Disk, numbers: range) -> dict[int, bytes]:
+    """Run one client, which answers these messages. Return its replies."""
+    replies = {number: reply(f"t-{number}-5") for number in numbers}
     client_state = saved_state.SavedState(disk.root / DIRECTORY, KEY, sync=disk.sync)
     client_state.open()
     for number in numbers:
         message_id, send = f"t-{number}-5", functools.partial(disk.acknowledge, number)
         seconds = 0 if number == QUICK else saved_state.WORTH_SAVING_SECONDS
-        client_state.answered(message_id, counted(STATES[number]), reply(message_id), send, seconds)
+        client_state.answered(message_id, counted(STATES[number]), replies[number], send, seconds)
         if number in CONFIRMED:
             client_state.confirmed(outbox.reply_id(message_id))
     client_state.close()
     disk.take_images()
+    return {number: stream(sent) for number, sent in replies.items()}
 
 
 @pytest.mark.promise("A loss of power loses nothing that was confirmed")
@@ -42,8 +44,7 @@ def test_no_state_is_older_than_what_was_sent(tmp_path: Path) -> None:
     with pytest.MonkeyPatch.context() as patch:
         disk.intercept_syncs(patch)
         patch.setattr(saved_state, "SYNC_AFTER_SECONDS", 86_400)  # files are removed in `close` only
-        answer(disk, range(1, 6))
-        answer(disk, range(6, 7))
+        replies = answer(disk, range(1, 6)) | answer(disk, range(6, 7))
 
     numbers_by_state = {bits(counted(number) if number else EMPTY): number for number in STATES}
     for image, last_sent in disk.images:
@@ -53,4 +54,4 @@ def test_no_state_is_older_than_what_was_sent(tmp_path: Path) -> None:
         assert state >= STATES[last_sent], image
         for number in range(1, state + 1):
             if number > last_sent or number not in CONFIRMED:
-                assert successor.replies.get(f"t-{number}-5") == stream(reply(f"t-{number}-5")), image
+                assert successor.replies.get(f"t-{number}-5") == replies[number], image

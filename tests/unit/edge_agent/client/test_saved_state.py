@@ -55,11 +55,11 @@ def test_a_successor_finds_state_and_reply_bit_for_bit(directory: Path) -> None:
     assert bits(first.state) == bits(EMPTY)
     assert first.replies == {}
     large = os.urandom(3 * encrypted_files.CHUNK_BYTES + 17)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5", large))
+    first.keep.answered("t-1-5", counted(1), sent := reply("t-1-5", large))
     first.close()
     second = Opened(directory)
     assert bits(second.state) == bits(counted(1))
-    assert second.replies == {"t-1-5": stream(reply("t-1-5", large))}
+    assert second.replies == {"t-1-5": stream(sent)}
     assert second.keep.was_answered("t-1-5")
     assert not second.keep.was_answered("t-2-5")
     second.close()

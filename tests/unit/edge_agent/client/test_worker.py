@@ -144,7 +144,7 @@ def test_changes_of_the_context_outlive_the_process() -> None:
     assert contexts[2] == (
         {"lr": 0.25, "rounds": 3, "new": "text"}, {"site": 2}, {"calls": ConfigRecord({"number": 2})}, False,
     )  # fmt: skip
-    client.forget()
+    client.restore(RecordDict())
     client.answer(message("another-training"))
     assert contexts[3] == ({"lr": 1.0, "rounds": 3}, {"old": 1, "site": 2}, {}, False)
 

@@ -1,0 +1,79 @@
+"""Finds out whether a client's state fits the journal, and says it if not. Pure.
+
+Each reply names the message after which the client's state had last changed, before and after the answer. So
+the aggregator sees a state that is lost, older or later without seeing the state itself.
+"""
+
+from __future__ import annotations
+
+import collections
+import dataclasses
+import enum
+from collections.abc import Callable, Iterable
+
+from federation.api import sentences
+from federation.wire import outbox
+
+JOURNAL = "journal"
+"""In place of a part of a client's state: the journal lacks messages that the client has answered."""
+
+_NAMED_GROUPS = 5
+
+
+class Kind(enum.StrEnum):
+    LOST = "Lost"
+    OLDER = "Older"
+    LATER = "Later"
+
+
+@dataclasses.dataclass(frozen=True, order=True)
+class Loss:
+    """One part of one cluster's state that did not fit. A model's card has these fields."""
+
+    round: int
+    part: str
+    kind: Kind
+    cluster: str
+
+
+def compare(found: str, expected: str, answered: str, is_recorded: Callable[[str], bool]) -> Kind | None:
+    """Return what is wrong with the state from which a client has answered a message.
+
+    found: the message after which that state had last changed; empty if it never has.
+    expected: the same, according to the client's last reply.
+    """
+    if found and (not is_recorded(found) or outbox.is_same_message(found, answered)):
+        return Kind.LATER
+    if not expected or not is_recorded(expected):
+        return None
+    if outbox.number_of(expected) >= outbox.number_of(answered):
+        return None  # the reply is sent again, after a later one was seen
+    if not found:
+        return Kind.LOST
+    # It may be newer than expected, after a message whose reply was no longer needed.
+    return Kind.OLDER if outbox.number_of(found) < outbox.number_of(expected) else None
+
+
+_WHAT = {
+    Kind.LOST: "{clusters} had lost the ClientApp's {part}",
+    Kind.OLDER: "{clusters} had gone back to the ClientApp's {part} of an earlier round",
+    Kind.LATER: "{clusters} had kept the ClientApp's {part} from work that was discarded",
+}
+
+
+def describe(losses: Iterable[Loss]) -> str:
+    """Return sentences for the status; empty if there are no losses."""
+    groups: dict[tuple[int, str, Kind], list[str]] = collections.defaultdict(list)
+    for loss in sorted(losses):
+        groups[loss.round, loss.part, loss.kind].append(loss.cluster)
+    texts = []
+    for (number, part, kind), clusters in list(groups.items())[:_NAMED_GROUPS]:
+        what = _WHAT[kind].format(clusters=sentences.listed(clusters), part=part)
+        if part == JOURNAL:
+            what = f"the journal lacked work that {sentences.listed(clusters)} had done, so it is repeated"
+        texts.append(f"In round {number}, {what}.")
+    if len(groups) > _NAMED_GROUPS:
+        texts.append("The model's card lists more.")
+    if any(part != JOURNAL for _, part, _ in groups):
+        texts.append("The model may differ from an unbroken run's.")
+    return " ".join(texts)
