@@ -60,6 +60,7 @@ class ScriptState:
         ]
         self._changed: set[str] = set()
         self._lost = self._at_start.keys() - comparable.keys()
+        self._reordered: set[str] = set()
         self._record: object = None
         """What the last call has put into `context.state`."""
         self.is_incomplete = False
@@ -68,7 +69,8 @@ class ScriptState:
     def lost(self) -> list[str]:
         """Return the variables that a restart would reset, and those that cannot be compared."""
         names = (name.removeprefix("__main__.").removesuffix(".cell_contents") for name in self._lost)
-        return sorted({name.partition(f".{_INSIDE}")[0] for name in names})
+        reordered = (name.removeprefix("__main__.") for name in self._reordered)
+        return sorted({*(name.partition(f".{_INSIDE}")[0] for name in names), *reordered})
 
     def around(self, app: shutdown.App, send_log: Callable[[list[str]], None]) -> shutdown.App:
         """Return the app with its variables in `context.state`."""
@@ -146,6 +148,7 @@ class ScriptState:
         if snapshot is None:  # two variables share their memory
             self._lost |= changed.keys()
         self._changed -= self._lost
+        self._reordered = {f"{path} (its order)" for path in snapshot.reordered} if snapshot else set()
         context.state.pop(RECORD, None)
         if snapshot is not None and self._changed:
             blobs = {str(number): _read_bytes(blob) for number, blob in enumerate(snapshot.blobs)}

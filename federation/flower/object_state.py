@@ -14,6 +14,8 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import random
+import sys
 import types
 from collections import OrderedDict
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -55,6 +57,9 @@ _KINDS: Final[Mapping[str, type | tuple[type, ...]]] = {
     "function": types.FunctionType,
     "code": CODE,
 }
+_GLOBAL_GENERATORS: Final = (vars(random)["_inst"], vars(np.random.mtrand)["_rand"])
+UNORDERED: Final = "_unordered_sets"
+"""A class attribute with the names of the sets on whose order its instances never rely."""
 _LIBRARY: Final = "federation."
 _HEAP_TYPE: Final = 1 << 9  # Py_TPFLAGS_HEAPTYPE: a class that is defined in Python
 
@@ -88,10 +93,24 @@ def kind_of(value: object) -> str:
         return "plain"
     if type(value) in _BY_VALUE:
         return type(value).__name__
+    if has_bound_state(value):
+        return "method"
     for kind, classes in _KINDS.items():
         if isinstance(value, classes):
             return kind
     return "object" if _has_state_in_dict(value) else "opaque"
+
+
+def has_bound_state(value: object) -> bool:
+    """Whether this is a built-in method of an object, such as `iter(rates).__next__` or `queue.pop`.
+
+    The global random generators do not count, because each snapshot has them.
+    """
+    if type(value) not in (types.BuiltinMethodType, types.MethodWrapperType):
+        return False
+    owner = getattr(value, "__self__", None)
+    is_global = any(owner is generator for generator in _GLOBAL_GENERATORS)
+    return owner is not None and not is_global and not isinstance(owner, type | types.ModuleType)
 
 
 def cells_of(function: types.FunctionType) -> dict[str, types.CellType]:
@@ -114,16 +133,22 @@ class Origins:
         self.objects: dict[str, Any] = {}
         """By path. The references keep ids unique."""
         self._paths: dict[int, str] = {}
-        waiting = list(roots.items())
-        while waiting:
-            path, value = waiting.pop()
+        self.first_orders: dict[int, list[object]] = {}
+        """The items of each set at the start, by its id."""
+        # The objects of built-in methods come last. Older snapshots lack them, and have paths that must stay.
+        waiting, owners = list(roots.items()), list[tuple[str, object]]()
+        while waiting or owners:
+            path, value = (waiting or owners).pop()
             if isinstance(value, (*_PLAIN, bytes)) or id(value) in self._paths:
                 continue
             if len(self.objects) >= MAXIMUM_OBJECTS:
                 raise Unsafe(f"it holds more than {MAXIMUM_OBJECTS} objects")
             self.objects[path], self._paths[id(value)] = value, path
-            if not isinstance(value, set | frozenset):  # their order differs between processes
-                waiting.extend((path + step, part) for _, step, part in self.parts(value))
+            if isinstance(value, set | frozenset):  # their order differs between processes
+                self.first_orders[id(value)] = list(value)
+            else:
+                parts = ((path + step, part) for _, step, part in self.parts(value))
+                (owners if has_bound_state(value) else waiting).extend(parts)
 
     def parts(self, value: Any) -> list[tuple[Any, str, object]]:
         """Return the parts of a value, each after its key and the step of the path that leads to it."""
@@ -135,7 +160,7 @@ class Origins:
         if kind == "object":
             variables = vars(value)
         elif kind == "method":
-            variables = {"__self__": value.__self__, "__func__": value.__func__}
+            variables = {"__self__": value.__self__, "__func__": getattr(value, "__func__", None)}
         elif kind == "function" and self.is_of_app(value.__module__ or ""):
             variables = {name: cell.cell_contents for name, cell in cells_of(value).items()}
         return [(name, f".{name}", variable) for name, variable in variables.items()]
@@ -167,6 +192,8 @@ class _Writer:
         self._alive: list[object] = []
         self._writeable: list[np.ndarray[Any, Any]] = []
         self.blobs: list[Blob] = []
+        self.reordered: list[str] = []
+        self._unordered: set[int] = set()
 
     def write(self, value: object, path: str) -> Any:
         if type(value) in _PLAIN:
@@ -192,6 +219,8 @@ class _Writer:
         kind, parts = kind_of(value), self._origins.parts(value)
         if kind in _MAPPINGS:
             return {"is": kind, "of": self._pairs(parts, path)}
+        if kind in ("set", "frozenset") and not self._keeps_order(value):
+            self.reordered.append(path)
         if kind in _COLLECTIONS:
             return {"is": kind, "of": [self.write(item, path + step) for _, step, item in parts]}
         if kind == "Array":
@@ -203,6 +232,7 @@ class _Writer:
         if at is None:
             raise Unsafe(f"{path} is a {type(value).__name__} that was not there when it started")
         if kind == "object":
+            self._unordered.update(id(vars(value).get(name)) for name in getattr(type(value), UNORDERED, ()))
             return {"is": kind, "class": _name(value), "of": self._pairs(parts, path)}
         if kind == "function" and parts:
             return {"is": kind, "of": self._pairs(parts, path)}
@@ -213,6 +243,14 @@ class _Writer:
                 raise Unsafe(f"{path}: {_name(value)} is of no kind whose state can be checked")
             return {"is": kind, "class": _name(value), "of": self.write(generators.state_of(value), path)}
         return {"is": "same"}
+
+    def _keeps_order(self, items: set[Any] | frozenset[Any]) -> bool:
+        """The order of a set depends on the size of its table, and on the order in which items were added."""
+        order = list(items)
+        if id(items) in self._unordered or self._origins.first_orders.get(id(items)) == order:
+            return True
+        restored = type(items)(order)
+        return list(restored) == order and sys.getsizeof(restored) == sys.getsizeof(items)
 
     def _pairs(self, parts: Iterable[tuple[Any, str, object]], path: str) -> list[list[Any]]:
         return [[self.write(key, path), self.write(part, path + step)] for key, step, part in parts]
@@ -239,11 +277,16 @@ class _Writer:
 
 @dataclasses.dataclass(frozen=True)
 class Written:
-    """The state of the roots, and the byte ranges that `state` refers to. has: whether an object is in it."""
+    """The state of the roots, and the byte ranges that `state` refers to.
+
+    has: whether an object is in it.
+    reordered: the paths of the sets that `read` would give another order.
+    """
 
     state: bytes
     blobs: Sequence[Blob]
     has: Callable[[object], bool]
+    reordered: Sequence[str] = ()
 
 
 def write(roots: Mapping[str, object], origins: Origins) -> Written:
@@ -257,7 +300,7 @@ def write(roots: Mapping[str, object], origins: Origins) -> Written:
         state = json.dumps(encoded).encode()
     except (TypeError, ValueError, RecursionError) as error:
         raise Unsafe(str(error)) from error
-    return Written(state, writer.blobs, writer.has)
+    return Written(state, writer.blobs, writer.has, writer.reordered)
 
 
 MakeArray = Callable[[int, str, tuple[int, ...], str], Array]
@@ -337,13 +380,15 @@ class _Reader:
                 return self._ndarray(target, encoded)
             case "tuple" | "frozenset":
                 items = [self.read(item) for item in parts]
-                if list(map(id, items)) != list(map(id, target)):
+                is_equal = kind == "frozenset" and items == list(target)
+                if not is_equal and list(map(id, items)) != list(map(id, target)):
                     return type(target)(items)
             case "list":
                 target[:] = [self.read(item) for item in parts]
             case "set":
-                target.clear()
-                target.update([self.read(item) for item in parts])
+                if (items := [self.read(item) for item in parts]) != list(target):  # else it keeps its table
+                    target.clear()
+                    target.update(items)
             case "generator":
                 generators.set_state(target, self.read(parts))
             case "function":

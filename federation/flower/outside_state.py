@@ -87,7 +87,7 @@ class _DigestPickler(pickle.Pickler):
         """Identify code, and the app as Flower stores it, by name instead of by value."""
         if type(obj) in _NUMBERS_AND_TEXTS:  # a table in lists has millions
             return None
-        if isinstance(obj, _CODE):
+        if isinstance(obj, _CODE) and not object_state.has_bound_state(obj):
             self.code.append(obj)
             return self._named("code", obj)
         if type(obj) is ServerApp:

@@ -19,6 +19,7 @@ Without a promise, an app that seeds numpy or PyTorch gets stock Flower's number
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import functools
 import hashlib
 import random
@@ -104,7 +105,8 @@ class Randomness:
         The import may also draw the seed of the app's own noise, so then these numbers are secret.
         """
         # Another seed than that of `seed`, or the app would draw the same numbers twice.
-        self._public_seed, self._own_noise = public_seed ^ 1, own_noise
+        self._public_seed = public_seed ^ 1
+        self._own_noise = own_noise and dataclasses.replace(own_noise, uses_python=True)
         host.seed(self._public_seed)
         _forget_numpy_seed()
         if self.protects or own_noise is not None:

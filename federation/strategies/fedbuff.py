@@ -70,6 +70,8 @@ class FedBuff(FedAvg):
     Raises: ValueError if a number is out of its range.
     """
 
+    _unordered_sets = ("_busy", "_resting")  # see object_state.UNORDERED
+
     def __init__(
         self,
         buffer_size: int = 10,

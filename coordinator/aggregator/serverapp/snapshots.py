@@ -92,15 +92,15 @@ class Compaction:
             return self._restored(snapshot, attachment, origins)
 
         began = self._history.begin_start(num_rounds, restore, may_grow=self._extend_rounds is not None)
-        if began is None or origins is None or outside is None:
-            if why:
-                log.info("no snapshots of this app", detail=why)
+        if why:
+            log.info("no snapshots of this app", detail=why)
+        if began is None or origins is None or (outside is None and began[1] is None):
             return None if self._extend_rounds is None else kept_rounds.Past()
         place, snapshot, past = began
         saved_round = 0 if snapshot is None else snapshot.round
-        self._start = _Start(
-            place, arguments, origins, outside, sends_again, saved_round, self._journal.grown_bytes
-        )
+        if outside is not None:  # an older release may have made a snapshot without noticing the cause
+            grown_bytes = self._journal.grown_bytes
+            self._start = _Start(place, arguments, origins, outside, sends_again, saved_round, grown_bytes)
         if snapshot is None or past is None:
             return kept_rounds.Past()
         self._watcher.numbering.restored(saved_round)
@@ -133,6 +133,10 @@ class Compaction:
             log.info("no snapshots of this app", detail=str(error))
             self._start = None
             return
+        if serialized.reordered:  # the set may have changed by the next snapshot
+            log.info("snapshot not written", detail=f"the set {serialized.reordered[0]} would lose its order")
+            start.round, start.grown_bytes = server_round, self._journal.grown_bytes
+            return
         if not self._is_due(start, server_round):  # this snapshot is larger than the last one
             return
         try:
@@ -153,11 +157,12 @@ class Compaction:
         self, roots: Mapping[str, object]
     ) -> tuple[object_state.Origins | None, outside_state.OutsideState | None, str]:
         """Return the objects at the beginning of a start, or why they cannot be examined."""
+        origins = None
         try:
             origins = object_state.Origins(roots, self._is_of_app)
             outside = outside_state.OutsideState(origins, self._directory)
         except Exception as error:  # an app's objects may raise anything, and the training continues
-            return None, None, str(error) or type(error).__name__
+            return origins, None, str(error) or type(error).__name__
         return origins, outside, ""
 
     def _write(

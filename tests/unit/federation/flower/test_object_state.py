@@ -340,3 +340,36 @@ def test_a_generator_of_an_unknown_kind_is_not_written() -> None:
     strategy = Thing(generator=np.random.Generator(Own(1)))
     with pytest.raises(object_state.Unsafe, match="is of no kind whose state can be checked"):
         object_state.write({"thing": strategy}, origins(thing=strategy))
+
+
+@given(st.lists(st.integers(0, 200)), st.lists(st.integers(0, 200)), st.lists(st.integers(0, 200)))
+def test_a_set_has_its_order_again_or_is_named(
+    first: list[int], added: list[int], removed: list[int]
+) -> None:
+    thing, fresh = Thing(seen=set(first)), Thing(seen=set(first))
+    at_start = origins(thing=thing)
+    thing.seen.update(added)
+    thing.seen.difference_update(removed)
+
+    written = object_state.write({"thing": thing}, at_start)
+    again(written, origins(thing=fresh))
+
+    assert fresh.seen == thing.seen
+    assert list(fresh.seen) == list(thing.seen) or written.reordered == ["thing.seen"]
+    assert not written.reordered or added or removed
+
+
+def test_a_set_with_a_table_of_another_size_is_named() -> None:
+    """Its next items would be in other places."""
+    shrunk = set(range(100))
+    for number in range(2, 100):
+        shrunk.remove(number)
+    assert object_state.write({"shrunk": shrunk, "small": {0, 1}}, origins()).reordered == ["shrunk"]
+
+
+def test_the_object_of_a_built_in_method_is_restored() -> None:
+    thing, fresh = Thing(next_rate=[0.1, 0.2, 0.3].pop), Thing(next_rate=[0.1, 0.2, 0.3].pop)
+    at_start = origins(thing=thing)
+    thing.next_rate()
+    again(object_state.write({"thing": thing}, at_start), origins(thing=fresh))
+    assert fresh.next_rate() == 0.2

@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import functools
 import importlib
+import random
 import sys
 import threading
 from collections.abc import Callable, Iterator
@@ -244,3 +245,20 @@ def test_libraries_are_trusted(app: ModuleType, tmp_path: Path) -> None:
     assert changed() == ""
     (tmp_path / "results.csv").touch()
     assert "results.csv" in changed()
+
+
+def test_the_state_behind_a_built_in_method_is_noticed(tmp_path: Path) -> None:
+    strategy = strategies.FedAvg()
+    vars(strategy).update(next_rate=iter([0.1, 0.2]).__next__, draw=random.random)
+    origins = object_state.Origins({"strategy": strategy}, lambda _: False)
+    outside = outside_state.OutsideState(origins, tmp_path)
+    in_a_module = outside_state.fingerprint("rates", [vars(strategy)["next_rate"], random.random])
+
+    random.random()
+    assert not outside.changed(object_state.write({"strategy": strategy}, origins).has)
+    assert outside_state.fingerprint("rates", [vars(strategy)["next_rate"], random.random]) == in_a_module
+
+    vars(strategy)["next_rate"]()
+    changed = outside.changed(object_state.write({"strategy": strategy}, origins).has)
+    assert changed == "strategy.next_rate.__self__, a list_iterator, has changed and cannot be saved"
+    assert outside_state.fingerprint("rates", [vars(strategy)["next_rate"], random.random]) != in_a_module

@@ -53,7 +53,7 @@ def secret_draws(
 
 @pytest.mark.parametrize(
     ("own_noise", "is_promised", "is_secret"),
-    [(None, False, False), (None, True, True), (noise_sources.OwnNoise("a.py:1", True), False, True)],
+    [(None, False, False), (None, True, True), (noise_sources.OwnNoise("a.py:1", False), False, True)],
 )
 def test_an_import_draws_the_same_after_a_restart(
     own_noise: noise_sources.OwnNoise | None, is_promised: bool, is_secret: bool
