@@ -57,11 +57,11 @@ class Journal:
                 self.rounds.pop()
         self.retry = retry
 
-    def append(self, entry, verdict=None) -> None:
+    def append(self, entry, attachment=b"") -> None:
         if isinstance(entry, entries.Closed):
             self.rounds[-1].counted = sum(not outcome.code for outcome in entry.outcomes)
-        elif entry[0] == len(self.rounds):
-            self.rounds[-1].replies[entry[1]] = verdict
+        elif int(entry.message_id.partition("-")[0]) == len(self.rounds):
+            self.rounds[-1].replies[entry.node] = entries.event_of(entry.verdict)
 
     def when_durable(self, callback) -> None:
         callback()
@@ -262,10 +262,9 @@ class Aggregator:
         future.result()
 
     def reply(self, cluster: str, message_id: str, verdict: events.Verdict) -> None:
-        number, node = int(message_id.partition("-")[0]), self.node(cluster)
-        self.driver.replied(
-            node, driver.ReceivedReply(message_id, verdict, _nothing, ((number, node), verdict))
-        )
+        node = self.node(cluster)
+        entry = entries.Received(message_id=message_id, node=node, verdict=entries.verdict_of(verdict))
+        self.driver.replied(node, driver.ReceivedReply(message_id, verdict, _nothing, (entry, b"")))
 
     def _store_model(self, finished: final_report.Finished, number: int) -> final_report.Finished:
         with tempfile.TemporaryDirectory(dir=self.volume.directory) as work:

@@ -38,7 +38,8 @@ class Client:
     def confirm(self, message_id) -> None:
         self.due_at.pop(message_id, None)
 
-    withdraw = confirm
+    def withdraw(self, message_id, hang_seconds) -> None:
+        self.confirm(message_id)
 
     def has_begun(self, message_id) -> bool:
         return message_id in self.due_at
