@@ -46,7 +46,7 @@ from federation.apps import bundle, data_links, environment, tracebacks
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.flower import averages, host, kept_rounds, node_ids, noise_sources, scripts, watch
-from federation.models import divergence, round_history
+from federation.models import data_changes, divergence, round_history
 from federation.runtime import interface
 from federation.system import allocator, durable, failpoints
 from federation.telemetry import logs, trace_ids
@@ -205,6 +205,7 @@ class Aggregator:
             *self._watcher.traps.warnings,
             *self._about_masks(finished),
             *self._progress.recorder.about_gates,
+            *data_changes.describe(self._progress.recorder.data_changes),
         ]
         if notes and not is_halted:
             first_line, *details = finished.message.split("\n")

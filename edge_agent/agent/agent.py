@@ -20,8 +20,9 @@ from typing import TypeVarTuple
 import pydantic
 
 from edge_agent.agent import client_supervisor, credentials, events, instructions, lifecycle
+from edge_agent.agent import config as configs
 from edge_agent.agent import hub_link as links
-from edge_agent.agent.clients import app_downloads, client_workloads
+from edge_agent.agent.clients import app_downloads, client_workloads, failed_trainings, setups
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.owner import decision_log, owner_files
 from edge_agent.agent.platforms import backends
@@ -76,6 +77,7 @@ class AgentSettings:
     evicted: asyncio.Event | None = None
     on_duplicate: Callable[[str], None] = lambda _: None
     on_copy: Callable[[], None] = lambda: None
+    kept_state_days: float = configs.DEFAULT_KEPT_STATE_DAYS
 
 
 class Agent:
@@ -101,6 +103,10 @@ class Agent:
         """The assignments, by uid, whose client stores a model for a model service."""
         self._unwanted: set[str] = set()
         """Assignments that are to be stopped while their client is still being started."""
+        self._expired: set[str] = set()
+        """Failed trainings whose state this agent has removed."""
+        self._reloaded: dict[str, str] = {}
+        """By data set: the owner's latest reload, once no client has the earlier data open."""
         self._supervisor = client_supervisor.Supervisor(self._backend, self._tasks.create_task)
         self._admission = admission.Admission(
             self._backend.gate.state_directory,
@@ -219,12 +225,33 @@ class Agent:
                 if offer.protection is not None
             }
         )
-        await self._backend.show_use(in_use, waiting)
+        await self._backend.show_use(in_use, waiting, self._reloaded)
+        self._limit_kept_state()
+
+    def _limit_kept_state(self) -> None:
+        """Remove the state of trainings that have failed longer ago than the owner allows."""
+        directory, now = self._backend.gate.state_directory, self._settings.now()
+        assigned = self._lifecycle.assignments()
+        self._expired &= {assignment.uid for assignment in assigned if assignment.failed}
+        try:
+            failed_trainings.mark(
+                directory, [entry for entry in assigned if entry.uid not in self._expired], now
+            )
+            limit = now - dt.timedelta(days=self._settings.kept_state_days)
+            overdue = failed_trainings.list_failed_before(directory, limit)
+        except OSError as error:  # the next poll tries again
+            _log.warning("failed trainings not marked", error=str(error))
+            return
+        for assignment in overdue:
+            self._expired.add(assignment.uid)
+            self._enqueue(events.StateExpired(assignment))
 
     def _approval_requests(self) -> dict[str, list[approvals.ApprovalRequest]]:
         """Return what waits for the owner, by the name of the policy that asks."""
         waiting: dict[str, list[approvals.ApprovalRequest]] = {}
         for assignment in self._lifecycle.assignments():
+            if assignment.failed:
+                continue
             decided, offer = self._decide_or_refuse(assignment), self._offer(assignment.dataset)
             if not isinstance(decided, decision.Waiting) or decided.terms is None or offer is None:
                 continue
@@ -284,6 +311,12 @@ class Agent:
             *map(self._hold_of, allowed_routes.values()),
         )
         self._publish(allowed_routes)
+        stopping = self._lifecycle.list_datasets_of_stopping_clients()
+        self._reloaded = {
+            offer.name: offer.reload
+            for offer in self._declared.offers
+            if offer.reload and offer.name not in stopping
+        }
         for instruction in to_do:
             self._execute(instruction)
         if any(isinstance(event, events.AssignmentsReceived) for event in happened):
@@ -358,7 +391,12 @@ class Agent:
         )
         if not isinstance(decided, decision.Allowed):
             return decided
-        return dataclasses.replace(decided, setup=self._backend.setup_of(decided, _as_given(offer, decided)))
+        setup = self._backend.setup_of(decided, _as_given(offer, decided))
+        if self._backend.is_simulated:  # a resumed simulation has the same data in another place
+            return dataclasses.replace(decided, setup=setup)
+        revision = self._backend.gate.revisions.follow(assignment, offer)
+        setup = {**setup, **setups.of_revision(revision)}
+        return dataclasses.replace(decided, setup=setup, data_revision=revision.number)
 
     def _request(self, assignment: assignments.Checked, offer: offers.Offer) -> decision.Request:
         return decision.read_request(

@@ -17,6 +17,8 @@ from federation.api.text import typing_slips
 from federation.wire import proxies
 
 DEFAULT_NAMESPACE = "hanse"
+DEFAULT_KEPT_STATE_DAYS = 14.0
+"""A failure on a Friday can wait for someone who is away for a week."""
 
 
 class Toleration(pydantic.BaseModel):
@@ -161,6 +163,9 @@ class AgentConfig(pydantic.BaseModel):
     """Whether the state of an earlier agent's client processes stays until the hub assigns their training."""
     is_simulated: bool = False
     """Without Kubernetes: whether the hub may read why a private data set cannot be divided into parts."""
+    kept_state_days: Annotated[float, pydantic.Field(ge=0, le=3650)] = DEFAULT_KEPT_STATE_DAYS
+    """How long the clients' saved state stays after a training has failed, so that it can be continued. On a
+    cluster, it stays equally long after the edge's certificate has expired."""
     stop_grace_seconds: Annotated[float, pydantic.Field(ge=0, le=600)] = 5.0
     """How long a client may take to end when asked."""
     kubernetes: KubernetesConfig | None = None

@@ -86,6 +86,10 @@ class MembershipEnded(NotEnrolled):
     """
 
 
+class CertificateExpired(MembershipEnded):
+    """The agent joins again with its key at its next start, so its trainings may go on."""
+
+
 class Enrollment(pydantic.BaseModel):
     """What the agent learned when it joined. It is stored for later starts."""
 
@@ -293,7 +297,7 @@ async def renew_continually(
                 again = rotation.retry_at(now(), summary.not_after, failures=failures, jitter=rng.random())
                 _log.warning("renewal failed", identity=identity.uri, error=describe(error), attempt=failures)
                 if again is None:
-                    raise MembershipEnded(
+                    raise CertificateExpired(
                         f"the certificate of {identity.uri} ended at {summary.not_after:%Y-%m-%d %H:%M} UTC "
                         "before it was renewed; the agent joins again with its key"
                     ) from error

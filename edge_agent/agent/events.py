@@ -28,6 +28,15 @@ class AssignmentsReceived:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
+class StateExpired:
+    """A training has failed longer ago than the owner keeps its state. The hub may not have named it since
+    the agent's start.
+    """
+
+    assignment: assignments.Checked
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
 class Decided:
     """The policy decision on an assignment. It is sent at the beginning and after each change."""
 
@@ -145,6 +154,7 @@ Event = (
     SessionOpened
     | FoundDuplicate
     | AssignmentsReceived
+    | StateExpired
     | Decided
     | BundleFetched
     | BundleNotFetched

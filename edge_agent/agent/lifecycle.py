@@ -248,7 +248,7 @@ class _Entry:
     stage: _Stage = _Plain(State.DECIDING)
     is_assigned: bool = True
     successor: Assignment | None = None
-    """It has this uid and another identity, and begins when this one is gone."""
+    """It has the same uid, and begins when this one is gone."""
     decision: policy.Decision | None = None
     is_filtered: bool = False
     hold: events.GateHolds | None = None
@@ -364,6 +364,9 @@ class AssignmentStateMachine:
             if entry.state in (State.RUNNING, State.STOPPING)
         )
 
+    def list_datasets_of_stopping_clients(self) -> set[str]:
+        return {entry.assignment.dataset for entry in self._entries.values() if entry.state is State.STOPPING}
+
     def reports(self) -> tuple[instructions.Report, ...]:
         """Return the last report of each assignment, for a new session with the hub."""
         return tuple(
@@ -392,6 +395,9 @@ class AssignmentStateMachine:
             return
         if isinstance(event, events.ClientFound):
             self._take_over(now, event)
+            return
+        if isinstance(event, events.StateExpired):
+            self._expire(event.assignment)
             return
         entry = self._entries.get(event.uid)
         if entry is None:
@@ -431,6 +437,14 @@ class AssignmentStateMachine:
             if isinstance(entry.stage, _Ended):
                 entry.stage.address = ""
                 entry.assignment = dataclasses.replace(entry.assignment, aggregator_address="")
+
+    def _expire(self, assignment: Assignment) -> None:
+        """Discard a failed training's files, and let its assignment begin anew."""
+        entry = self._entries.get(assignment.uid)
+        if entry is None:
+            self._instructions.append(instructions.Discard(assignment.uid, assignment))
+        elif entry.is_assigned and entry.assignment.failed:  # otherwise it has just been continued
+            entry.is_assigned, entry.successor = False, entry.assignment
 
     def _take_over(self, now: float, event: events.ClientFound) -> None:
         # The assignment counts as wanted until the hub's list arrives, because clients keep running while the

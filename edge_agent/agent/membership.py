@@ -118,6 +118,7 @@ async def take_part(
             evicted=evicted,
             on_duplicate=on_connection_error,
             on_copy=on_copy,
+            kept_state_days=config.kept_state_days,
         ),
         agent_version=version.version(),
     )

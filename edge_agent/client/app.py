@@ -192,6 +192,7 @@ class Client:
             generators=kept_generators,
             adds_noise=lambda: generators.protects,
             encoding=lambda: exchange.encoding,
+            data_revision=config.data_revision,
         )
         training = f"{config.training_namespace}/{config.training_name}"
         log.info("client app loaded", training=training, node_id=node_id)

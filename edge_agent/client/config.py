@@ -88,6 +88,8 @@ class ClientConfig(pydantic.BaseModel):
     """The node's IP address for each closed address that is on a node. A pod on that node may reach it."""
     termination_log: pathlib.Path | None = None
     """Where to write {"reason": …, "message": …} if the client ends before it connects."""
+    data_revision: int = 0
+    """How often the owner's data have changed during the training. Each reply says it."""
     only_evaluates: bool = False
     """Whether the owner's rule has allowed an evaluation. The app then gets no other message."""
     kept_model: KeptModel | None = None

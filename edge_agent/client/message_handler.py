@@ -70,6 +70,7 @@ class MessageHandler:
         generators: saved_generators.SavedGenerators | None = None,
         adds_noise: Callable[[], bool] = lambda: False,
         encoding: Callable[[], pb.ReplyEncoding] = pb.ReplyEncoding,
+        data_revision: int = 0,
     ) -> None:
         """Send the replies that an earlier process has saved.
 
@@ -79,7 +80,9 @@ class MessageHandler:
         generators: the app's, opened; None to save none.
         adds_noise: whether replies may contain privacy noise.
         encoding: how the aggregator wants replies.
+        data_revision: of the data that this process has opened.
         """
+        self._data_revision = data_revision
         self._encoding, self._generators = encoding, generators
         self._app, self._saved_state, self._send, self._send_log = app, saved, send, send_log
         self._adds_noise = adds_noise
@@ -126,6 +129,7 @@ class MessageHandler:
             reply = flower_messages.to_wire(self._app.unsendable(message, error), reply_id)
         if request is not None and is_rounded:
             reply = rounding.rounded(reply, request)
+        reply.header.data_revision = self._data_revision
         reply.request = request
         reply.header.working_seconds = took_seconds
         if attempt.mark is not None:

@@ -163,7 +163,9 @@ class _OpenRoute:
 
     def __init__(self, route: routes.Route, handler: sessions.RouteHandler) -> None:
         self.route = route
-        self.purpose = local_certificates.compute_purpose(route.dataset, route.app_digest)
+        self.purpose = local_certificates.compute_purpose(
+            route.dataset, route.app_digest, route.data_revision or 0
+        )
         self.is_over = False
         self._handler = handler
         self._calls: dict[int, asyncio.Task[None]] = {}

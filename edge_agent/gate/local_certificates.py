@@ -43,9 +43,10 @@ class Pass:
     purpose: str
 
 
-def compute_purpose(dataset: str, app_digest: str) -> str:
+def compute_purpose(dataset: str, app_digest: str, data_revision: int = 0) -> str:
     """Return what binds a pass to data and app. A client that outlives a change of either has no route."""
-    return hashlib.sha256(f"{dataset} {app_digest}".encode()).hexdigest()
+    revision = f" {data_revision}" if data_revision else ""  # passes of 0.6.0 stay valid
+    return hashlib.sha256(f"{dataset} {app_digest}{revision}".encode()).hexdigest()
 
 
 def read(certificate_pem: bytes) -> Pass | None:

@@ -73,6 +73,8 @@ class Route(pydantic.BaseModel):
     attestation: Demand | None = None
     strategy: str | None = None
     """Of a route with attestation; empty for an app with its own ServerApp."""
+    data_revision: int | None = None
+    """How often the data have changed during this assignment; None: never."""
     only_message_type: str | None = None
     """A route that filters gives the app no other type of message; None: all."""
 

@@ -26,7 +26,7 @@ from collections.abc import Sequence
 import pydantic
 from google.protobuf import message as protobuf_message
 
-from edge_agent.gate import routes
+from edge_agent.gate import data_changes, routes
 from federation.audit import events, writer
 from federation.wire import codec, frames, limits, outbox, transfers
 from federation.wire import hanse_pb2 as pb
@@ -65,6 +65,7 @@ class StreamAudit:
 
     def __init__(self, route: routes.Route, directory: pathlib.Path, log: writer.AuditLog) -> None:
         self._log = log
+        self._data_revision = route.data_revision or 0
         self._line = events.Event(
             events.Kind.SENT,
             f"{route.namespace}/{route.training}",
@@ -176,6 +177,10 @@ class StreamAudit:
         is_last = chunk.end == transfer.total_bytes
         if chunk.offset == transfer.offset:
             note.reply = self._describe(chunk)
+            if self._data_revision and not chunk.offset:
+                # A reply that the earlier client had finished has the earlier revision.
+                revision = min(_read_header(chunk.data).data_revision, self._data_revision)
+                data_changes.audit(self._path.parent, self._log, note.reply, revision)
             if not is_last:
                 self._write(dataclasses.replace(note.reply, kind=events.Kind.SENDING))
         assert note.reply is not None

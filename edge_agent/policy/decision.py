@@ -133,7 +133,7 @@ class Allowed:
     approved_replies: how many messages the app may answer in the rounds that the owner has approved.
     approval: identifies the approval under which the gate counts replies, over all trainings that it covers.
     maximum_replicas, tls_secret: of a model server; None for no limit, and for plain HTTP.
-    setup: set by the agent; see `agent.clients.setups`.
+    setup, data_revision: set by the agent; see `agent.clients.setups` and `agent.datasets.revisions`.
     """
 
     rule: str
@@ -158,6 +158,7 @@ class Allowed:
     maximum_replicas: int | None = None
     tls_secret: str | None = None
     setup: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    data_revision: int = 0
 
     @property
     def owners_release(self) -> release_api.Release | None:
@@ -265,7 +266,9 @@ def without_approval(request: Request, policies: Sequence[api.EdgePolicy], now: 
 
 
 def _read_rules(request: Request, policies: Sequence[api.EdgePolicy]) -> Sequence[rules.Rule]:
-    return _mark_rejected_code(request, [rule for policy in policies for rule in rules.read(policy)])
+    """Return the rules as they will be after a halt."""
+    lasting = [rule for policy in policies for rule in rules.read(policy) if not rule.halts]
+    return _mark_rejected_code(request, lasting)
 
 
 def find_rejection_of_code(request: Request, candidates: Sequence[rules.Rule]) -> approvals.Verdict | None:
@@ -322,6 +325,17 @@ def decide_by_rules(
     request: Request, candidates: Sequence[rules.Rule], now: dt.datetime, policies: int = 1
 ) -> Decision:
     """Decide by rules that were already parsed. `policies` is the number of policies that they came from."""
+    decided = _decide_without_halts(request, candidates, now, policies)
+    for rule in _sort_rules([rule for rule in candidates if rule.halts]):
+        if isinstance(decided, Allowed) and _applies(request, rule, now):
+            message = f"the owner of {request.cluster} has halted the edge; it goes on when they end the halt"
+            return Waiting(_Reason.HALTED, rule.name, None, message)
+    return decided
+
+
+def _decide_without_halts(
+    request: Request, candidates: Sequence[rules.Rule], now: dt.datetime, policies: int
+) -> Decision:
     if policies == 0:
         message = (
             f"{request.cluster} has no EdgePolicy, so nothing runs there; "
@@ -336,7 +350,7 @@ def decide_by_rules(
         return Refused(_Reason.POLICY_DENIED, "", message)
     ordered = _sort_rules(_mark_rejected_code(request, candidates))
     for rule in ordered:
-        if _denies(request, rule) and (rule.unusable or _applies(request, rule, now)):
+        if _denies(request, rule) and (rule.unusable or (not rule.halts and _applies(request, rule, now))):
             return Refused(_Reason.POLICY_DENIED, rule.name, _describe_denial(request, rule))
     for rule in ordered:
         if rejection := next(_find_verdicts(request, rule, approvals.Result.REJECTED), None):

@@ -136,6 +136,7 @@ GPU_RESOURCE = "nvidia.com/gpu"
 class Rule:
     """One rule. A field that is None restricts nothing; an empty list matches nothing.
 
+    halts: what it denies is not refused, but waits.
     serves: whether it allows or denies model servers; None if it does neither.
     unusable: why this rule, or an allowing rule beside it, cannot be enforced; None if it can.
     known_members, attested_members: `knownMembers` of masks and of attestation; 0 if that is not demanded.
@@ -179,6 +180,7 @@ class Rule:
     approved: frozenset[str] = frozenset()
     verdicts: tuple[approvals.Verdict, ...] = dataclasses.field(default=(), repr=False)
     has_rejected_code: bool = False
+    halts: bool = False
 
     @property
     def needs_own_image(self) -> bool:
@@ -248,6 +250,8 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
         policy=policy.name,
         name=rule.name,
         denies=rule.effect is api.Effect.DENY,
+        halts=rule.effect is api.Effect.DENY
+        and policy.metadata.annotations.get(api.HALT_ANNOTATION) == "true",
         serves=None if rule.serve is None else rule.serve is api.Effect.ALLOW,
         trainings=rule.trainings,
         creators=rule.creators,

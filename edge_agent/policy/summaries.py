@@ -142,4 +142,4 @@ def _denies_all(rule: rules.Rule, dataset: str) -> bool:
     selectors = (rule.trainings, rule.images, rule.digests, rule.signers, rule.strategies, rule.windows)
     is_for_all = all(selector is None for selector in (*selectors, rule.creators, rule.purposes))
     selects_all = _covers(rule, dataset) and is_for_all
-    return rule.denies and (selects_all or bool(rule.unusable))
+    return rule.denies and ((selects_all and not rule.halts) or bool(rule.unusable))

@@ -39,6 +39,10 @@ class ClusterReason(Documented):
         "PolicyDenied",
         "No rule allows the training, or a rule denies it. Ask the data owner.",
     )
+    HALTED = (
+        "Halted",
+        "The owner has halted all that runs at the edge. The training waits until they end the halt.",
+    )
     OUTSIDE_SCHEDULE = "OutsideSchedule", "The rule that allows the training does not allow it at this time."
     APPROVAL_NEEDED = "ApprovalNeeded", "The rule needs the owner's approval, which is missing."
     IMAGE_NOT_ALLOWED = "ImageNotAllowed", "The rule does not allow the client's image."

@@ -267,6 +267,10 @@ class EdgeDatasetSpec(ApiModel):
 MOST_LISTED_TRAININGS = 1000
 
 
+RELOAD_ANNOTATION = f"{meta.GROUP}/reload"
+"""An annotation of an EdgeDataset. Whenever its text changes, all clients read the data again."""
+
+
 class EdgeDatasetStatus(ApiModel):
     """The state of the data set. Only the edge agent writes it."""
 
@@ -282,7 +286,19 @@ class EdgeDatasetStatus(ApiModel):
         | None,
         meta.a_set("are the trainings that use the data set now, as NAMESPACE/NAME.", Change.BY_AGENT),
     ] = None
+    reloaded: Annotated[
+        meta.ShortText | None,
+        Doc(
+            f"repeats the annotation {RELOAD_ANNOTATION} once no client has the earlier data open.",
+            Change.BY_AGENT,
+        ),
+    ] = None
     conditions: Annotated[meta.Conditions, meta.AGENT_CONDITIONS] = ()
+
+
+def read_reload(dataset: EdgeDataset) -> str:
+    """Return the owner's latest reload as the status repeats it; empty if there was none."""
+    return dataset.metadata.annotations.get(RELOAD_ANNOTATION, "")[-256:]
 
 
 class EdgeDataset(meta.Resource):

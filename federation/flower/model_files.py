@@ -43,6 +43,7 @@ class Card:
     data_use: the task, columns and files, if the app names them; see federation/models/data_use.py.
     packages: the versions in the app's lock, by name; empty if it has none.
     base_models: the commit of each pretrained model in that lock, by its name.
+    data_changes: each `cluster` whose owner changed its data, with the first `round` that had the change.
     gate_notices: by cluster, what its gate has done in any round, as words of `api.release.Notice`.
     protection: `masks`: the hub could read only sums of updates. `noise_at`: the clusters that added noise
         for a private data set.
@@ -70,6 +71,7 @@ class Card:
     data_use: Mapping[str, Any] = field(default_factory=dict)
     packages: Mapping[str, str] = field(default_factory=dict)
     base_models: Mapping[str, str] = field(default_factory=dict)
+    data_changes: Sequence[Mapping[str, Any]] = ()
     gate_notices: Mapping[str, Sequence[str]] = field(default_factory=dict)
     protection: Mapping[str, Any] = field(default_factory=dict)
     state_losses: Sequence[Mapping[str, Any]] = ()

@@ -48,6 +48,7 @@ class Reply:
         of more than 100 clusters have none.
     filters: those that the reply passed at its edge's gate, by the edge's word.
     notices: what those filters did to it, as words of `api.release.Notice`.
+    data_revision: how often the cluster's data had changed during the training, by the edge's word.
     """
 
     outcome: str = ""
@@ -65,6 +66,7 @@ class Reply:
     lists: Mapping[str, Sequence[float]] = dataclasses.field(default_factory=dict)
     filters: tuple[str, ...] = ()
     notices: tuple[str, ...] = ()
+    data_revision: int = 0
 
 
 @dataclasses.dataclass(frozen=True)
@@ -194,6 +196,7 @@ _REPLY_KEYS: Final = {
     "drift": "drift",
     "filters": "filters",
     "notices": "notices",
+    "data_revision": "dataRevision",
 }
 
 _NO_REPLY: Final = Reply()
@@ -271,6 +274,7 @@ def _reply(document: Mapping[str, Any]) -> Reply:
         drift=_number(document.get("drift")),
         filters=tuple(map(str, document.get("filters", ()))),
         notices=tuple(map(str, document.get("notices", ()))),
+        data_revision=int(document.get("dataRevision", 0)),
         lists=_lists(document.get("lists", {})),
     )
 

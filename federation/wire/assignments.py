@@ -276,11 +276,7 @@ def _find_problems(assignment: Assignment) -> Iterator[str]:
         yield "the names of its packages are too many or too long"
     if model is not None:
         is_named = meta.is_dns_label(model.service) and meta.is_dns_label(model.training)
-        if (
-            not is_named
-            or len(model.version) > 19
-            or not re.fullmatch(service.VERSION_PATTERN, model.version)
-        ):
+        if not is_named or not re.fullmatch(service.VERSION_PATTERN, model.version):
             yield "the model that it evaluates has an invalid name"
 
 

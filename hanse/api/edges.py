@@ -12,9 +12,9 @@ from hanse.api import calls
 from hanse.api.tables import Table
 from hanse.edge import access
 from hanse.edge.audit import audit_logs, audit_reports, audit_sources, budgets
-from hanse.edge.datasets import uploads
+from hanse.edge.datasets import reloads, uploads
 from hanse.edge.membership import edge_manifests, joining, leaving
-from hanse.edge.reviews import approvals, policy_trials, stops
+from hanse.edge.reviews import approvals, halts, policy_trials, stops
 from hanse.session import kube_api, time_spans
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -149,6 +149,19 @@ class Edge:
         """Deny a training (NAMESPACE/NAME), so that its client ends. undo: let your rules decide again."""
         with calls.session(self._cluster) as session:
             access.run(session, self._namespace, stops.lift if undo else stops.stop, training)
+
+    def halt(self, *, undo: bool = False) -> None:
+        """End all clients and model servers. Trainings wait meanwhile. undo: let your rules decide again."""
+        with calls.session(self._cluster) as session:
+            if undo:
+                access.run(session, self._namespace, halts.lift)
+            else:
+                access.run(session, self._namespace, halts.halt)
+
+    def reload(self, dataset: str) -> None:
+        """Make all clients read a data set again. It returns when no client has the earlier data open."""
+        with calls.session(self._cluster) as session:
+            access.run(session, self._namespace, reloads.reload, dataset)
 
     def _reviews(self, session: Session, training: str, request: str) -> list[approvals.Review]:
         kube_api.namespaced(training)

@@ -8,7 +8,7 @@ from typing import Final
 
 from federation.api import sentences
 from federation.apps import bundle
-from federation.models import data_use, round_history
+from federation.models import data_changes, data_use, round_history
 from federation.models.runs import Record
 from hanse.display.model_matrix import Matrix
 
@@ -23,6 +23,7 @@ def list_cautions(matrix: Matrix) -> Iterator[str]:
     run = matrix.run
     yield from _absences(run)
     yield from _protection(run)
+    yield from data_changes.describe(run.card.get("data_changes") or ())
     yield from data_use.of_card(run.card).warnings
     file, line = _SPLIT_BY_CONTENT
     if run.app is not None and line in bundle.read(run.app).get(file, b""):

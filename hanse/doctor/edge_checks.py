@@ -8,6 +8,7 @@ from hanse.doctor import common_checks, findings, probes, recovery_checks
 from hanse.doctor.common_checks import Findings
 from hanse.doctor.installations import Installation
 from hanse.edge.membership import edge_manifests
+from hanse.edge.reviews import halts
 
 LOW_DISK_BYTES = 256 * 2**20
 
@@ -86,7 +87,11 @@ async def _offers(edge: Installation) -> Findings:
             yield findings.warning(f"there is no {kind}, so nothing trains", f"apply one in {edge.namespace}")
         for entry in declared:
             name, ready = entry["metadata"]["name"], conditions.get(entry.get("status"), "Ready")
-            if ready["status"] != "True":
+            if halts.is_halt(entry):
+                yield findings.warning(
+                    "the edge is halted, so nothing runs", "run `hanse policy stop --all --undo`"
+                )
+            elif ready["status"] != "True":
                 yield findings.warning(
                     f"{kind} {name} is not ready: {ready['message'] or 'the agent has not read it'}",
                     f"see {edge.kubectl(f'describe {kind.lower()} {name}')}",

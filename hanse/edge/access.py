@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Concatenate, ParamSpec, Protocol, TypeVar
 
+from federation.api import dataset
 from federation.kube import client, errors
 from hanse.edge import machine_access, machines
 from hanse.edge.audit import audit_sources
@@ -46,6 +47,9 @@ class Edge(Protocol):
     async def add_policy(self, policy: client.Object) -> None: ...
 
     async def remove_policy(self, name: str) -> None: ...
+
+    async def mark_reload(self, name: str, mark: str) -> None:
+        """Make an EdgeDataset's annotation for reloads end with this text."""
 
     async def may(self, verb: str, name: str = "") -> bool:
         """Return whether the user may do this with a policy."""
@@ -89,6 +93,10 @@ class OnCluster:
 
     async def remove_policy(self, name: str) -> None:
         await self.session.api.delete(POLICY, name, self.namespace)
+
+    async def mark_reload(self, name: str, mark: str) -> None:
+        metadata = {"annotations": {dataset.RELOAD_ANNOTATION: mark}}
+        await self.session.api.patch(DATASET, name, self.namespace, {"metadata": metadata})
 
     async def may(self, verb: str, name: str = "") -> bool:
         return await self.session.api.may(verb, POLICY, self.namespace, name)

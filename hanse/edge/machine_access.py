@@ -118,6 +118,10 @@ class OnMachine:
                     f"EdgePolicy {name} is in a manifest in {self.machine.at.resources}; remove it there"
                 )
 
+    async def mark_reload(self, name: str, mark: str) -> None:
+        with self._changed_decisions() as decided:
+            decided.reloads[name] = mark
+
     async def may(self, verb: str, name: str = "") -> bool:
         return os.access(self.machine.at.owner, os.W_OK)
 

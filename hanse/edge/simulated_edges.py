@@ -73,6 +73,9 @@ class Simulated:
         with self._changed_policies() as policies:
             policies[:] = [policy for policy in policies if policy["metadata"]["name"] != name]
 
+    async def mark_reload(self, name: str, mark: str) -> None:
+        raise Refused("a simulation does not read its data again; start it again")
+
     async def may(self, verb: str, name: str = "") -> bool:
         return True
 

@@ -13,7 +13,7 @@ from federation.api import conditions, sentences
 from federation.api import policy as policy_api
 from federation.kube import client
 from hanse.edge.audit import audit_reports, budgets, stop_causes
-from hanse.edge.reviews import app_reviews, approvals, hidden_text, rule_words, stops
+from hanse.edge.reviews import app_reviews, approvals, halts, hidden_text, rule_words, stops
 from hanse.ui import code_lines
 
 MOST_ROWS = 500
@@ -70,6 +70,11 @@ def _rules(resource: client.Object) -> Iterator[dict[str, Any]]:
             words = rule_words.describe(policy_api.PolicyRule.model_validate(manifest))
         except ValueError:
             words = rule_words.Words(("This `hanse` cannot read the rule. Correct it, or upgrade `hanse`.",))
+        if halts.is_halt(resource) and manifest.get("effect") == "Deny":
+            waits = (
+                "You have halted the edge, so they wait. `hanse policy stop --all --undo` lets them go on."
+            )
+            words = dataclasses.replace(words, conditions=(waits,))
         yield {"name": manifest.get("name"), "denies": manifest.get("effect") == "Deny"} | dataclasses.asdict(
             words
         )

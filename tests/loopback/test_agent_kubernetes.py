@@ -31,6 +31,10 @@ from federation.runtime import interface
 from federation.system import tasks
 from federation.trust import certificates, tls
 from federation.wire import addresses, denials, hanse_pb2, protocol
+from hanse.edge import access
+from hanse.edge.datasets import reloads
+from hanse.edge.reviews import halts
+from hanse.session.session import Session
 from tests.chaos import proxy
 from tests.fakes import agent_link, controlplane, kubernetes_edge, trainers, waiting
 from tests.fakes.kubernetes_edge import CLIENTS, Agent, Cluster, container
@@ -520,6 +524,62 @@ async def test_an_edge_that_never_hears_from_its_hub_again_keeps_nothing(
             await cluster.emptied()
             assert not task.done(), "it continues to try to join"
     await cluster.emptied()
+
+
+@pytest.mark.promise("An edge that is off over a weekend keeps its clients' state")
+@pytest.mark.parametrize("is_present", [True, False], ids=["link is down", "edge is off"])
+async def test_an_expired_certificate_ends_the_clients_and_keeps_their_state(
+    cluster: Cluster, agent: Agent, is_present: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(tasks, "CLOCK_SECONDS", 0.1)
+
+    async def states() -> list[str]:
+        labels = "app.kubernetes.io/component=client-state"
+        claims = (await cluster.api.list("PersistentVolumeClaim", cluster.namespace, labels=labels)).items
+        return [
+            claim["metadata"]["uid"] for claim in claims if not claim["metadata"].get("deletionTimestamp")
+        ]
+
+    async with agent.working() as task:
+        await client_runs(cluster, agent)
+        before = await states()
+        if is_present:
+            agent.ahead = dt.timedelta(days=3)
+            await asyncio.wait({task})
+    agent.ahead, agent.hub.lifetime = dt.timedelta(days=3), dt.timedelta(days=10)
+    async with agent.working():
+        await agent.hub.hear("datasets")
+        await cluster.emptied()
+        assert await states() == before != []
+    agent.ahead, agent.address = dt.timedelta(days=25), "127.0.0.1:9"
+    async with agent.working():
+        while await states():  # noqa: ASYNC110
+            await asyncio.sleep(0.1)
+
+
+async def test_a_changed_config_map_and_a_reload_each_replace_the_client(
+    cluster: Cluster, agent: Agent, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(owner_watch, "VOLUMES_SECONDS", 0.2)
+
+    async def until_replaced(revision: int) -> None:
+        def has_revision(job: dict) -> bool:
+            return json.loads(job["metadata"]["annotations"]["hanse.dev/setup"])["revision"] == str(revision)
+
+        await cluster.until("Job", has_revision, CLIENTS)
+
+    async with agent.working():
+        await client_runs(cluster, agent)
+        await cluster.apply("ConfigMap", "heart-rows", data={"rows.csv": "1,2"})
+        await until_replaced(1)
+        edge = access.OnCluster(Session(_api=cluster.api), cluster.namespace)
+        await reloads.reload(edge, "heart-disease")
+        await until_replaced(2)
+        await halts.halt(edge)
+        assert (await agent.hub.hear_state("WAITING", "halted")).reason == "Halted"
+        await cluster.emptied()
+        await halts.lift(edge)
+        await until_replaced(2)
 
 
 def too_far() -> denials.Denial:

@@ -622,6 +622,11 @@ spec:
                 maxItems: 1000
                 type: array
                 x-kubernetes-list-type: set
+              reloaded:
+                description: reloaded repeats the annotation hanse.dev/reload once no client has the earlier data
+                  open. At most 256 characters. Set by the edge agent.
+                maxLength: 256
+                type: string
               conditions:
                 description: conditions are the object's conditions, one of each type. At most 16 items. Set by
                   the edge agent.

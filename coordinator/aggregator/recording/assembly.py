@@ -244,6 +244,8 @@ class Assembler:
             words = {*reply.record.notices, *transfer.header.notices}  # a phase can have several replies
             if notices := tuple(str(word) for word in release_words.NOTICES if word in words):
                 reply.update(notices=notices)
+            if transfer.header.data_revision:
+                reply.update(data_revision=transfer.header.data_revision)
             is_measured = isinstance(answer, Mapping) and transfer.header.HasField("working_seconds")
             if is_measured and 0 <= transfer.header.working_seconds < math.inf:
                 reply.add(working_seconds=transfer.header.working_seconds)

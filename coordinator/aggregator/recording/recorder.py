@@ -13,7 +13,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from flwr.app import Message
 
@@ -21,7 +21,7 @@ from coordinator.aggregator.recording import assembly, rounds_file
 from coordinator.aggregator.rounds import instructions
 from coordinator.aggregator.serverapp import round_metrics
 from federation.api import release_words
-from federation.models import app_metrics, round_history
+from federation.models import app_metrics, data_changes, round_history
 from federation.telemetry import logs
 
 log = logs.get_logger(__name__)
@@ -122,6 +122,11 @@ class Recorder:
         for word, cluster in sorted(() if self.file is None else self.file.notices):
             by_cluster.setdefault(cluster, []).append(word)
         return by_cluster
+
+    @property
+    def data_changes(self) -> list[dict[str, Any]]:
+        """Each cluster and round in which an owner's data changed, as a card lists them."""
+        return data_changes.to_card(() if self.file is None else self.file.data_changes)
 
     # -- what happens in a round -----------------------------------------------------------------
 

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from federation.models import round_history
+from federation.models import data_changes, round_history
 
 DETAILS_BYTES: Final = 64 * 1024 * 1024
 """Up to this size of the file, records have the details of each cluster. 10,000 rounds of 20 clusters need
@@ -40,15 +40,16 @@ class RoundsFile:
         """The sentence of the last record that lacks metrics."""
         self.notices: frozenset[tuple[str, str]] = frozenset()
         """Those of the gates in all records, each with its cluster."""
+        self.data_changes: tuple[data_changes.Change, ...] = ()
         last = last_incomplete = b""
         for end, line in self._lines(0, os.fstat(self._file).st_size):
             if line.startswith(b'{"round":') and line.endswith(b"}"):
                 self.size, last = end, line
                 if b',"leftOut":"' in line:
                     last_incomplete = line
-                if b',"notices":[' in line:
+                if b',"notices":[' in line or b',"dataRevision":' in line:
                     with contextlib.suppress(ValueError):
-                        self.notices |= round_history.notices_of(round_history.from_line(line.decode()))
+                        self._note(round_history.from_line(line.decode()))
         with contextlib.suppress(ValueError):
             self.left_out = round_history.from_line(last_incomplete.decode()).left_out
         os.ftruncate(self._file, self.size)
@@ -67,8 +68,12 @@ class RoundsFile:
         self.size += len(line)
         self.last_round = record.round
         self.left_out = version.left_out or self.left_out
-        self.notices |= round_history.notices_of(record)
+        self._note(record)
         return self.size
+
+    def _note(self, record: round_history.Round) -> None:
+        self.notices |= round_history.notices_of(record)
+        self.data_changes = data_changes.extend(self.data_changes, record)
 
     def _versions(self, record: round_history.Round) -> Iterator[round_history.Round]:
         """Yield the record with less and less content."""

@@ -286,6 +286,7 @@ class ModelSaver:
             kept_metrics=origin.kept_metrics,
             metrics_left_out=self._progress.recorder.left_out,
             data_use=data_use.written_in(self._app_directory),
+            data_changes=self._progress.recorder.data_changes,
             gate_notices=notices,
             protection={"masks": self._spec.masks_updates, "noise_at": noisy},
             state_losses=[dataclasses.asdict(loss) for loss in self._progress.state_losses],

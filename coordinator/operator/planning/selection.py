@@ -32,7 +32,7 @@ AGREED = frozenset({"PREPARING", "RUNNING"})
 
 _TOOK_PART = AGREED | {"STOPPED"}
 
-PASSING_CAUSES = frozenset({Reason.DATASET_UNAVAILABLE})
+PASSING_CAUSES = frozenset({Reason.DATASET_UNAVAILABLE, Reason.HALTED})
 """Refusals that an owner usually ends soon. A started training waits for such an edge as for a lost link: it
 pauses if it needs the edge, and otherwise its round waits for the link's grace period.
 """

@@ -233,6 +233,7 @@ def process(
         state_key_file=directory / STATE_KEY_NAME,
         results_directory=None if results is None else results / _locate_results(assignment),
         log_level=log_level,
+        data_revision=allowed.data_revision,
     )
     return interface.Workload(
         name=name_of(assignment.uid, assignment.name),
@@ -283,6 +284,7 @@ def pod(
         ),
         node_addresses=dict(settings.node_addresses),
         termination_log=pathlib.Path(interface.TERMINATION_LOG),
+        data_revision=allowed.data_revision,
         kept_model=None if prepared.models is None else prepared.models[1],
         log_level=settings.log_level,
     )

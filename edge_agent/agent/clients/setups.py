@@ -17,7 +17,7 @@ from typing import Any
 import pydantic_core
 
 from edge_agent.agent.clients import client_workloads
-from edge_agent.agent.datasets import offers, volumes
+from edge_agent.agent.datasets import offers, revisions, volumes
 from edge_agent.policy import decision
 from federation.api import meta
 from federation.runtime import interface, pod_states
@@ -29,9 +29,20 @@ ANNOTATION = "hanse.dev/setup"
 
 DATASET, LIMITS, WHEELS, POD, NETWORK_CHECK = "data set", "limits", "wheels", "pod", "network check"
 
-_NOT_GIVEN = {"name", "examples", "labels", "schema_digest", "mounted_bytes", "protection"}
-"""The fields of an offer that reach no client. Gate and supervisor follow `protection` themselves. Every
-other field counts, also one that is added later.
+REVISION, DATA = "revision", "data"
+
+_NOT_GIVEN = {
+    "name",
+    "examples",
+    "labels",
+    "schema_digest",
+    "mounted_bytes",
+    "protection",
+    "reload",
+    "content",
+}
+"""The fields of an offer that reach no client. Gate and supervisor follow `protection` themselves, and
+`of_revision` covers the last two. Every other field counts, also one that is added later.
 """
 
 
@@ -54,6 +65,11 @@ def of_offer(offer: offers.Offer) -> Setup:
         if name not in _NOT_GIVEN and value != getattr(unset, name)
     }
     return {DATASET: _digest(changed)}
+
+
+def of_revision(revision: revisions.Revision) -> Setup:
+    """Return the parts for the data. A pod keeps the digest even if the agent loses the number."""
+    return {REVISION: str(revision.number), DATA: revision.digest}
 
 
 def of_pod(settings: client_workloads.ClientSettings, allowed: decision.Allowed) -> Setup:

@@ -2,8 +2,8 @@
 
 A client can connect only to its hub, so it cannot read the bucket. A separate pod fetches the objects into a
 claim. Only this pod has the owner's Secret and access to the storage. The claim's name is a hash of all
-settings of the bucket: changed settings lead to a new claim, and a claim that is marked as fetched always has
-the data that its data set describes.
+settings of the bucket and of the owner's latest reload: a change leads to a new claim, and a claim that is
+marked as fetched always has the data that its data set describes.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ def plan_fetch(dataset: api.EdgeDataset) -> Fetch | None:
     if volume is None:
         return None
     uid = dataset.metadata.uid or ""
-    identity = json.dumps([uid, volume.manifest()], sort_keys=True)
+    identity = json.dumps([uid, volume.manifest()], sort_keys=True) + api.read_reload(dataset)
     digest = hashlib.sha256(identity.encode()).hexdigest()[:10]
     readable = dataset.spec.name[:40].strip("-")
     return Fetch(f"dataset-{readable}-{digest}", dataset.spec.name, dataset.name, uid, volume)

@@ -41,6 +41,8 @@ class Offer:
     results, results_mount: where results stay at the edge, for a process and for a pod; None: nowhere.
     protection: set if the data set is private.
     mounted_bytes: the size of the data behind `mount`, if the agent knows it. Only the owner learns it.
+    reload: the owner's latest step that makes clients read the data again; empty if there was none.
+    content: changes with the data behind `directory` or `mount`, as far as the agent sees them.
     """
 
     name: str
@@ -57,6 +59,8 @@ class Offer:
     schema_digest: str | None = None
     protection: budget.Protection | None = None
     mounted_bytes: int | None = None
+    reload: str = ""
+    content: str = ""
 
 
 def read(
@@ -175,7 +179,7 @@ def place(offer: Offer, directory: pathlib.Path) -> pathlib.Path:
         return offer.directory
     if offer.files is None:
         raise DatasetUnavailable(offer.unavailable or f"data set {offer.name} has no volume")
-    target = directory / f"{offer.name}-{_digest(offer.files)}"
+    target = directory / f"{offer.name}-{digest_files(offer.files)}"
     if not target.is_dir():
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         fresh = pathlib.Path(tempfile.mkdtemp(prefix=".new-", dir=directory))
@@ -210,7 +214,7 @@ class DatasetUnavailable(Exception):
 
 def _offer(dataset: api.EdgeDataset, config_maps: Sequence[manifests.ConfigMap]) -> Offer:
     spec = dataset.spec
-    offer = declared(spec)
+    offer = dataclasses.replace(declared(spec), reload=api.read_reload(dataset))
     if spec.results is not None and spec.results.host_path is not None:
         offer = dataclasses.replace(offer, results=pathlib.Path(spec.results.host_path.path))
     if spec.volume.host_path is not None:
@@ -237,7 +241,7 @@ def _offer(dataset: api.EdgeDataset, config_maps: Sequence[manifests.ConfigMap])
     )
 
 
-def _digest(files: Mapping[str, bytes]) -> str:
+def digest_files(files: Mapping[str, bytes]) -> str:
     total = hashlib.sha256()
     for name, content in sorted(files.items()):
         total.update(hashlib.sha256(name.encode()).digest() + hashlib.sha256(content).digest())

@@ -7,7 +7,7 @@ import pathlib
 from collections.abc import Callable, Sequence
 
 from edge_agent.agent.clients import client_workloads
-from edge_agent.agent.datasets import offers
+from edge_agent.agent.datasets import offers, revisions
 from edge_agent.gate import holds, local_certificates, routes
 from edge_agent.policy import decision
 from federation.runtime import processes
@@ -26,6 +26,7 @@ class GateAccess:
         self.routes_directory = routes_directory
         self.state_directory = state_directory
         self._routes = routes.RouteDirectory(routes_directory)
+        self.revisions = revisions.Revisions(state_directory)
 
     @functools.cached_property
     def _authority(self) -> local_certificates.Authority:
@@ -37,8 +38,9 @@ class GateAccess:
 
     def issue_pass(self, assignment: assignments.Checked, copy: int = 0) -> directory.Material:
         """Return the credentials of a client. Earlier ones stay valid."""
-        purpose = local_certificates.compute_purpose(assignment.dataset, assignment.proven_digest)
         name = client_workloads.name_of(assignment.uid, assignment.name)
+        revision = self.revisions.read_number(name)
+        purpose = local_certificates.compute_purpose(assignment.dataset, assignment.proven_digest, revision)
         return self._authority.issue(local_certificates.Pass(name, copy, purpose))
 
     def route_of(
@@ -70,6 +72,7 @@ class GateAccess:
             run_config=assignment.run_config if allowed.masks or allowed.attestation else None,
             strategy=assignment.strategy if allowed.attestation else None,
             privacy=allowed.privacy,
+            data_revision=allowed.data_revision or None,
             only_message_type=None if assignment.evaluates is None else "evaluate",
             examples=None if allowed.release is None else offer.examples,
         )
@@ -108,6 +111,7 @@ class GateAccess:
         self._routes.withdraw(name)
         processes.remove_tree(self.routes_directory / name)
         processes.remove_tree(routes.locate_state(self.state_directory, name))
+        self.revisions.forget(name)
 
     def remove_credentials(self) -> None:
         """Remove the certificates with which the gate connects. It waits until there are new ones."""

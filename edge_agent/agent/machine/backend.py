@@ -21,12 +21,13 @@ from edge_agent.agent.clients import app_downloads, client_workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.machine import (
     data_checks,
+    data_watch,
     environments,
     machine_capabilities,
     machine_paths,
     owner_rules,
 )
-from edge_agent.agent.owner import owner_report
+from edge_agent.agent.owner import owner_files, owner_report
 from edge_agent.agent.platforms import backends, process_backend
 from edge_agent.agent.sample_and_aggregate import copy_workloads
 from edge_agent.client import config as client_config
@@ -74,6 +75,19 @@ class MachineBackend(process_backend.ProcessBackend):
         self.file_problems: dict[str, str] = {}
         """What the last start of a client has found among the files of a data set."""
         self._environments = environments.Environments(config, settings)
+        self.data_watch = data_watch.DataWatch()
+        self._declared = owner_files.Resources()
+        self._declaring = asyncio.Lock()
+
+    async def declared(self) -> owner_files.Resources:
+        async with self._declaring:
+            in_files = await super().declared()
+            current = dataclasses.replace(
+                in_files, offers=await self.data_watch.with_contents(in_files.offers)
+            )
+            if current != self._declared:
+                self._declared = current
+            return self._declared
 
     def restrict(
         self,

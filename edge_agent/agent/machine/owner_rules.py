@@ -6,9 +6,10 @@ The commands never rewrite a manifest. So its comments stay, and a tool that dep
 from __future__ import annotations
 
 import dataclasses
+import operator
 import pathlib
 import re
-from typing import Any
+from typing import Annotated, Any
 
 import pydantic
 
@@ -31,11 +32,13 @@ class Decisions(pydantic.BaseModel, extra="forbid"):
     """Holds what the owner's commands have decided.
 
     annotations: approvals and rejections, by policy. An empty text hides an annotation of the manifest.
-    policies: those that stop a training, by name.
+    policies: those that stop a training or halt the edge, by name.
+    reloads: the latest reload, by the name of an EdgeDataset. Without any, 0.6.0 can read the file.
     """
 
     annotations: dict[str, dict[str, str]] = {}
     policies: dict[str, dict[str, Any]] = {}
+    reloads: Annotated[dict[str, str], pydantic.Field(exclude_if=operator.not_)] = {}
 
 
 class Unusable(Exception):
@@ -94,9 +97,14 @@ def _empty_manifests(directory: pathlib.Path) -> list[pathlib.Path]:
 
 
 def _annotated(resource: Resource, decided: Decisions) -> Resource:
-    if not isinstance(resource, policy.EdgePolicy) or resource.name not in decided.annotations:
+    if isinstance(resource, policy.EdgePolicy) and resource.name in decided.annotations:
+        added = decided.annotations[resource.name]
+    elif isinstance(resource, dataset.EdgeDataset) and resource.name in decided.reloads:
+        # An owner who later changes the annotation in the manifest causes a reload, too.
+        added = {dataset.RELOAD_ANNOTATION: dataset.read_reload(resource) + decided.reloads[resource.name]}
+    else:
         return resource
-    merged = {**resource.metadata.annotations, **decided.annotations[resource.name]}
+    merged = {**resource.metadata.annotations, **added}
     annotations = {key: text for key, text in merged.items() if text}
     return resource.model_copy(
         update={"metadata": resource.metadata.model_copy(update={"annotations": annotations})}

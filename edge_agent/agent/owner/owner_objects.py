@@ -35,7 +35,7 @@ class Volume:
 
     fetch: the name of the bucket fetch when the volume was checked; empty for other volumes.
     one_node: the volume is a claim that only pods on one node can mount at a time.
-    size_bytes: of the data; None if the agent cannot see them.
+    size_bytes, content: the size and a digest of the data, if the agent can see them.
     """
 
     exists: bool | None = None
@@ -44,6 +44,7 @@ class Volume:
     fetch: str = ""
     one_node: bool = False
     size_bytes: int | None = None
+    content: str = ""
 
 
 def fetching(message: str) -> Volume:
@@ -246,7 +247,7 @@ def _connected(dataset: datasets.EdgeDataset, error: str | None) -> Object | Non
 
 def _offer(dataset: datasets.EdgeDataset, volume_state: Volume) -> offers.Offer:
     spec = dataset.spec
-    offer = offers.declared(spec)
+    offer = dataclasses.replace(offers.declared(spec), reload=datasets.read_reload(dataset))
     volume_state = _checked(dataset, volume_state)
     if volume_state.exists is False:
         return dataclasses.replace(
@@ -256,6 +257,7 @@ def _offer(dataset: datasets.EdgeDataset, volume_state: Volume) -> offers.Offer:
         offer,
         mount=dataclasses.replace(volumes.mount(dataset), one_node=volume_state.one_node),
         mounted_bytes=volume_state.size_bytes,
+        content=volume_state.content,
         results_mount=volumes.results_mount(dataset),
     )
 

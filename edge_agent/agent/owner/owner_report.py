@@ -55,8 +55,9 @@ class Writer:
         declared: owner_files.Resources,
         in_use: Mapping[str, Sequence[str]],
         waiting: Mapping[str, Sequence[approvals.ApprovalRequest]],
+        reloaded: Mapping[str, str],
     ) -> None:
-        state = (declared, in_use, waiting, self.budgets)
+        state = (declared, in_use, waiting, reloaded, self.budgets)
         if state == self._written:
             return
         self._written = state
@@ -69,10 +70,12 @@ class Writer:
         datasets = []
         for dataset in declared.datasets:
             budget = self.budgets.get(dataset.spec.name)
-            status = {
+            status: dict[str, Any] = {
                 "trainings": sorted(set(in_use.get(dataset.spec.name, ()))),
                 "privacy": budget and budget.manifest(),
             }
+            if dataset.spec.name in reloaded:
+                status["reloaded"] = reloaded[dataset.spec.name]
             spec = dataset.spec.manifest()
             public_fields = {name: spec[name] for name in ("name", "declare", "privacy") if name in spec}
             datasets.append({"metadata": {"name": dataset.name}, "spec": public_fields, "status": status})

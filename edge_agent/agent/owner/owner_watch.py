@@ -13,7 +13,7 @@ import datetime as dt
 import pathlib
 from collections.abc import Callable, Mapping, Sequence
 
-from edge_agent.agent.datasets import bucket_claims
+from edge_agent.agent.datasets import bucket_claims, offers
 from edge_agent.agent.owner import owner_events, owner_files, owner_objects
 from federation import gate_key
 from federation.api import approvals, dataset_privacy
@@ -63,6 +63,7 @@ class Owner:
         self._in_use: dict[str, tuple[str, ...]] = {}
         self._waiting: dict[str, tuple[approvals.ApprovalRequest, ...]] = {}
         self._budgets: Mapping[str, dataset_privacy.PrivacyStatus] = {}
+        self._reloaded: Mapping[str, str] = {}
         self._connection_error: str | None = None
         self._audit: policies.AuditStatus | None = None
         self._gate_key: str | None = None
@@ -86,6 +87,12 @@ class Owner:
         )
         if now != (self._in_use, self._waiting):
             self._in_use, self._waiting = now
+            self._statuses_stale.set()
+
+    def set_reloaded(self, reloaded: Mapping[str, str]) -> None:
+        """Record, by spec.name, which reload all clients of a data set have followed."""
+        if reloaded != self._reloaded:
+            self._reloaded = reloaded
             self._statuses_stale.set()
 
     def situation(self) -> owner_events.Situation:
@@ -229,13 +236,12 @@ class Owner:
             return owner_objects.Volume(
                 exists=False, message=f"{title}, which has lost its volume; ask its owner to repair it"
             )
-        return owner_objects.Volume(
-            exists=True,
-            one_node=kind == "PersistentVolumeClaim" and pods.is_for_one_node(resource),
-            size_bytes=sum(len(text.encode()) for text in (resource.get("data") or {}).values())
-            + sum(len(base64.b64decode(text)) for text in (resource.get("binaryData") or {}).values())
-            or None,
-        )
+        if kind == "PersistentVolumeClaim":
+            return owner_objects.Volume(exists=True, one_node=pods.is_for_one_node(resource))
+        files = {name: text.encode() for name, text in (resource.get("data") or {}).items()}
+        files |= {name: base64.b64decode(text) for name, text in (resource.get("binaryData") or {}).items()}
+        size_bytes = sum(map(len, files.values())) or None
+        return owner_objects.Volume(exists=True, size_bytes=size_bytes, content=offers.digest_files(files))
 
     async def _bucket(self, dataset: datasets.EdgeDataset) -> owner_objects.Volume:
         if dataset.name in self._owned.shadowed:
@@ -263,6 +269,7 @@ class Owner:
                 status = owner_objects.dataset_status(
                     dataset, self._owned, volume_state, used_by, now, connection_error=self._connection_error
                 )
+                status = status.model_copy(update={"reloaded": self._reloaded.get(dataset.spec.name)})
                 if dataset.spec.privacy is not None:
                     published_privacy = dataset.status.privacy if dataset.status else None
                     status = status.model_copy(

@@ -182,11 +182,15 @@ class Backend(abc.ABC):
         """Show the owner the budgets of private data sets, by spec.name."""
 
     async def show_use(
-        self, in_use: Mapping[str, Sequence[str]], waiting: Mapping[str, Sequence[approvals.ApprovalRequest]]
+        self,
+        in_use: Mapping[str, Sequence[str]],
+        waiting: Mapping[str, Sequence[approvals.ApprovalRequest]],
+        reloaded: Mapping[str, str],
     ) -> None:
         """Show the owner which trainings (NAMESPACE/NAME) use each data set now.
 
         waiting: trainings that wait for the owner's approval, by EdgePolicy.
+        reloaded: by data set, the owner's reload that all of its clients have followed.
         """
 
     def follow_log(self, name: str) -> None:

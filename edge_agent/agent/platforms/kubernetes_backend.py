@@ -143,6 +143,7 @@ class KubernetesBackend(backends.Backend):
                 )
                 await self.runtime.stop(metadata["name"], self._stop_grace_seconds)
                 continue
+            setup = {setups.REVISION: "0", **setup}  # an agent of 0.6.0 or before has recorded none
             clients.append(backends.ExistingClient(name, hub, assignment, setup))
         return tuple(clients)
 
@@ -296,10 +297,14 @@ class KubernetesBackend(backends.Backend):
         return ips
 
     async def show_use(
-        self, in_use: Mapping[str, Sequence[str]], waiting: Mapping[str, Sequence[approvals.ApprovalRequest]]
+        self,
+        in_use: Mapping[str, Sequence[str]],
+        waiting: Mapping[str, Sequence[approvals.ApprovalRequest]],
+        reloaded: Mapping[str, str],
     ) -> None:
         """Write the use into the statuses of data sets and policies, soon."""
         self._owner.use(in_use, waiting)
+        self._owner.set_reloaded(reloaded)
 
     async def discard(self, assignment: assignments.Checked) -> None:
         """Remove the client's saved state. Its other objects were removed when it ended."""

@@ -112,6 +112,12 @@ def _membership_has_ended(error: Exception) -> bool:
     return isinstance(error, credentials.MembershipEnded)
 
 
+def _has_only_expired(error: Exception) -> bool:
+    if isinstance(error, links.PermanentlyDenied):
+        return error.reason == denials.Reason.CERTIFICATE_EXPIRED
+    return isinstance(error, credentials.CertificateExpired)
+
+
 async def _connect(
     kubernetes: configs.KubernetesConfig, patience_seconds: float = connection.PATIENCE_SECONDS
 ) -> client.Client:
@@ -234,16 +240,19 @@ async def _run(
     )
     await _start_gate(patient, kubernetes.namespace, backend, gate)
 
-    async def remove_clients() -> None:
-        """Stop all clients and remove their objects, because aggregators reject them."""
+    async def end_clients(*, keeps_state: bool) -> None:
+        """Stop all clients, because aggregators reject them."""
         await _end_all(runtime, config.stop_grace_seconds)
-        await backend.prune(lambda _: False)
+        if not keeps_state:
+            await backend.prune(lambda _: False)
 
     if await asyncio.to_thread(credentials.has_expired, paths.identity, now()):
         # The certificate expired while no agent was running. The hub may never return, so clients are stopped
-        # now.
+        # now. Their trainings may still wait, so the hub's next list decides which state stays.
         _log.warning("membership lapsed", cluster=config.cluster)
-        await remove_clients()
+        long_ago = now() - dt.timedelta(days=config.kept_state_days)
+        is_long_over = await asyncio.to_thread(credentials.has_expired, paths.identity, long_ago)
+        await end_clients(keeps_state=not is_long_over)
     events = owner_events.OwnerEvents(api, kubernetes.namespace, paths.gate_state, owner.situation, now)
     metrics_port = kubernetes.metrics_port
     try:
@@ -272,7 +281,7 @@ async def _run(
         if departure.has_left(error, leaving):
             await departure.leave_receipt(api, kubernetes.namespace)
         if _membership_has_ended(error):
-            await remove_clients()
+            await end_clients(keeps_state=_has_only_expired(error))
             if servers is not None:
                 await servers.remove_all()
         raise

@@ -96,6 +96,7 @@ class _Machine:
                 taking_part,
                 self._run_gate(gate),
                 self._follow(),
+                backend.data_watch.run(),
                 self._webhook().run(),
                 self._keep_trying_sandbox(),
                 self._until_left(),

@@ -119,10 +119,13 @@ class ProcessBackend(backends.Backend):
             self._report.budgets = statuses
 
     async def show_use(
-        self, in_use: Mapping[str, Sequence[str]], waiting: Mapping[str, Sequence[approvals.ApprovalRequest]]
+        self,
+        in_use: Mapping[str, Sequence[str]],
+        waiting: Mapping[str, Sequence[approvals.ApprovalRequest]],
+        reloaded: Mapping[str, str],
     ) -> None:
         if self._report is not None:
-            await self._report.write(await self.declared(), in_use, waiting)
+            await self._report.write(await self.declared(), in_use, waiting, reloaded)
 
     def follow_log(self, name: str) -> None:
         """Follow the log from its current end."""

@@ -24,7 +24,7 @@ import pathlib
 import threading
 from collections.abc import Sequence
 
-from edge_agent.gate import holds, routes, sessions
+from edge_agent.gate import data_changes, holds, routes, sessions
 from edge_agent.gate.filtering import (
     approval_counts,
     client_side,
@@ -68,6 +68,7 @@ _UNRELATED_TO_CONTENT = {
     "higher_limits",
     "attestation",
     "only_message_type",
+    "data_revision",
 }
 """Fields of a route that may change while a stored reply stays valid."""
 
@@ -225,7 +226,8 @@ class Filtering:
             elif (draft := self._steps.answer(message)) is not None:
                 self._store(entry, draft, findings.Findings())
             else:
-                self._spool.count(message.header, self._route.rounds, self._count_in_approval)
+                revision = self._route.data_revision or 0
+                self._spool.count(message.header, self._route.rounds, self._count_in_approval, revision)
         except Exception as error:
             self._store_stopped(entry, message, error, findings.Findings())
         return message
@@ -374,6 +376,7 @@ class Filtering:
         self._spool.mark(
             entry.message_id, terms=self._terms, findings=for_audit, is_audited=False, is_cleared=False
         )
+        draft.header.data_revision = entry.data_revision
         message_files.write(path, draft)
 
     def _store_stopped(
@@ -411,6 +414,7 @@ class Filtering:
         def audit(*, is_cleared: bool) -> None:
             with self._auditing:
                 if (stored := self._spool.entries.get(entry.message_id)) and not stored.is_audited:
+                    data_changes.audit(self._outlet.directory, self._outlet.audit, event, entry.data_revision)
                     self._outlet.audit.append(event)
                 self._unaudited_stops.pop(entry.message_id, None)
                 self._spool.mark(entry.message_id, is_audited=True, is_cleared=is_cleared)

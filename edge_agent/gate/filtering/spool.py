@@ -38,6 +38,7 @@ class Entry(pydantic.BaseModel, frozen=True):
 
     count: its place among the messages for the app, from 1; 0 until it is known to be one.
     count_in_approval: its place among those of all trainings under the same approval; 0 without one.
+    data_revision: of the route when it arrived. No client with earlier data can have answered it.
     terms: the digest of the rule under which its reply was built.
     findings: for the audit line of that reply.
     is_audited: its reply has its audit line.
@@ -49,6 +50,7 @@ class Entry(pydantic.BaseModel, frozen=True):
     count: int = 0
     count_in_approval: int = 0
     is_last_round: bool = False
+    data_revision: int = 0
     terms: str = ""
     findings: finding_types.Findings = finding_types.Findings()
     is_audited: bool = False
@@ -159,7 +161,11 @@ class Spool:
             )
 
     def count(
-        self, header: pb.MessageHeader, rounds: int, count_in_approval: Callable[[int], int] | None = None
+        self,
+        header: pb.MessageHeader,
+        rounds: int,
+        count_in_approval: Callable[[int], int] | None = None,
+        data_revision: int = 0,
     ) -> None:
         """Count an open message as one for the app, once. rounds: those of the training; 0 if unknown.
 
@@ -178,7 +184,9 @@ class Spool:
                 "count": count,
                 "count_in_approval": count_in_approval(count) if count_in_approval else 0,
             }
-            entry = entry.model_copy(update={**counts, "is_last_round": is_last_round})
+            entry = entry.model_copy(
+                update={**counts, "is_last_round": is_last_round, "data_revision": data_revision}
+            )
             self._save(
                 app_messages=count,
                 last_round_kinds=kinds | {kind} if is_last_round else kinds,

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from hanse.cli.common import groups, options, output
-from hanse.cli.dataset import budgets, dataset_comparison, dataset_finder, machine_offers, uploads
+from hanse.cli.dataset import budgets, dataset_comparison, dataset_finder, machine_offers, reloads, uploads
 from hanse.display import tables
 from hanse.hub import offers, selectors
 
@@ -52,3 +52,4 @@ app.command("compare", connects=True)(dataset_comparison.compare)
 app.command("budget", connects=True)(budgets.budget)
 app.command("offer", connects=True)(machine_offers.offer)
 app.command("upload", connects=True)(uploads.upload)
+app.command("reload", connects=True)(reloads.reload)

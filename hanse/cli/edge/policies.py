@@ -14,7 +14,8 @@ from hanse.cli.common import groups, options, output
 from hanse.display import tables
 from hanse.edge import access
 from hanse.edge.membership import edge_manifests
-from hanse.edge.reviews import hidden_text, policy_trials, stops
+from hanse.edge.reviews import halts, hidden_text, policy_trials, stops
+from hanse.session.errors import Refused
 
 app = groups.group(
     "policy", "An edge's rules: try them on a training, or stop one.", "hanse policy test -f training.yaml"
@@ -79,17 +80,26 @@ def try_training(
 
 @app.command("stop", connects=True)
 def stop_training(
-    training: Annotated[str, typer.Argument(metavar="NAMESPACE/NAME", help="The training.")],
+    training: Annotated[str, typer.Argument(metavar="[NAMESPACE/NAME]", help="The training.")] = "",
+    everything: Annotated[
+        bool, typer.Option("--all", help="Halt all clients and model servers. Trainings wait meanwhile.")
+    ] = False,
     undo: Annotated[bool, typer.Option("--undo", help="Let your other rules decide again.")] = False,
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Stop a training at your edge, whichever rule allows it. Its client ends within seconds.
+    """Stop a training at your edge, or halt all that runs there. Clients end within seconds.
 
     The command adds an EdgePolicy that denies this name, also for a later app and for its model's service.
+    With --all, it returns when no client runs.
 
     Example: `hanse policy stop cardiology/hospitals`
     """
+    if everything == bool(training):
+        raise Refused("name one training as NAMESPACE/NAME, or give --all")
+    if everything:
+        _halt(namespace, form, undo=undo)
+        return
     policy = access.run(options.session(), namespace, stops.lift if undo else stops.stop, training)
     outcome = (
         f"is no longer stopped; EdgePolicy {policy} is deleted"
@@ -97,6 +107,21 @@ def stop_training(
         else f"is stopped by EdgePolicy {policy}"
     )
     output.result(form, f"{training} {outcome}", {"training": training, "policy": policy})
+
+
+def _halt(namespace: str, form: output.Output, *, undo: bool) -> None:
+    trainings: list[str] = []
+    if undo:
+        access.run(options.session(), namespace, halts.lift)
+        text = "The edge is no longer halted. Your rules decide again, and waiting trainings go on."
+    else:
+        trainings = access.run(options.session(), namespace, halts.halt)
+        ended = f"The clients of {sentences.listed(trainings)} have ended" if trainings else "No client runs"
+        text = (
+            f"The edge is halted. {ended}, and model servers end within seconds.\n"
+            "To let all go on: hanse policy stop --all --undo"
+        )
+    output.result(form, text, {"halted": not undo, "policy": halts.POLICY_NAME, "trainings": trainings})
 
 
 def _lines(document: dict[str, Any]) -> Iterator[str]:

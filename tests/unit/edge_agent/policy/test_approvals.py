@@ -5,7 +5,7 @@ import datetime as dt
 
 import pytest
 
-from edge_agent.policy import decision, reviews
+from edge_agent.policy import decision, reviews, summaries
 from federation.api import approvals
 from federation.api import policy as api
 
@@ -195,3 +195,35 @@ def test_the_evaluations_under_an_approval_have_a_count_of_their_own() -> None:
     assert len({None, training.approval, evaluation.approval}) == 3
     by_name = make_policy(rule, annotations={api.APPROVAL_ANNOTATION: "cardiology/hospitals"})
     assert decision.decide(EVALUATION, [by_name], NOW).approved_replies is None
+
+
+def halt(**rule: object) -> api.EdgePolicy:
+    return make_policy({"effect": "Deny", **rule}, name="halt", annotations={api.HALT_ANNOTATION: "true"})
+
+
+@pytest.mark.parametrize("asked", [ASKED, EVALUATION, SERVICE], ids=lambda asked: asked.use.value)
+def test_a_halt_lets_all_that_is_allowed_wait(asked: decision.Request) -> None:
+    halted = decision.decide(asked, [with_verdict(MANUAL), halt()], NOW)
+    assert (type(halted), halted.reason, halted.terms) == (decision.Waiting, "Halted", None)
+    assert decision.decide(asked, [with_verdict(MANUAL), halt(datasets=["other"])], NOW).verdict
+
+
+def test_a_halt_changes_no_refusal_no_review_and_no_summary() -> None:
+    for policy in (
+        make_policy({"effect": "Deny"}),
+        make_policy(MANUAL),
+        make_policy({"datasets": ["other"]}),
+    ):
+        assert decision.decide(ASKED, [policy, halt()], NOW) == decision.decide(ASKED, [policy], NOW)
+    plain, halted = [make_policy(MANUAL)], [make_policy(MANUAL), halt()]
+    review, halted_review = (
+        reviews.build_approval_request(ASKED, "rule", them, NOW) for them in (plain, halted)
+    )
+    assert review == halted_review
+    assert summaries.describe_rules("heart", halted) == summaries.describe_rules("heart", plain) != ()
+
+
+def test_only_a_rule_that_denies_halts_and_only_with_the_annotation() -> None:
+    assert outcome(make_policy({}, annotations={api.HALT_ANNOTATION: "true"})) == "Allowed"
+    rules = ({}, {"name": "no", "effect": "Deny"})
+    assert outcome(make_policy(*rules, annotations={api.HALT_ANNOTATION: "false"})) == "Refused"

@@ -1,10 +1,11 @@
 """What an edge is asked to do arrives whole."""
 
 import dataclasses
+from collections.abc import Callable
 
 import pytest
 
-from federation.api import app_packages
+from federation.api import app_packages, training
 from federation.wire import assignments
 
 ASSIGNMENT = assignments.Assignment(
@@ -59,3 +60,46 @@ def test_the_annotation_has_the_key_of_earlier_releases() -> None:
 
     assert '"resting": true' in text
     assert assignments.from_text(text) == ("hub", ASSIGNMENT)
+
+
+def evaluating(service: str = "risk", training: str = "study", version: str = "1") -> dict:
+    return {"evaluates": assignments.EvaluatedModel(service, training, version)}
+
+
+@pytest.mark.parametrize(
+    ("make", "most"),
+    [
+        (lambda size: {"name": "x" * size}, 63),
+        (lambda size: {"uid": "x" * size}, 128),
+        (lambda size: {"purpose": "x" * size}, assignments.MAXIMUM_STATEMENT_CHARACTERS),
+        (lambda size: {"creator": "x" * size}, assignments.MAXIMUM_STATEMENT_CHARACTERS),
+        (lambda size: {"limits": {f"x{number}": "1" for number in range(size)}}, 32),
+        (lambda size: {"requests": {"x" * size: "1"}}, 317),
+        (lambda size: {"signatures": ("x",) * size}, training.MAXIMUM_SIGNATURES),
+        (lambda size: {"signatures": ("x" * size,)}, training.MAXIMUM_SIGNATURE_CHARACTERS),
+        (lambda size: {"packages": app_packages.Summary(("x",) * size, 1)}, app_packages.MAXIMUM_PACKAGES),
+        (lambda size: {"packages": app_packages.Summary(("x" * size,), 1)}, 100),
+        (lambda size: evaluating(version="1" * 9 + "-" + "1" * (size - 10)), 19),
+    ],
+)
+def test_each_value_of_the_hub_has_a_limit(make: Callable[[int], dict], most: int) -> None:
+    assignments.check(dataclasses.replace(ASSIGNMENT, **make(most)))
+    with pytest.raises(assignments.InvalidAssignment):
+        assignments.check(dataclasses.replace(ASSIGNMENT, **make(most + 1)))
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [
+        *({field: ""} for field in ("uid", "namespace", "name", "dataset", "client_app")),
+        {"client_app": None, "app_digest": ""},
+        {"name": "../study"},
+        {"aggregator_address": "unix:/run/docker.sock"},
+        {"run_config": "[]"},
+        {"privacy": "{"},
+        *(evaluating(**{field: ".."}) for field in ("service", "training", "version")),
+    ],
+)
+def test_a_note_of_an_earlier_agent_is_checked_like_a_message(fields: dict) -> None:
+    with pytest.raises(assignments.InvalidAssignment):
+        assignments.from_text(assignments.to_text("hub", dataclasses.replace(ASSIGNMENT, **fields)))

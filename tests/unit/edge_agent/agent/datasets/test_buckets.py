@@ -9,6 +9,7 @@ import pytest
 
 from edge_agent.agent.datasets import buckets
 from edge_agent.agent.owner import owner_objects
+from federation.api import dataset as api
 from federation.models import object_stores
 from federation.runtime import interface, pods
 from tests.unit.edge_agent.agent.owner import test_owner_objects
@@ -265,3 +266,13 @@ def test_why_a_fetch_failed_is_the_programs_sentence() -> None:
     )
     assert "exit code 3" in buckets.why_ended(interface.Exited("n", 3, None))
     assert "SIGKILL" in buckets.why_ended(interface.Exited("n", None, "SIGKILL"))
+
+
+def test_a_reload_fetches_the_bucket_into_another_claim() -> None:
+    def claim_after(annotations: dict[str, str]) -> str:
+        spec = {"name": "scans", "volume": {"s3": {"url": "s3://scans/2026", "sizeLimit": "1Gi"}}}
+        manifest = {"metadata": {"name": "scans", "annotations": annotations}, "spec": spec}
+        return buckets.plan_fetch(api.EdgeDataset.model_validate(manifest)).name
+
+    assert claim_after({}) == claim_after({"note": "other"})
+    assert len({claim_after({}), *(claim_after({"hanse.dev/reload": time}) for time in ("1", "2"))}) == 3

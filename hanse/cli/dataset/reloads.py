@@ -1,0 +1,33 @@
+"""`hanse datasets reload`: all clients of an edge read a data set again."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import typer
+
+from federation.api import sentences
+from hanse.cli.common import options, output
+from hanse.edge import access
+from hanse.edge.datasets import reloads
+from hanse.edge.membership import edge_manifests
+
+
+def reload(
+    dataset: Annotated[str, typer.Argument(metavar="DATASET", help="The data set, by its spec.name.")],
+    namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """Make all clients at your edge read a data set again, after you have changed its files.
+
+    The trainings continue in their rounds. A bucket is fetched again. The command returns when no client has
+    the earlier data open.
+
+    Example: `hanse datasets reload heart-disease`
+    """
+    result = access.run(options.session(), namespace, reloads.reload, dataset)
+    outcome = f"No client has the earlier data of {dataset} open."
+    if result.trainings:
+        outcome += f" New clients continue {sentences.listed(result.trainings)}."
+    document = {"dataset": dataset, "trainings": result.trainings, "cautions": result.cautions}
+    output.result(form, "\n".join([outcome, *result.cautions]), document)
