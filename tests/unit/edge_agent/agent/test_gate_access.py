@@ -13,6 +13,7 @@ from edge_agent.gate import holds, local_certificates, routes
 from edge_agent.gate.filtering import approval_counts
 from edge_agent.policy import decision
 from edge_agent.policy.privacy import budget
+from federation.api.cluster_reasons import ClusterReason
 from federation.api.release import Release
 from federation.policy import aggregators, members
 from federation.runtime import interface
@@ -44,7 +45,7 @@ PROTECTIONS = {
     "approved_replies": 16,
     "approval": "a" * 64,
     "masks": members.Masks(),
-    "attestation": aggregators.Demand.model_construct(),
+    "attestation": aggregators.demand_of({}, 0),
     "privacy": budget.PrivateTraining.model_construct(),
     "data_revision": 2,
 }
@@ -103,7 +104,7 @@ def test_only_the_given_routes_are_open(gate: gate_access.GateAccess) -> None:
 
 def test_a_laxer_route_is_closed_even_if_the_next_cannot_be_written(gate: gate_access.GateAccess) -> None:
     gate.publish([route(gate)])
-    (gate.routes_directory / (blocked := route(gate, uid="other")).name).touch()
+    (gate.routes_directory / (blocked := route(gate, uid="other")).name).symlink_to("nowhere")
     with pytest.raises(OSError, match=blocked.name):
         gate.publish([blocked, route(gate, dataclasses.replace(PLAIN, egress_bytes_per_day=1))])
     assert published(gate) == {}
@@ -155,7 +156,9 @@ def test_the_gate_and_the_agent_tell_each_other_about_a_client(gate: gate_access
         gate.mark_failure(NAME, has_failed)
         assert mark.exists() == has_failed
     gate.publish([route(gate)])
-    holds.HoldFile(gate.routes_directory, route(gate)).show(hold := holds.Hold("StorageFull", "no room"))
+    holds.HoldFile(gate.routes_directory, route(gate)).show(
+        hold := holds.Hold(ClusterReason.STORAGE_FULL, "no room")
+    )
     assert gate.hold_of(route(gate)) == hold
 
 
