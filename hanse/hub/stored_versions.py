@@ -196,7 +196,7 @@ async def deletion(session: Session, team: Team, training_name: str, versions: S
     key = finished_records.key_of(team.namespace, training_name)
     record = await kube_api.absent_is_none(session.api.get(*key))
     recorded_uri = Training((record and finished_records.training_in(record)) or {}).model_uri
-    is_outdated = record is not None and any(model.uri == recorded_uri for model in chosen)
+    is_outdated = any(model.uri == recorded_uri for model in chosen)
     return Deletion(team, chosen, config_maps=[record] if record and is_outdated else [])
 
 

@@ -187,6 +187,7 @@ class Scene:
         stop_grace_seconds: float = 0.0,
         hub_namespace: str = "",
         first_uid: int = 1,
+        claim: str = "",
     ) -> None:
         uids = (f"uid-{n}" for n in itertools.count(first_uid))
         self.now = START
@@ -213,6 +214,7 @@ class Scene:
             stop_grace_seconds=stop_grace_seconds,
             finished_kept=finished_kept,
             hub_namespace=hub_namespace,
+            journal_claim=lambda spec: claim,
         )
 
     async def prepare_workload(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
@@ -223,7 +225,7 @@ class Scene:
     async def renew(self, training: snapshot.Training) -> None: ...
 
     def cleanup(self, training: snapshot.Training) -> runtimes.Workload:
-        ended_before = training.status.phase in ("Suspended", "Waiting", "Pending", "Stopped")
+        ended_before = training.has_ended or training.status.phase in ("Suspended", "Waiting", "Pending")
         assert aggregator_workloads.workload_name(training.uid) in self.runtime.running or ended_before
         return runtimes.Workload(
             aggregator_workloads.cleanup_name(training.uid), ("tidy",), pathlib.PurePath("/nowhere")

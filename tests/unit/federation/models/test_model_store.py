@@ -10,7 +10,7 @@ import threading
 import pytest
 
 from federation.models import model_store
-from tests.fakes import system_calls
+from tests.fakes import power, system_calls
 
 
 def store(directory: pathlib.Path) -> str:
@@ -159,9 +159,27 @@ def test_a_deletion_that_is_interrupted_leaves_no_model_with_missing_files(
     tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     url = save(store(tmp_path), 1)
-    system_calls.fail(
-        monkeypatch, "unlink", errno.EIO, lambda path, *_: str(path).endswith(model_store.MODEL)
-    )
+    system_calls.fail(monkeypatch, "scandir", errno.EIO)
     with pytest.raises(OSError, match="Input/output"):
         model_store.delete(url)
+    monkeypatch.undo()
     assert model_store.list_rounds(store(tmp_path)) == []
+
+
+def test_a_deleted_model_leaves_no_file(tmp_path: pathlib.Path) -> None:
+    model_store.delete(save(store(tmp_path), 1))
+    assert not list((tmp_path / "cardiology/hospitals").iterdir())
+
+
+def test_a_power_failure_leaves_a_whole_model_or_none(
+    tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Once it is stored, the aggregator deletes its journal."""
+    disk = power.Disk(tmp_path)
+    disk.intercept_syncs(monkeypatch)
+    save(store(disk.root), 1, b"weights")
+    disk.acknowledge(1)
+    for image, acknowledged in disk.images:
+        if acknowledged or model_store.list_rounds(store(image)):
+            assert model_store.read(f"{store(image)}/1", model_store.MODEL) == b"weights"
+            assert model_store.read(f"{store(image)}/1", model_store.CARD) == b"{}"

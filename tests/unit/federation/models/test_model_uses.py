@@ -32,3 +32,67 @@ def test_every_version_stays_during_a_rollout():
     assert protected_versions(service) is None
     service["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
     assert protected_versions(service) == {"3"}
+
+
+def service_with(status, **model):
+    return resources.resource(
+        "ModelService", "risk", "team", {"model": {"training": "base", **model}}, status
+    )
+
+
+READY = [{"type": "Ready", "status": "True"}]
+NOT_READY = [{"type": "Ready", "status": "False"}]
+
+
+@pytest.mark.parametrize(
+    ("service", "versions"),
+    [
+        (service_with({}), None),
+        (service_with({}, version="5"), {"5"}),
+        (service_with({"conditions": NOT_READY}), set()),
+        (service_with({"conditions": READY, "offered": {"training": "base", "version": "4"}}), {"4"}),
+        (service_with({"conditions": READY, "clusters": [{"version": "2"}, {}]}), {"2"}),
+    ],
+    ids=[
+        "restored without status",
+        "pinned",
+        "waits for the newest",
+        "offered to edges",
+        "served at an edge",
+    ],
+)
+def test_the_versions_of_a_service_stay(service, versions):
+    assert protected_versions(service) == versions
+
+
+@pytest.mark.parametrize(
+    ("status", "versions"),
+    [({"retry": 0}, {"7-2"}), ({"retry": 0, "round": {"current": 1}}, set()), ({}, set())],
+)
+def test_a_first_model_stays_for_a_retry_until_the_journal_has_its_copy(status, versions):
+    training = resources.training("tuned", "team", model=FIRST_MODEL, status={"phase": "Failed", **status})
+    assert protected_versions(training) == versions
+
+
+def test_a_version_stays_until_its_last_user_is_gone():
+    changed = []
+    models = models_in_use.ModelsInUse(lambda *training: changed.append(training), lambda: None)
+    users = [resources.training(name, "team", model=FIRST_MODEL) for name in ("a", "b", "c")]
+    for user in (*users, users[0]):
+        models.observe(stores.Change("MODIFIED", user))
+    remaining = []
+    for user in users:
+        changed.clear()
+        models.observe(stores.Change("DELETED", user))
+        remaining.append(models.versions("team", "base"))
+    assert remaining == [{"7-2"}, {"7-2"}, set()]
+    assert changed == [("team", "base")]
+
+
+def test_all_versions_stay_until_the_hub_has_listed_its_services():
+    completions = []
+    models = models_in_use.ModelsInUse(lambda *_: None, lambda: completions.append(models.versions("a", "b")))
+    models.await_services()
+    assert models.versions("a", "b") is None
+    models.services_listed()
+    assert completions == [set()]

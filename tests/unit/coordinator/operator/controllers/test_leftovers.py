@@ -4,11 +4,13 @@ import asyncio
 
 import pytest
 
-from coordinator.aggregator import hub_messages
+from coordinator.aggregator import final_report, hub_messages
 from coordinator.operator import config
 from coordinator.operator.planning import snapshot
 from coordinator.operator.storage import cluster_objects, journal_claims, unused_apps
-from federation.kube import stores
+from coordinator.operator.trainings import aggregator_workloads
+from federation.kube import round_history, stores
+from federation.runtime import pods
 from tests.fakes import controller_scene, resources
 from tests.fakes.controller_scene import KEY, Scene
 
@@ -45,3 +47,101 @@ async def test_metrics_and_messages_name_the_claim() -> None:
     ]  # fmt: skip
     full = snapshot.Aggregator(progress=hub_messages.Progress(reason="StorageFull", message="It is full."))
     assert "the claim heart/big;" in journal_claims.with_claim_named(full, "heart", "big").progress.message
+
+
+WITH_RECORDS = pytest.mark.parametrize("scene", [{"hub_namespace": "hanse-system"}], indirect=True)
+APP = stores.Key("ConfigMap", "packed", KEY.namespace)
+OF_THE_APP = {"app": {"source": {"configMap": {"name": APP.name}}}, "suspend": True}
+
+
+@WITH_RECORDS
+async def test_an_app_waits_a_minute_for_its_training_to_return(scene: Scene) -> None:
+    """`kubectl replace --force` does that. Other apps, and equal names of other teams, do not count."""
+    await scene.store.create(cluster_objects.manifest(APP, "app"))
+    await scene.store.apply(resources.training("far", "oncology", **OF_THE_APP))
+    await scene.apply("other", suspend=True)
+    await scene.apply("without-its-app", app={"source": {"configMap": {"name": "missing"}}}, suspend=True)
+    await scene.apply(**OF_THE_APP)
+    await asyncio.sleep(1000)
+    await scene.store.delete(KEY.kind, "without-its-app", KEY.namespace)
+    await scene.store.delete(*KEY)
+    await asyncio.sleep(59)
+    assert await stores.find(scene.store, *APP) is not None
+    await asyncio.sleep(2)
+    assert await stores.find(scene.store, *APP) is None
+
+
+@WITH_RECORDS
+async def test_an_app_that_is_packed_again_at_the_last_moment_stays(scene: Scene) -> None:
+    async def pack_again(verb: str, *key: object) -> None:
+        if (verb, *key) == ("get", *APP):
+            await scene.store.delete(*APP)
+            await scene.store.create(cluster_objects.manifest(APP, "app"))
+
+    await scene.store.create(cluster_objects.manifest(APP, "app"))
+    await scene.apply(**OF_THE_APP)
+    await scene.store.delete(*KEY)
+    scene.store.after = pack_again
+    await asyncio.sleep(61)
+    assert len((await scene.store.list("ConfigMap", KEY.namespace)).items) == 1
+
+
+async def end(scene: Scene, finished: final_report.Finished = controller_scene.DONE) -> None:
+    progress = hub_messages.Progress(round=3, round_started_at=scene.now, finished=finished)
+    scene.edges.aggregator = snapshot.Aggregator(progress=progress)
+    await scene.notify()
+
+
+def tidies(scene: Scene) -> bool:
+    return any(name.startswith(aggregator_workloads.CLEANUP_PREFIX) for name in scene.runtime.running)
+
+
+FAILED = final_report.build("QuorumLost", "Too few.")
+
+
+@pytest.mark.parametrize(
+    ("scene", "finished", "has_journal"),
+    [
+        ({}, FAILED, True),
+        ({}, controller_scene.DONE, False),
+        ({"claim": "models"}, controller_scene.DONE, True),
+    ],
+    indirect=["scene"],
+)
+async def test_a_journal_goes_with_its_training_and_not_before(
+    scene: Scene, finished: final_report.Finished, has_journal: bool
+) -> None:
+    await scene.apply()
+    await end(scene, finished)
+    scene.now += 90 * 86_400
+    await scene.notify()
+    assert not tidies(scene)
+    await scene.store.delete(*KEY)
+    await scene.settle()
+    assert tidies(scene) is has_journal
+
+
+@pytest.mark.parametrize("scene", [{"claim": "models"}], indirect=True)
+async def test_a_training_that_was_only_recalled_has_no_journal(scene: Scene) -> None:
+    await scene.apply(ttlSecondsAfterFinished=0)
+    await end(scene)
+    scene.runtime.end(aggregator_workloads.cleanup_name("uid-3"), 0)
+    scene.now += 10
+    await scene.apply()
+    await scene.store.delete(*KEY)
+    await scene.settle()
+    assert not tidies(scene)
+
+
+@pytest.mark.parametrize("change", [{"ttlSecondsAfterFinished": 0}, {"clusters": {"minimum": 1}}])
+async def test_log_and_history_of_a_run_go_when_its_object_stays(scene: Scene, change: dict) -> None:
+    await scene.apply(retrainPolicy="OnChange")
+    await end(scene)
+    names = [pods.log_name(aggregator_workloads.workload_name("uid-3"))]
+    names += [round_history.part_name("uid-3", number) for number in (0, 1)]
+    keys = [stores.Key("ConfigMap", name, KEY.namespace) for name in names]
+    for key in keys:
+        await scene.store.create(cluster_objects.manifest(key))
+    await scene.apply(retrainPolicy="OnChange", **change)
+    assert [await stores.find(scene.store, *key) for key in keys] == [None] * 3
+    assert await stores.find(scene.store, *KEY) is not None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.operator.controllers import controller
 from coordinator.operator.planning import snapshot
+from coordinator.operator.storage import finished_records
 from coordinator.operator.trainings import exports
 from federation.kube import errors, stores
 from federation.runtime import interface as runtimes
@@ -154,3 +156,98 @@ async def test_the_next_run_waits_for_the_last_export(scene: Scene) -> None:
     assert (await scene.status())["phase"] == "Completed"
     await end_export(scene, "Logged")
     assert (await scene.status())["run"]["number"] == 2
+
+
+RECORD = finished_records.key_of(KEY.namespace, KEY.name)
+
+
+async def test_a_record_is_of_the_last_spec_that_was_trained(scene: Scene) -> None:
+    """The second training has the first one's record, and replaces it."""
+    for minimum in (2, 1):
+        await scene.apply(clusters={"minimum": minimum}, ttlSecondsAfterFinished=0)
+        assert (await scene.status())["phase"] == "Preparing"
+        await finish(scene)
+    await scene.apply(clusters={"minimum": 1}, suspend=True)
+    status = await scene.status()
+    assert (status["phase"], scene.runtime.starts) == ("Completed", 2)
+    assert [entry["type"] for entry in status["conditions"] if "earlier training" in entry["message"]] == [
+        "Ready",
+        "Completed",
+    ]
+    record = await scene.store.get(*RECORD)
+    assert record["metadata"]["labels"]["app.kubernetes.io/component"] == "record", (
+        "`hanse export` takes these"
+    )
+
+
+async def test_an_edit_after_the_end_is_not_recorded_as_trained(scene: Scene) -> None:
+    await train(scene)
+    await scene.apply(clusters={"minimum": 1}, ttlSecondsAfterFinished=0)
+    assert not await exists(scene)
+    await train(scene, clusters={"minimum": 1})
+
+
+@pytest.mark.parametrize(
+    ("edit", "phase"),
+    [
+        ({"conditions": []}, "Preparing"),
+        (
+            {"originalUid": "of-another-team", "run": {"number": 7, "createdAt": "2026-01-01T00:00:00Z"}},
+            "Completed",
+        ),
+    ],
+)
+async def test_an_edited_record_neither_starts_nor_names_a_run(scene: Scene, edit: dict, phase: str) -> None:
+    await scene.apply(ttlSecondsAfterFinished=0)
+    await finish(scene)
+    content = json.loads((await scene.store.get(*RECORD))["data"][finished_records.KEY])
+    content["status"] |= edit | {"round": {"current": 99}}
+    await scene.store.patch(*RECORD, {"data": {finished_records.KEY: json.dumps(content)}})
+    await scene.apply()
+    status = await scene.status()
+    assert status["phase"] == phase and not {"run", "originalUid"} & status.keys()
+    assert phase == "Completed" or "round" not in status
+
+
+async def test_a_training_that_is_replaced_at_once_trains_again(scene: Scene) -> None:
+    """The record of the deleted one must be gone before the new one looks for it."""
+
+    async def delete_slowly(verb: str, kind: object, *_: object) -> None:
+        if (verb, kind) == ("delete", "ConfigMap"):
+            await asyncio.sleep(0.2)
+
+    await train(scene)
+    scene.store.before = delete_slowly
+    await scene.store.delete(*KEY)
+    await train(scene)
+
+
+async def test_a_new_training_of_the_name_is_not_deleted_for_the_old_one(scene: Scene) -> None:
+    async def replace_it(verb: str, *key: object) -> None:
+        if (verb, *key) == ("delete", *KEY):
+            scene.store.before = allowing
+            await scene.store.delete(*KEY)
+            await scene.training(dataset="lung")
+
+    await train(scene, ttlSecondsAfterFinished=60)
+    allowing, scene.store.before = scene.store.before, replace_it
+    await pass_time(scene, 60)
+    assert await exists(scene)
+
+
+@pytest.mark.parametrize("scene", [{"finished_kept": 1}], indirect=True)
+async def test_the_limit_deletes_the_training_that_ended_first_also_after_an_error(scene: Scene) -> None:
+    refused = []
+
+    async def refuse_once(verb: str, kind: object, *_: object) -> None:
+        if (verb, kind) == ("delete", KEY.kind) and not refused:
+            refused.append(verb)
+            raise errors.Unreachable("no answer")
+
+    scene.store.before = refuse_once
+    for name in ("older", "newer"):
+        scene.now += 10
+        await scene.apply(name)
+        await finish(scene)
+    await pass_time(scene, 5)
+    assert refused and [await exists(scene, name) for name in ("older", "newer")] == [False, True]

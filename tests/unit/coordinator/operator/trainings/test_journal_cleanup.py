@@ -124,3 +124,4 @@ async def test_one_that_an_earlier_coordinator_started_is_logged(
             runtime.end(NAME, status, "no")
             await asyncio.sleep(3600)
     assert (runtime.starts, said(lines)) == (2, [("journal not removed", 1)])
+    assert lines[0]["error"] == "exit status 1"
