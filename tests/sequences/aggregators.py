@@ -3,21 +3,20 @@
 import asyncio
 import concurrent.futures
 import dataclasses
+import math
 import pathlib
 import tempfile
-
-import numpy as np
-from flwr.app import ArrayRecord
 
 from coordinator.aggregator import config, driver, final_report, progress_collector
 from coordinator.aggregator.journal import entries
 from coordinator.aggregator.rounds import events, machine, round_rules
 from coordinator.aggregator.serverapp import model_saving
+from coordinator.operator.planning import prerequisites
 from federation.api import training
 from federation.flower import node_ids
 from federation.wire import codec, denials
 from federation.wire import hanse_pb2 as pb
-from tests.sequences import clock
+from tests.sequences import clock, models
 
 ROUNDS = 4
 CERTIFICATE_SECONDS = 86_400
@@ -25,14 +24,15 @@ CERTIFICATE_SECONDS = 86_400
 
 @dataclasses.dataclass
 class Round:
-    """replies: the verdicts that have arrived, by node. counted: how many were used; None while it is
-    open.
+    """asked: the id of the message to each node. replies: the verdicts that have arrived, by node.
+    counted: the nodes whose updates were used; None while it is open. Times are the loop's.
     """
 
-    asked: list[int]
-    needed: int
+    asked: dict[int, str]
+    opened_at: float
+    closed_at: float = math.inf
     replies: dict[int, events.Verdict] = dataclasses.field(default_factory=dict)
-    counted: int | None = None
+    counted: list[int] | None = None
     is_unsent: bool = False
 
 
@@ -40,28 +40,36 @@ class Round:
 class Journal:
     """Outlives the aggregator on its claim. It takes the calls of the driver."""
 
+    number: int
     rounds: list[Round] = dataclasses.field(default_factory=list)
     clusters: dict[int, str] = dataclasses.field(default_factory=dict)
     retry: int = 0
 
     def reopen(self, retry: int) -> None:
         """Forget what has failed in the last round, as `journal.reopening` does."""
-        if retry != self.retry and self.rounds and self.rounds[-1].counted is None:
-            last = self.rounds[-1]
-            last.replies = {
-                node: verdict
-                for node, verdict in last.replies.items()
-                if isinstance(verdict, events.Accepted)
-            }
+        if retry != self.retry and self.rounds and (last := self.rounds[-1]).counted is None:
+            for node, verdict in list(last.replies.items()):
+                if not isinstance(verdict, events.Accepted):
+                    del last.replies[node]
+                    last.asked[node] += f".{retry}"
             if last.is_unsent:
                 self.rounds.pop()
         self.retry = retry
 
     def append(self, entry, attachment=b"") -> None:
+        last = self.rounds[-1]
         if isinstance(entry, entries.Closed):
-            self.rounds[-1].counted = sum(not outcome.code for outcome in entry.outcomes)
-        elif int(entry.message_id.partition("-")[0]) == len(self.rounds):
-            self.rounds[-1].replies[entry.node] = entries.event_of(entry.verdict)
+            replied = {outcome.message_id for outcome in entry.outcomes if not outcome.code}
+            last.counted = [node for node, message_id in last.asked.items() if message_id in replied]
+        elif last.asked.get(entry.node) == entry.message_id:
+            last.replies[entry.node] = entries.event_of(entry.verdict)
+
+    def updates(self) -> list[dict[str, int]]:
+        return [
+            {self.clusters[node]: entry.replies[node].examples for node in entry.counted}
+            for entry in self.rounds
+            if entry.counted is not None
+        ]
 
     def when_durable(self, callback) -> None:
         callback()
@@ -80,7 +88,11 @@ class Aggregator:
         self.world, self.settings, self.volume, self.certified_at = world, settings, volume, certified_at
         self.spec = training.FederatedTrainingSpec.model_validate(settings.spec)
         self.has_valid_certificate = world.now() - certified_at < CERTIFICATE_SECONDS
-        self.journal = volume.journals.setdefault(settings.uid, Journal())
+        if settings.uid not in volume.journals:
+            world.on_new_journal(settings)
+            world.journals.append(Journal(len(world.journals)))
+            volume.journals[settings.uid] = world.journals[-1]
+        self.journal = volume.journals[settings.uid]
         self.journal.reopen(settings.retry)
         self.progress = progress_collector.Collector()
         self.progress.total(ROUNDS)
@@ -159,6 +171,8 @@ class Aggregator:
             if entry.stored.is_set() or self._finished.outcome is final_report.Outcome.PAUSED:
                 self.driver.close(denials.Reason.TRAINING_ENDED, self._finished.message)
                 self.exit = int(not self._finished.succeeded), final_report.write(self._finished)
+                if final_report.may_drop_arrays(self._finished, is_delivered=True, is_replaying=False):
+                    self.volume.journals.pop(self.settings.uid, None)
 
     def _connect(self) -> bool:
         coordinator = self.world.hub.coordinator
@@ -208,6 +222,7 @@ class Aggregator:
             known = [events.RosterEntry(node, name) for node, name in self.journal.clusters.items()]
             self.driver.resume(known, len(rounds))
         else:
+            self._read_first_model()
             await self._wait_for(self.driver.app_may_start)
         if rounds and rounds[-1].counted is None:
             await self._play(again=True)
@@ -216,10 +231,17 @@ class Aggregator:
             while len(nodes := self.driver.nodes()) < self.spec.app.run_config["min-nodes"]:
                 await asyncio.sleep(1)
             self.journal.clusters.update(nodes)
-            rounds.append(Round([node for node, _ in nodes], self._machine.rules.needed(len(nodes))))
+            asked = {node: f"{len(rounds) + 1}-{self.journal.number}-{node}" for node, _ in nodes}
+            rounds.append(Round(asked, self.world.loop.time()))
             await self._play(again=False)
         self.progress.measured(ROUNDS, "Evaluate", {"accuracy": self.spec.app.run_config["accuracy"]})
         self.driver.finished()
+
+    def _read_first_model(self) -> None:
+        if (first := self.settings.first_model) is not None:
+            directory = self.volume.directory / first.url.removeprefix(f"file://{prerequisites.MOUNT}/")
+            if not (directory / "model.safetensors").is_file():
+                raise driver.TrainingOver("FirstModelUnusable", f"{first.url} is gone.")
 
     async def _suffer(self) -> None:
         while self.world.server_fault == "hangs":
@@ -236,8 +258,8 @@ class Aggregator:
             f"batch-{number}",
             events.Kind.TRAIN,
             [
-                driver.Push(f"{number}-{node}", node, 2 * clock.START, message, _nothing)
-                for node in current.asked
+                driver.Push(message_id, node, 2 * clock.START, message, _nothing)
+                for node, message_id in current.asked.items()
             ],
             closed=closed,
             timeout_seconds=None,
@@ -246,14 +268,13 @@ class Aggregator:
             round_number=number,
             again=again,
             arrived=[
-                (node, driver.ReceivedReply(f"{number}-{node}", verdict, _nothing))
+                (node, driver.ReceivedReply(current.asked[node], verdict, _nothing))
                 for node, verdict in current.replies.items()
             ],
         )
         while not closed.done():
             await asyncio.sleep(1)
-            # A quorum that is lowered during a round applies to it.
-            current.needed = min(current.needed, self._machine.rules.needed(len(current.asked)))
+        current.closed_at = self.world.loop.time()
         closed.result()
 
     async def _wait_for(self, future: concurrent.futures.Future) -> None:
@@ -273,7 +294,14 @@ class Aggregator:
             saver = model_saving.ModelSaver(
                 settings, self.spec, self.progress, lambda: None, models_in_use=lambda: self._models_in_use
             )
-            return saver.store(finished, ArrayRecord([np.zeros(1)]), number, model_saving.Origin({}))
+            model = models.Model(
+                self.journal.number, self.spec.app.run_config["accuracy"], self.journal.updates()
+            )
+            finished = saver.store(finished, model.arrays(), number, model_saving.Origin({}))
+        self.world.memory.note_model(
+            self.world.file_of(settings.namespace, finished.model_uri), model.content()
+        )
+        return finished
 
 
 def _nothing(*_) -> None:

@@ -12,13 +12,22 @@ from federation.api import meta, policy, reasons
 from federation.wire import assignments, denials
 from federation.wire.capabilities import Ability
 from tests.fakes import resources
-from tests.sequences import pods
+from tests.sequences import models, pods
 
 DATASET = "heart"
 WORK_SECONDS = 15
 START_SECONDS = 3
 ENOUGH_MEMORY = "4Gi"
 """A client that runs out of memory needs this limit."""
+
+
+@dataclasses.dataclass
+class SavedState:
+    """journal: the history of messages to which it belongs. calls: see `models`. replies: by message id."""
+
+    journal: int
+    calls: int = 0
+    replies: dict[str, events.Verdict] = dataclasses.field(default_factory=dict)
 
 
 @dataclasses.dataclass
@@ -63,8 +72,8 @@ class Edge:
         self.fault, self.last_kill_at = "", 0.0
         self.approved: set[str] = set()
         self.clients: dict[str, Client] = {}
-        self.saved_states: set[str] = set()
-        """The uids of the trainings whose clients have saved their work."""
+        self.saved_states: dict[str, SavedState] = {}
+        """By the uid of a training."""
         self.install()
 
     def install(self) -> None:
@@ -183,7 +192,7 @@ class Edge:
             case instructions.StopClient() if uid in self.clients:
                 self._end(uid, agent_events.ClientExited(uid, None, "the client was ended by SIGTERM"))
             case instructions.Discard() if uid in self.saved_states:
-                self.saved_states.discard(uid)
+                del self.saved_states[uid]
                 self.world.on_state_deleted(self, uid)
 
     # -- clients
@@ -235,6 +244,13 @@ class Edge:
                 uid, agent_events.ClientExited(uid, None, detail, reason=reasons.ClusterReason(ended.reason))
             )
             return
-        self.saved_states.add(uid)
-        verdict = events.Errored(2, "KeyError") if self.fault == "fails" else events.Accepted(10)
-        client.aggregator.reply(self.name, message_id, verdict)
+        number, journal = map(int, message_id.split("-")[:2])
+        state = self.saved_states.get(uid)
+        if state is None or state.journal != journal:
+            state = self.saved_states[uid] = SavedState(journal)
+        if message_id not in state.replies and self.fault == "fails":
+            state.replies[message_id] = events.Errored(2, "KeyError")
+        elif message_id not in state.replies:
+            state.calls = models.after_call(state.calls, number)
+            state.replies[message_id] = events.Accepted(state.calls)
+        client.aggregator.reply(self.name, message_id, state.replies[message_id])

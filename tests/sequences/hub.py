@@ -21,15 +21,17 @@ from coordinator.operator.sessions import links
 from coordinator.operator.storage import app_store, cluster_objects
 from coordinator.operator.trainings import aggregator_workloads, pod_launcher
 from federation.api import reasons
-from federation.kube import events, memory, object_watch, stores
+from federation.kube import errors, events, memory, object_watch, stores
 from federation.runtime import interface
 from federation.runtime import pods as pod_objects
 from tests.fakes import resources
+from tests.fakes.stores import Intercepted
 from tests.sequences import aggregators, pods
 
 NAMESPACE = "hanse-system"
 CLAIM = "hanse-models"
 TEAMS = ("cardiology", "oncology")
+IMAGE = "aggregator"
 LINK_GRACE_SECONDS = 300.0
 """As in manifests/hub/base."""
 
@@ -90,13 +92,17 @@ class Coordinator:
     """The parts of one leading replica, wired as `coordinator.operator.server` does, without gRPC."""
 
     def __init__(self, hub: "Hub") -> None:
-        world, api = hub.world, hub.api
-        kubernetes = config.KubernetesConfig(aggregator_image="aggregator").completed({}, "pod")
+        world, api = hub.world, Intercepted(hub.api)
+        api.before, api.after = hub.before_request, hub.after_request
+        kubernetes = config.KubernetesConfig(aggregator_image=IMAGE).completed({}, "pod")
         settings = config.CoordinatorConfig(
             state_directory=world.directory, kubernetes=kubernetes, link_grace_seconds=LINK_GRACE_SECONDS
         )
         images = prerequisites.ServerImages(kubernetes.aggregator_image)
         bundles = app_store.BundleDirectory(world.directory / "bundles")
+        apps = app_store.Apps(bundles)
+        if hub.is_upgraded:
+            apps = app_store.Apps(bundles, refusal=prerequisites.ServerImages(f"{IMAGE}:2").refusal)
         issuer = types.SimpleNamespace(
             trust_domain=settings.trust_domain,
             material=lambda identity: types.SimpleNamespace(files={"issued": str(world.now()).encode()}),
@@ -120,7 +126,7 @@ class Coordinator:
             runtime=self.runtime,
             agents=self.agents,
             aggregators=self.aggregators,
-            apps=app_store.Apps(bundles),
+            apps=apps,
             launcher=pod_launcher.PodLauncher(
                 settings, issuer, bundles, lambda: "hub:8444", kubernetes, api, images, tracing={}
             ),
@@ -151,14 +157,18 @@ class Coordinator:
 
 
 class Hub:
-    """lacks_image: its registry does not have the aggregators' image."""
+    """lacks_image: its registry does not have the aggregators' image.
+    is_upgraded: its own image is another one than `IMAGE`, and it allows no other.
+    api_fault: its API server `refuses` requests or `loses answers`, until `api_fault_ends_at`.
+    """
 
     def __init__(self, world) -> None:
         self.world = world
         self.volumes = {team: Volume(world.directory / team) for team in TEAMS}
         self.jobs: dict[str, Job] = {}
         self.coordinator: Coordinator | None = None
-        self.lacks_image = False
+        self.lacks_image = self.is_upgraded = False
+        self.api_fault, self.api_fault_ends_at = "", 0.0
         self._uids = 0
         self.install()
 
@@ -188,6 +198,17 @@ class Hub:
         ]
         self.api = ApiServer(objects, now=self.world.loop.utc_now, new_uid=self._new_uid)
         self.events = memory.MemoryStore()
+
+    async def before_request(self, verb: str, *_) -> None:
+        self._fail_if("refuses", verb)
+
+    async def after_request(self, verb: str, *_) -> None:
+        self._fail_if("loses answers", verb)
+
+    def _fail_if(self, fault: str, verb: str) -> None:
+        """Lists work, because the real coordinator's watches repeat them by themselves."""
+        if self.api_fault == fault and self.world.loop.time() < self.api_fault_ends_at and verb != "list":
+            raise errors.Unreachable("the API server does not answer")
 
     def start_coordinator(self) -> None:
         self.coordinator = Coordinator(self)
@@ -252,6 +273,8 @@ class Hub:
                 task.result()
         for name, job in list(self.jobs.items()):
             if not name.startswith(aggregator_workloads.NAME_PREFIX):
+                journals = self.volumes[job.workload.pod.namespace].journals
+                journals.pop(name.removeprefix(aggregator_workloads.CLEANUP_PREFIX), None)
                 self.end_job(name, interface.Exited(name, 0, None))
             elif job.process is None:
                 await self._schedule(name, job)

@@ -1,18 +1,19 @@
 """What must hold of a world, whatever has happened to it. Each law raises AssertionError."""
 
-import pathlib
+import hashlib
 
 from federation.api import training as training_api
 from federation.models import training_status
 from federation.models.training_view import Training
-from tests.sequences import aggregators, edges, hub, pods
-from tests.sequences.world import World
+from tests.sequences import aggregators, edges, models, pods
+from tests.sequences.world import FIRST, TUNED, World
 
 MINUTE = 60
 
 EXCUSES = {
     "ActiveDeadlineExceeded": {"activeDeadlineSeconds"},
     "PreRunningDeadlineExceeded": {"preRunningDeadlineSeconds"},
+    "FirstModelUnusable": {"claim deleted", "older export"},
     "ClientAppFailed": {"client fails"},
     "DeadlineExceeded": {"client hangs", "client out of memory", "pod not admitted"},
     "QuorumLost": {"client fails", "client hangs", "client out of memory", "pod not admitted"},
@@ -37,35 +38,89 @@ def _story(training: Training) -> str:
     return f"{training.full_name} is {training.phase}, {why.reason}: {why.message}{clusters}"
 
 
-def _assert_stored(world: World, team: str, uri: str, user: str) -> None:
-    path = world.hub.volumes[team].directory / uri.removeprefix(f"pvc://{hub.CLAIM}/")
-    is_there = pathlib.Path(path, "model.safetensors").is_file()
-    assert is_there or str(path) in world.lost_models, f"{user} names {uri}, which is gone"
+def _read_model(world: World, team: str, uri: str, user: str, sha256: str = "") -> models.Model | None:
+    """Return a model that something names; None if an accident has taken it."""
+    file = world.file_of(team, uri)
+    if file in world.memory.lost_models:
+        return None
+    assert file.is_file(), f"{user} names {uri}, which is gone"
+    if sha256 not in ("", hashlib.sha256(file.read_bytes()).hexdigest()):
+        assert file in world.memory.freed_places, f"{uri} is not the model of {user}"
+        return None
+    return models.read(file.read_bytes())
+
+
+async def _completed_models(world: World) -> list[tuple[Training, models.Model]]:
+    named = [
+        (
+            training,
+            _read_model(world, training.namespace, training.model.uri, training.name, training.model.sha256),
+        )
+        for training in await world.trainings()
+        if training.model
+    ]
+    return [(training, model) for training, model in named if model and training.phase == "Completed"]
 
 
 async def completed_had_its_quorum(world: World) -> None:
-    """Law 1. `Completed` means that each round had its quorum."""
-    for training in await world.trainings():
-        journal = world.hub.volumes[training.namespace].journals.get(training.resource["metadata"]["uid"])
-        if training.phase == "Completed" and journal is not None:
-            counts = [(entry.counted, max(entry.needed, 1)) for entry in journal.rounds]
-            assert len(counts) == aggregators.ROUNDS, _story(training)
-            assert all(counted >= needed for counted, needed in counts), f"{counts}: {_story(training)}"
+    """Law 1. A `Completed` training's model has as many updates in each round as the spec asked for."""
+    for training, model in await _completed_models(world):
+        assert len(model.updates) == aggregators.ROUNDS, _story(training)
+        for updates, played in zip(model.updates, world.journals[model.journal].rounds, strict=True):
+            place = training.namespace, training.name
+            needed = world.memory.needed(place, len(played.asked), played.opened_at, played.closed_at)
+            assert len(updates) >= needed, f"{model.updates} lacks {needed} in a round: {_story(training)}"
 
 
-async def named_models_are_stored(world: World) -> None:
-    """Laws 1 and 2. A model that a training or a service names can be fetched."""
-    for training in await world.trainings():
-        if training.model:
-            _assert_stored(world, training.namespace, training.model.uri, training.full_name)
+async def completed_equals_an_undisturbed_run(world: World) -> None:
+    """Law 1. As in an undisturbed run with the same members, each update has one call for each round of its
+    edge. Only a user's decision or a long time may have cost a client's state.
+    """
+    for training, model in await _completed_models(world):
+        may_forget = world.faults_of(training) & {"deselected", "days passed", "older export"}
+        for number, updates in enumerate(model.updates, 1):
+            for edge, update in updates.items():
+                own_rounds = [
+                    earlier for earlier in range(1, number + 1) if edge in model.updates[earlier - 1]
+                ]
+                calls = {models.calls_in(update, earlier) for earlier in own_rounds}
+                assert calls == {1} or (may_forget and calls == {0, 1}), (
+                    f"{model.updates}: {_story(training)}"
+                )
+
+
+async def stored_models_never_change(world: World) -> None:
+    """Law 2. A URL has one content for ever, and the model that was stored last under a name is there."""
+    newest = {file.parents[1]: file for file in world.memory.models}
+    for file, content in world.memory.models.items():
+        if file.is_file():
+            assert models.read(file.read_bytes()).content() == content, f"{file} has changed"
+        else:
+            assert newest[file.parents[1]] != file, f"{file} is deleted, and it was the newest"
+
+
+async def services_keep_their_best_model(world: World) -> None:
+    """Law 2. A service's model can be fetched, and with a rollout it is never worse than its last one."""
     for service in (await world.hub.api.list("ModelService")).items:
-        if model := (service.get("status") or {}).get("model"):
-            _assert_stored(world, service["metadata"]["namespace"], model["uri"], "a service")
+        place, served = (
+            (service["metadata"]["namespace"], service["metadata"]["name"]),
+            service.get("status", {}),
+        )
+        if "model" in served and (model := _read_model(world, place[0], served["model"]["uri"], "a service")):
+            assert model.accuracy >= world.memory.served_accuracy.get(place, 0), served
+            world.memory.served_accuracy[place] = model.accuracy
+
+
+async def needed_trainings_stay(world: World) -> None:
+    """Law 2. No clean-up removes a training from which another has yet to start."""
+    tuned = await world.find(TUNED)
+    if tuned is not None and not tuned.has_ended and not tuned.current_round:
+        assert await world.find(FIRST) is not None or FIRST in world.memory.removed, _story(tuned)
 
 
 async def only_faults_end_a_training(world: World) -> None:
     """Laws 3 and 4. Restart, import and edits end no training, and a failure names its true cause."""
-    assert not world.deleted_states, f"the saved state at {world.deleted_states[0]} is deleted"
+    assert not world.memory.violations, world.memory.violations[0]
     for training in await world.trainings():
         if training.phase != "Failed":
             continue
@@ -81,7 +136,7 @@ def _can_take_part(world: World, training: Training, edge: edges.Edge) -> bool:
     spec = _spec(training)
     is_selected = spec.clusters.selector.matches({"hanse.dev/cluster": edge.name})
     is_allowed = not edge.asks_owner or training.full_name in edge.approved
-    return edge.is_reachable and is_selected and is_allowed
+    return edge.is_reachable and edge.has_dataset and is_selected and is_allowed
 
 
 def _able_count(world: World, training: Training) -> int:
@@ -166,7 +221,10 @@ async def nothing_is_left_beside_the_data(world: World) -> None:
 
 ALL = (
     completed_had_its_quorum,
-    named_models_are_stored,
+    completed_equals_an_undisturbed_run,
+    stored_models_never_change,
+    services_keep_their_best_model,
+    needed_trainings_stay,
     only_faults_end_a_training,
     standstill_is_shown,
     sentences_are_true,
@@ -180,8 +238,27 @@ async def check(world: World) -> None:
 
 
 async def advice_works(world: World) -> None:
-    """Law 4. A user who takes each advised step, and no other, sees every training end."""
+    """Law 4. A user who takes each advised step, and no other, sees every training end. A retry after
+    the faults are gone does not fail for them again.
+    """
     world.server_fault = ""  # only the app's log can show that it hangs
+    await _follow_advice(world)
+    retriable = [training for training in await world.trainings() if training.may_retry]
+    if retriable:
+        for edge in world.edges.values():
+            edge.fault, edge.refuses_pods = "", False
+        await world.wait(MINUTE)
+    for training in retriable:
+        if (
+            current := await world.find((training.namespace, training.name))
+        ) is not None and current.may_retry:
+            await world.retry((training.namespace, training.name))
+            await world.wait(MINUTE)
+    await check(world)
+    await _follow_advice(world)
+
+
+async def _follow_advice(world: World) -> None:
     for _ in range(20):
         unfinished = [training for training in await world.trainings() if not training.has_ended]
         if not unfinished:
@@ -198,6 +275,10 @@ async def _take_advice(world: World, training: Training) -> None:
     why, place = training_status.explanation(training.status), (training.namespace, training.name)
     if training.phase == "Suspended":
         await world.edit(place, {"suspend": False})
+    if why.reason == "ImageNotAllowed":
+        await world.edit(place, {"server": {"image": None}})
+    elif why.reason in ("FirstModelMissing", "FirstModelUnusable") and "It waits" not in why.message:
+        await world.delete(place)
     if training.phase != "Waiting":
         return
     if why.reason == "ImageNotPulled":
@@ -225,6 +306,8 @@ async def _help_clusters(world: World, training: Training) -> bool:
         elif entry.reason in ("LinkLost", "NotConnected", "Expelled", "ClusterLeft"):
             edge.is_cut_off = False
             await world.join(entry.name)
+        elif entry.reason in ("DatasetUnavailable", "DatasetNotOffered"):
+            await edge.declare_dataset(True)
         elif entry.reason == "NotSelected":
             await world.edit(place, {"clusters": {"selector": None}})
         elif entry.reason == "AboveMaximum":

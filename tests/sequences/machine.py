@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from federation.kube import errors
 from tests.sequences import clock, edges, hub, laws, world
 
-PLACES = st.sampled_from([(hub.TEAMS[0], "first"), (hub.TEAMS[1], "second")])
+PLACES = st.sampled_from([world.FIRST, world.SECOND, world.TUNED])
 EDGES = st.sampled_from(world.EDGES)
 SECONDS = st.sampled_from([25, 1, 70])
 """In the middle of a training, before the operation has had its effect, and long enough for law 5."""
@@ -32,6 +32,9 @@ EDITS = st.sampled_from(
         {"client": {"resources": {"limits": {"memory": edges.ENOUGH_MEMORY}}}},
         *({"server": {"resources": {"requests": {"memory": memory}}}} for memory in ("1Gi", "64Gi")),
         {"model": {"keepRounds": 2}},
+        *({"activeDeadlineSeconds": seconds} for seconds in (50, 600, None)),
+        {"preRunningDeadlineSeconds": 60},
+        *({"ttlSecondsAfterFinished": 30, "retrainPolicy": policy} for policy in ("Never", "OnChange")),
         {"purpose": "Another purpose."},
         {"suspend": True},
         {"suspend": False},
@@ -89,8 +92,8 @@ class Federation(stateful.RuleBasedStateMachine):
     )
     def begin(self, edge_count, asks_owner, minimum, seconds) -> None:
         self.sequence.begin(edge_count=edge_count, asks_owner=asks_owner)
-        place = hub.TEAMS[0], "first"
-        self.step(self.world.apply(place, minimum=min(minimum, edge_count), min_nodes=1), seconds)
+        self.step(self.world.apply(world.FIRST, minimum=min(minimum, edge_count), min_nodes=1), seconds)
+        self.step(self.world.export(), 0)
 
     def teardown(self) -> None:
         try:
@@ -107,7 +110,7 @@ class Federation(stateful.RuleBasedStateMachine):
 
         async def work() -> None:
             if (training := await self.world.find(place)) is not None and training.has_ended:
-                await self.world.hub.api.delete(world.KIND, place[1], place[0])
+                await self.world.delete(place)
             await self.world.apply(place, minimum=minimum, min_nodes=min_nodes)
 
         self.step(work(), seconds)
@@ -126,7 +129,20 @@ class Federation(stateful.RuleBasedStateMachine):
 
     @stateful.rule(place=PLACES, seconds=SECONDS)
     def delete(self, place, seconds) -> None:
-        self.step(self.world.hub.api.delete(world.KIND, place[1], place[0]), seconds)
+        self.step(self.world.delete(place), seconds)
+
+    @stateful.rule(mends=st.booleans(), seconds=SECONDS)
+    def retry(self, mends, seconds) -> None:
+        async def work() -> None:
+            if mends:
+                self.world.server_fault = ""
+                for edge in self.world.edges.values():
+                    edge.fault = ""
+            for training in await self.world.trainings():
+                if training.may_retry:
+                    await self.world.retry((training.namespace, training.name))
+
+        self.step(work(), seconds)
 
     @stateful.rule(place=PLACES, seconds=SECONDS)
     def serve(self, place, seconds) -> None:
@@ -166,7 +182,30 @@ class Federation(stateful.RuleBasedStateMachine):
             self.world.edges[name].fault = fault
             self.step(None, seconds)
 
+    @stateful.rule(name=EDGES, seconds=SECONDS)
+    def dataset_goes_or_returns(self, name, seconds) -> None:
+        if (edge := self.world.edges.get(name)) is not None:
+            self.step(edge.declare_dataset(not edge.has_dataset), seconds)
+
+    @stateful.rule(name=EDGES, seconds=SECONDS)
+    def edge_is_off_for_days(self, name, seconds) -> None:
+        if name in self.world.edges:
+            self.step(self.world.switch_off(name, days=3), seconds)
+
+    @stateful.rule(name=EDGES, count=st.sampled_from([1, 10]), seconds=SECONDS)
+    def queue(self, name, count, seconds) -> None:
+        self.step(self.world.limit_trainings(name, count), seconds)
+
     # -- the hub
+
+    @stateful.rule(fault=st.sampled_from(["refuses", "loses answers"]), seconds=SECONDS)
+    def api_server_fails(self, fault, seconds) -> None:
+        self.world.disturb_api_server(fault)
+        self.step(None, seconds)
+
+    @stateful.rule(seconds=SECONDS)
+    def export(self, seconds) -> None:
+        self.step(self.world.export(), seconds)
 
     @stateful.rule(fault=st.sampled_from(["", "fails", "hangs"]), seconds=SECONDS)
     def server_app(self, fault, seconds) -> None:
@@ -176,7 +215,7 @@ class Federation(stateful.RuleBasedStateMachine):
     @stateful.rule(place=PLACES, seconds=SECONDS)
     def aggregator_runs_out_of_memory(self, place, seconds) -> None:
         if (aggregator := self.world.hub.aggregator_of(*place)) is not None:
-            self.world.suffered[aggregator.settings.uid].add("server out of memory")
+            self.world.memory.suffered[aggregator.settings.uid].add("server out of memory")
             aggregator.kill()
         self.step(None, seconds)
 
@@ -195,7 +234,15 @@ class Federation(stateful.RuleBasedStateMachine):
         self.step(self.world.delete_claim(team), seconds)
 
     @stateful.rule(
-        how=st.sampled_from(["restart_coordinator", "export_and_import", "restore_like_velero"]),
+        how=st.sampled_from(
+            [
+                "restart_coordinator",
+                "export_and_import",
+                "import_older_export",
+                "restore_like_velero",
+                "upgrade",
+            ]
+        ),
         away_seconds=st.sampled_from([1, 90]),
         seconds=SECONDS,
     )

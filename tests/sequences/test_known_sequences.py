@@ -259,5 +259,34 @@ def test_a_deleted_data_set_is_waited_for(story: Story, minimum: int, seconds: i
     story.step(story.world.edges["kiel"].declare_dataset(True), 100)
 
     assert story.shown == ("Completed", "AllRoundsDone"), story.message
-    (journal,) = story.world.hub.volumes[FIRST[0]].journals.values()
-    assert [entry.counted for entry in journal.rounds] == [2] * aggregators.ROUNDS
+    (journal,) = story.world.journals
+    assert [len(entry.counted) for entry in journal.rounds] == [2] * aggregators.ROUNDS
+
+
+def test_a_training_that_an_upgrade_makes_pending_keeps_its_clients_state(story: Story) -> None:
+    story.train()
+    story.step(story.world.upgrade(5), 70)
+    assert story.shown == ("Pending", "ImageNotAllowed")
+    story.step(story.world.restart_coordinator(5), 70)
+    assert edges_with_state(story) == ["basel", "kiel"]
+    story.completes_after_the_advised_steps()
+
+
+def test_a_training_that_an_older_export_starts_again_stores_another_version(story: Story) -> None:
+    story.train()
+    story.step(story.world.edit(FIRST, {"model": {"keepRounds": 2}}), 1)
+    story.step(story.world.export(), 100)
+    first_model = story.training.model
+    story.step(story.world.import_older_export(5), 200)
+    assert story.shown == ("Completed", "AllRoundsDone")
+    assert story.training.model.uri == f"{first_model.uri}-2"
+
+
+def test_a_restored_service_keeps_the_model_that_its_rollout_chose(story: Story) -> None:
+    story.train(seconds=100)
+    story.step(story.world.serve(FIRST), 10)
+    for accuracy in (0.5, 0.4, 0.3):
+        story.step(story.world.edit(FIRST, {"app": {"runConfig": {"accuracy": accuracy}}}), 120)
+        story.step(story.world.restore_like_velero(5), 70)
+    service = story.run(story.world.hub.api.get("ModelService", FIRST[1], FIRST[0]))
+    assert service["status"]["model"]["version"] == "4"

@@ -1,7 +1,7 @@
 """A hub with its edges, and what people and accidents can do to them."""
 
 import asyncio
-import collections
+import copy
 import math
 import pathlib
 import types
@@ -12,18 +12,25 @@ from federation.api import cluster
 from federation.api import training as training_api
 from federation.kube import stores
 from federation.models.training_view import Training
-from hanse.backup import exporting, importing
+from hanse.backup import archives, exporting, importing
 from hanse.hub import trainings
 from tests.fakes import resources
-from tests.sequences import clock, edges, hub
+from tests.sequences import aggregators, clock, edges, hub, memory, models
 
 KIND = "FederatedTraining"
-EDGES = ("basel", "kiel", "riga")
+EDGES = models.EDGES
+API_FAULT_SECONDS = 40
 DEADLINE_SECONDS = 400
 PLAYED_SECONDS = 900
 """Of a long time, this much is played. It is longer than each deadline."""
 
-Place = tuple[str, str]
+FIRST, SECOND, TUNED = (hub.TEAMS[0], "first"), (hub.TEAMS[1], "second"), (hub.TEAMS[0], "tuned")
+"""The last one starts from the model of the first."""
+
+LASTING_FAULTS = frozenset({"deselected", "days passed", "older export", "claim deleted"})
+"""Their effects outlast a retry."""
+
+Place = memory.Place
 
 
 class World:
@@ -34,15 +41,14 @@ class World:
         self.edges: dict[str, edges.Edge] = {}
         self.server_fault = ""
         self.services: set[Place] = set()
-        self.suffered: dict[str, set[str]] = collections.defaultdict(set)
-        """By the uid of a run, the faults that were present while it was not over."""
-        self.lost_models: set[str] = set()
-        """The models on claims that a user has deleted."""
-        self.deleted_states: list[str] = []
+        self.journals: list[aggregators.Journal] = []
+        """All that have ever existed, by their number."""
+        self.memory = memory.Memory()
         self.quiet_seconds = 0.0
         """The time since the last operation."""
         self.hub = hub.Hub(self)
-        self._halted: set[str] = set()
+        self._looked_at = 0.0
+        self._export: archives.Archive | None = None
 
     async def wait(self, seconds: float) -> None:
         await self._note_faults()
@@ -51,12 +57,13 @@ class World:
             for edge in self.edges.values():
                 await edge.tick()
             await asyncio.sleep(1)
-        self.quiet_seconds += seconds
+        self.quiet_seconds = min(self.quiet_seconds + seconds, self.loop.time() - self.hub.api_fault_ends_at)
         await self._note_faults()  # also for a run that has begun meanwhile
 
     async def wait_long(self, days: float) -> None:
         """Let days pass. Timers that are due afterwards fire at once."""
         await self.wait(PLAYED_SECONDS)
+        self.note_fault("days passed")
         self.loop.skipped_seconds += days * 86_400
         self.hub.coordinator.controller.notify()
         await asyncio.sleep(1)
@@ -72,26 +79,51 @@ class World:
         faults = {f"client {edge.fault}" for edge in self.edges.values()} | {f"server {self.server_fault}"}
         if any(edge.refuses_pods for edge in self.edges.values()):
             faults.add("pod not admitted")
-        for uid in self.suffered:
-            self.suffered[uid] |= faults
+        for fault in faults:
+            self.note_fault(fault)
         for training in await self.trainings():
-            self.suffered[training.resource["metadata"]["uid"]] |= faults | self._passed_deadlines(training)
+            self.memory.note_spec(training, self.loop.time())
+            age = self.now() - self.memory.began_after.setdefault(
+                training.uid, self._looked_at or clock.START
+            )
+            deadlines = ("activeDeadlineSeconds", "preRunningDeadlineSeconds")
+            suffered = self.memory.suffered[training.uid]
+            suffered |= faults | {
+                field for field in deadlines if training.spec.get(field, math.inf) <= age + 1
+            }
+            clusters = training.spec["clusters"]
+            if any(clusters.get("selector", {}).values()) or clusters.get("maximum", 3) < len(EDGES):
+                suffered.add("deselected")
+        self._looked_at = self.now()
 
-    def _passed_deadlines(self, training: Training) -> set[str]:
-        """Return the deadlines that can have passed since the start of the world."""
-        fields = ("activeDeadlineSeconds", "preRunningDeadlineSeconds")
-        return {
-            field for field in fields if training.spec.get(field, math.inf) <= self.now() - clock.START + 1
-        }
+    def note_fault(self, fault: str) -> None:
+        for suffered in self.memory.suffered.values():
+            suffered.add(fault)
 
     def faults_of(self, training: Training) -> set[str]:
-        return self.suffered[training.resource["metadata"]["uid"]]
+        return self.memory.suffered[training.uid]
+
+    def file_of(self, team: str, uri: str) -> pathlib.Path:
+        return (
+            self.hub.volumes[team].directory / uri.removeprefix(f"pvc://{hub.CLAIM}/") / "model.safetensors"
+        )
+
+    def on_new_journal(self, settings) -> None:
+        if settings.reached_round > 1 and not self.memory.suffered[settings.uid] & {
+            "older export",
+            "claim deleted",
+        }:
+            self.memory.violations.append(
+                f"the journal of {settings.name} is gone in round {settings.reached_round}"
+            )
 
     def on_state_deleted(self, edge: edges.Edge, uid: str) -> None:
         """Note that an edge has deleted a client's state, if the training stands still and may need it."""
         for resource in self.hub.coordinator.controller.cached(KIND) if self.hub.coordinator else ():
-            if resource["metadata"]["uid"] == uid and Training(resource).phase in ("Waiting", "Suspended"):
-                self.deleted_states.append(f"{edge.name} of {Training(resource).full_name}")
+            training = Training(resource)
+            stands_still = training.uid == uid and training.phase in ("Waiting", "Suspended", "Pending")
+            if stands_still and "older export" not in self.faults_of(training):
+                self.memory.violations.append(f"{edge.name} has deleted its state of {training.full_name}")
 
     # -- a team
 
@@ -105,10 +137,19 @@ class World:
             clusters={"minimum": minimum},
             round={"deadlineSeconds": DEADLINE_SECONDS},
             client={"resources": {"limits": {"memory": "1Gi"}}},
+            server={"image": hub.IMAGE},
             model={"keepRounds": 1},
             retrainPolicy="OnChange",
         )
+        if place == TUNED:
+            await self.hub.api.get(KIND, FIRST[1], FIRST[0])
+            self.memory.removed.discard(FIRST)
+            manifest["spec"] |= {"model": {"from": {"training": FIRST[1]}}, "retrainPolicy": "Never"}
         await self.hub.api.create(manifest)
+
+    async def delete(self, place: Place) -> None:
+        await self.hub.api.delete(KIND, place[1], place[0])
+        self.memory.removed.add(place)
 
     async def edit(self, place: Place, change: dict) -> None:
         """Patch a training's spec, unless the API server would refuse the result."""
@@ -119,6 +160,7 @@ class World:
 
     async def retry(self, place: Place) -> None:
         await trainings.retry(self._session(), "/".join(place))
+        self.faults_of(await self.find(place)).intersection_update(LASTING_FAULTS)
 
     async def serve(self, place: Place) -> None:
         spec = {"model": {"training": place[1]}, "rollout": {"metric": "accuracy", "mode": "Max"}}
@@ -127,9 +169,15 @@ class World:
 
     async def delete_claim(self, team: str) -> None:
         if await self.hub.has_claim(team):
-            cards = self.hub.volumes[team].directory.rglob("card.json")
-            self.lost_models |= {str(card.parent) for card in cards}
+            self.note_fault("claim deleted")
             await self.hub.delete_claim(team)
+            for file in [
+                file for file in self.memory.models if self.hub.volumes[team].directory in file.parents
+            ]:
+                del self.memory.models[file]
+                self.memory.lost_models.add(file)
+                self.memory.freed_places.add(file)
+            self.memory.served_accuracy.clear()
 
     # -- an edge's owner and the hub's operator
 
@@ -155,6 +203,22 @@ class World:
         await self.hub.api.patch(*edge_clusters.key(name), {"spec": {"acceptance": "Expelled"}})
         self.edges[name].uninstall()
 
+    async def limit_trainings(self, name: str, count: int) -> None:
+        await self.hub.api.patch(*edge_clusters.key(name), {"spec": {"maximumTrainings": count}})
+
+    def disturb_api_server(self, fault: str) -> None:
+        self.hub.api_fault, self.hub.api_fault_ends_at = fault, self.loop.time() + API_FAULT_SECONDS
+
+    async def switch_off(self, name: str, days: float) -> None:
+        edge = self.edges[name]
+        was_cut_off, edge.is_cut_off = edge.is_cut_off, True
+        await self.wait_long(days)
+        edge.is_cut_off = was_cut_off
+
+    async def upgrade(self, seconds: int) -> None:
+        self.hub.is_upgraded = True
+        await self.restart_coordinator(seconds)
+
     async def stop_coordinator(self) -> None:
         """Only a new leader reads heartbeats, so only the last ones are recorded."""
         for edge in self.edges.values():
@@ -169,7 +233,27 @@ class World:
 
     async def export_and_import(self, seconds: int) -> None:
         """Export the hub, lose its cluster, and import it into another one with the same volumes."""
-        archive = await exporting.read(self._session(), hub.NAMESPACE)
+        await self._import(await exporting.read(self._session(), hub.NAMESPACE), seconds)
+
+    async def export(self) -> None:
+        self._export = await exporting.read(self._session(), hub.NAMESPACE)
+
+    async def import_older_export(self, seconds: int) -> None:
+        """Lose the cluster, and import what `export` has saved. Edges that it lacks join again."""
+        if self._export is None:
+            return
+        self.note_fault("older export")
+        await self._import(copy.deepcopy(self._export), seconds)
+        for training in await self.trainings():
+            self.faults_of(training).update({"older export"}, *self.memory.suffered.values())
+        self.memory.lost_models |= {file for file in self.memory.models if not file.exists()}
+        self.memory.removed.add(FIRST)
+        self.memory.served_accuracy.clear()
+        for name, edge in self.edges.items():
+            if edge.has_agent:
+                await self.join(name)
+
+    async def _import(self, archive: archives.Archive, seconds: int) -> None:
         await self._move_volumes(seconds)
         plan = importing.ImportPlan(stores.Key("Secret", "hanse-ca", hub.NAMESPACE), [], [], [])
         await importing.carry_out(self._session(), archive, plan)

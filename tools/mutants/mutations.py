@@ -135,7 +135,9 @@ def _omissions(node: cst.CSTNode) -> Iterator[tuple[cst.CSTNode, cst.CSTNode]]:
     if isinstance(node, cst.Expr | cst.Assign | cst.Del):
         if isinstance(node, cst.Del) or matchers.matches(node, _CALL | _STORE):
             yield node, cst.Pass()
-    elif isinstance(node, cst.If) and not isinstance(node.test, cst.BooleanOperation | cst.NamedExpr):
+    elif isinstance(node, cst.If) and isinstance(node.test, cst.NamedExpr):
+        yield node.test.value, cst.Name("None")
+    elif isinstance(node, cst.If) and not isinstance(node.test, cst.BooleanOperation):
         yield node.test, cst.Name("False")
     elif isinstance(node, cst.BooleanOperation) and not matchers.matches(node.right, _EMPTY):
         for operand in (node.left, node.right):
