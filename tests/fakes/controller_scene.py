@@ -188,6 +188,7 @@ class Scene:
         hub_namespace: str = "",
         first_uid: int = 1,
         claim: str = "",
+        retries: bool = False,
     ) -> None:
         uids = (f"uid-{n}" for n in itertools.count(first_uid))
         self.now = START
@@ -210,7 +211,7 @@ class Scene:
             revoke=self._revoke,
             cluster_store=edge_clusters.EdgeClusters(self.store, lambda: self.now),
             now=lambda: self.now,
-            limits=snapshot.GracePeriods(),
+            limits=snapshot.GracePeriods(retries_failed_trainings=retries),
             stop_grace_seconds=stop_grace_seconds,
             finished_kept=finished_kept,
             hub_namespace=hub_namespace,

@@ -384,7 +384,8 @@ def test_a_hub_moves_to_another_api_server(hub: Terminal, tmp_path: pathlib.Path
             assert f"still to copy: Secret {TEAM}/weather" in run(target, "admin", "import", *options)
 
         after, bergen = target.get(TRAINING, "tides", TEAM), target.get("EdgeCluster", "bergen")
-        assert (replicas(), runs.uid(after), after["status"]["phase"]) == (2, runs.uid(before), "Running")
+        assert (replicas(), runs.uid(after), after["status"]["phase"]) == (2, runs.uid(before), "Waiting")
+        assert after["status"]["summary"]["reason"] == "Imported"
         assert (bergen["spec"]["acceptance"], bergen["status"]["joinedAt"]) == ("Expelled", THEN)
         uid = after["metadata"]["uid"]
         assert target.do(lambda api: round_history.read_part(api, TEAM, uid, 0)) == b"{}\n"

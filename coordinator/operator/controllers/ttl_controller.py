@@ -14,7 +14,7 @@ import json
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from coordinator.operator.planning import runs, snapshot
+from coordinator.operator.planning import retries, runs, snapshot
 from coordinator.operator.storage import cluster_objects, finished_records
 from coordinator.operator.trainings import aggregator_workloads, exports
 from federation.api import reasons
@@ -155,7 +155,7 @@ class TtlController:
         expires_at = runs.expires_at(training)
         if expires_at is None or expires_at > self._now():
             return expires_at
-        if self._awaits_export(key) or (self._is_first_model(key) and not runs.counts(training.spec)):
+        if self._awaits_export(key) or (self._is_needed(key) and not runs.counts(training.spec)):
             return self._now() + IN_USE_SECONDS
         if runs.counts(training.spec):
             await self.clear(training)
@@ -170,8 +170,10 @@ class TtlController:
         is_recent = ended_at is not None and self._now() < ended_at.timestamp() + EXPORT_SECONDS
         return is_recent and self._trackers.is_incomplete(training.uid)
 
-    def _is_first_model(self, key: stores.Key) -> bool:
-        """Return whether another training names this one in spec.model.from, and may yet start from it."""
+    def _is_needed(self, key: stores.Key) -> bool:
+        """Return whether only its journal has its rounds, or another training may yet start from it."""
+        if retries.has_last_copy(Training(self._trainings.get(key, {}))):
+            return True
         return any(
             other.namespace == key.namespace
             and other != key
@@ -184,7 +186,7 @@ class TtlController:
         again_at = None
         for namespace, name in runs.surplus([self._trainings[key] for key in finished], self._kept):
             key = stores.Key("FederatedTraining", name, namespace)
-            if self._awaits_export(key) or self._is_first_model(key):
+            if self._awaits_export(key) or self._is_needed(key):
                 again_at = again_at or self._now() + IN_USE_SECONDS
                 continue
             try:

@@ -13,6 +13,7 @@ from coordinator.operator.planning import runs, snapshot
 from federation.api import conditions, failures, meta, reasons
 from federation.api import training as training_api
 from federation.models import training_status
+from federation.models.training_view import Training
 
 Condition = reasons.TrainingCondition
 Reason = reasons.TrainingReason
@@ -38,6 +39,11 @@ def is_possible(snap: snapshot.Snapshot) -> bool:
 def is_awaited(training: snapshot.Training) -> bool:
     """Return whether the training has failed, and a user may still continue it."""
     return training_status.may_retry(training.status) and not training.spec.stop
+
+
+def has_last_copy(training: Training) -> bool:
+    """Return whether a failed training has finished rounds that only its journal holds."""
+    return training.may_retry and training.current_round > 1 and training.model is None
 
 
 def is_due(training: snapshot.Training) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import json
 from typing import Any
 
@@ -251,3 +252,23 @@ async def test_the_limit_deletes_the_training_that_ended_first_also_after_an_err
         await finish(scene)
     await pass_time(scene, 5)
     assert refused and [await exists(scene, name) for name in ("older", "newer")] == [False, True]
+
+
+@pytest.mark.parametrize("scene", [{"retries": True}], indirect=True)
+@pytest.mark.parametrize(
+    ("number", "has_model", "spec", "stays"),
+    [(2, False, {}, True), (1, False, {}, False), (2, True, {}, False), (2, False, {"stop": True}, False)],
+)
+async def test_a_clean_up_spares_the_last_copy_of_finished_rounds(
+    scene: Scene, number: int, has_model: bool, spec: dict[str, Any], stays: bool
+) -> None:
+    failed = final_report.build("QuorumLost", "Too few.")
+    if has_model:
+        failed = dataclasses.replace(failed, model_uri=DONE.model_uri, model_sha256=DONE.model_sha256)
+    await scene.apply()
+    scene.edges.aggregator = snapshot.Aggregator(
+        progress=hub_messages.Progress(round=number, finished=failed)
+    )
+    await scene.notify()
+    await scene.apply(ttlSecondsAfterFinished=0, **spec)
+    assert await exists(scene) is stays
