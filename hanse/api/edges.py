@@ -51,6 +51,7 @@ class Edge:
         proxy: str = "",
         pull_secret: str = "",
         skip_checks: bool = False,
+        replace_hub: bool = False,
         timeout: float | str = "5m",
         quiet: bool = False,
     ) -> None:
@@ -73,6 +74,7 @@ class Edge:
                 storage_class=storage_class,
                 proxy=proxy,
                 pull_secret=pull_secret,
+                replaces_hub=replace_hub,
             )
             session.run(joining.join, request, timeout=time_spans.seconds(timeout), skip_checks=skip_checks)
 

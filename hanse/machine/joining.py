@@ -105,6 +105,9 @@ def plan(request: joining.Request, *, in_foreground: bool) -> MachineJoinPlan:
         earlier_settings, has_joined=earlier is not None and earlier.has_joined
     )
     invitation = joining.invitation(request, installation)
+    consequence = joining.describe_change_of_hub(invitation, installation, on_machine=True)
+    if consequence and not request.replaces_hub:
+        raise joining.OtherFederation(consequence)
     if not invitation.proxy:  # a service does not inherit the variables of this shell
         try:
             invitation = dataclasses.replace(invitation, proxy=proxies.choose(invitation.hub, os.environ))

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import dataclasses
 import os
 import sys
-from collections.abc import Mapping
-from typing import Annotated
+from collections.abc import Callable, Mapping
+from typing import Annotated, TypeVar
 
 import typer
 
@@ -15,6 +16,8 @@ from hanse.edge import machines
 from hanse.edge.membership import edge_manifests, joining
 from hanse.session.errors import Refused
 from hanse.session.session import Session
+
+_Plan = TypeVar("_Plan")
 
 
 def join(
@@ -116,6 +119,10 @@ def join(
             help="With --apply: apply even if a check finds that the agent's pod could not run here.",
         ),
     ] = False,
+    replace_hub: Annotated[
+        bool,
+        typer.Option("--replace-hub", help="Take this edge out of another federation without asking."),
+    ] = False,
     timeout: Annotated[
         float, times.option("With --apply: how long to wait, such as 90s or 10m (default: 5m).")
     ] = 300.0,
@@ -156,7 +163,7 @@ def join(
             raise Refused("--machine joins this machine; leave out --kubeconfig and --context")
         labelled = None if labels is None else parsed_labels(labels)
         in_foreground = foreground or (on_machine is not None and not on_machine.is_service)
-        request = joining.Request(hub, token, ca_hash, name, labelled, proxy=proxy)
+        request = joining.Request(hub, token, ca_hash, name, labelled, proxy=proxy, replaces_hub=replace_hub)
         _join_machine(session, request, in_foreground, timeout, form)
         return
     if only_setup:
@@ -177,6 +184,7 @@ def join(
         proxy=proxy,
         pull_secret=pull_secret,
         only_invitation=only_invitation,
+        replaces_hub=replace_hub,
     )
     if not apply:
         plan = joining.plan_for_printing(session, request)
@@ -206,7 +214,9 @@ def join(
                 "`kubectl apply --server-side -f -`"
             )
         return
-    plan = session.run(joining.join, request, timeout=timeout, skip_checks=skip_checks)
+    plan = _asking(
+        request, lambda asked: session.run(joining.join, asked, timeout=timeout, skip_checks=skip_checks)
+    )
     name = plan.invitation.cluster
     if form.is_document:
         result = {
@@ -221,12 +231,25 @@ def join(
     session.reporter.progress(plan.outcome)
 
 
+def _asking(request: joining.Request, attempt: Callable[[joining.Request], _Plan]) -> _Plan:
+    """Return the attempt's result. If it would leave another federation, ask at the terminal first."""
+    try:
+        return attempt(request)
+    except joining.OtherFederation as refusal:
+        if not sys.stdin.isatty():
+            raise
+        output.note(refusal.consequence)
+        if not typer.confirm("Take this edge out of its federation?", err=True):
+            raise Refused("nothing was changed") from None
+    return attempt(dataclasses.replace(request, replaces_hub=True))
+
+
 def _join_machine(
     session: Session, request: joining.Request, in_foreground: bool, timeout: float, form: output.Output
 ) -> None:
     from hanse.machine import joining as machine_joining
 
-    plan = machine_joining.plan(request, in_foreground=in_foreground)
+    plan = _asking(request, lambda asked: machine_joining.plan(asked, in_foreground=in_foreground))
     for line in plan.lines():
         session.reporter.progress(line)
     if in_foreground:

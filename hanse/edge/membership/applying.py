@@ -129,3 +129,14 @@ async def apply(api: client.Client, manifest: edge_manifests.Manifest) -> None:
         await api.apply(nothing, field_manager=FORMER_FIELD_MANAGER)
     if manifest["kind"] == "CustomResourceDefinition":
         await join_progress.wait_until_served(api, manifest["metadata"]["name"])
+
+
+async def keep_bindings_of_others(api: client.Client) -> None:
+    """Give an agent in another namespace its own bindings. Up to 0.6.0, it took the usual ones."""
+    kind = "ValidatingAdmissionPolicyBinding"
+    for name in edge_manifests.PROTECTIONS:
+        binding = await kube_api.absent_is_none(api.get(kind, name))
+        namespace = binding["spec"]["paramRef"]["namespace"] if binding else edge_manifests.NAMESPACE
+        for manifest in edge_manifests.setup(namespace=namespace):
+            if (manifest["kind"], manifest["metadata"]["name"]) == (kind, f"{name}-{namespace}"):
+                await apply(api, manifest)

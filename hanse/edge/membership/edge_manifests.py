@@ -39,6 +39,8 @@ GATE: Final = "hanse-gate"
 """The gate's Service and NetworkPolicy, and the claim with its audit log."""
 GUARD: Final = "hanse-keep-edge"
 """The admission policy that refuses to delete the namespace, the CRDs and the gate's claim."""
+PROTECTIONS: Final = ("hanse-keep-rules", "hanse-keep-privacy")
+"""The admission policies that refuse CRDs which would drop an owner's fields. All agents share them."""
 GUARD_KINDS: Final = ("ValidatingAdmissionPolicyBinding", "ValidatingAdmissionPolicy")
 OBSOLETE: Final = (("NetworkPolicy", "hanse-agent-relay"), ("Service", AGENT))
 """Kinds and names of objects that releases without a gate installed behind an HTTP proxy."""
@@ -365,6 +367,7 @@ def _moved(manifest: Manifest, namespace: str) -> Manifest:
         subject["namespace"] = namespace
     if parameters := moved.get("spec", {}).get("paramRef"):
         parameters["namespace"] = namespace
+        moved["metadata"]["name"] += f"-{namespace}"  # a binding has no namespace, and each agent needs one
     return dict(moved)
 
 

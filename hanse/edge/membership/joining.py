@@ -8,9 +8,11 @@ import dataclasses
 import re
 from collections.abc import Mapping, Sequence
 
+from federation.api import sentences
 from federation.api.text import typing_slips
 from federation.kube import errors
 from federation.system import version
+from federation.trust import bundle
 from federation.wire import proxies
 from hanse.edge.membership import (
     api_server_ports,
@@ -44,6 +46,15 @@ class Request:
     proxy: str = dataclasses.field(default="", repr=False)
     pull_secret: str = ""
     only_invitation: bool = False
+    replaces_hub: bool = False
+
+
+class OtherFederation(Refused):
+    """The join would take the edge out of its federation, and its owner has not confirmed that."""
+
+    def __init__(self, consequence: str) -> None:
+        super().__init__(f"nothing was changed: {consequence} To change the hub, add --replace-hub")
+        self.consequence = consequence
 
 
 @dataclasses.dataclass(frozen=True)
@@ -139,6 +150,24 @@ def invitation(request: Request, installation: installed.Installed) -> edge_mani
     )
 
 
+def describe_change_of_hub(
+    invited: edge_manifests.Invitation, installation: installed.Installed, *, on_machine: bool = False
+) -> str:
+    """Return what an owner must know if an invitation is for another federation; otherwise "".
+
+    A hub can move, and it can change its CA. The line of another hub differs in both, and has a token.
+    """
+    is_other = invited.hub != installation.hub and bundle.check_pin(invited.ca_hash) != installation.ca_hash
+    if not (installation.has_joined and invited.token and is_other):
+        return ""
+    way = "use another machine" if on_machine else "install a second agent: add -n NAMESPACE with a new name"
+    return (
+        f"{installation.cluster} is in the federation at {installation.hub}, and this line takes it out, to "
+        f"{invited.hub}. Your rules stay, so that hub's teams get what teams of the same name were allowed. "
+        f"To be in both, {way}."
+    )
+
+
 def plan(request: Request, installation: installed.Installed) -> JoinPlan:
     """Return the manifests for an edge that has this installation. Raises: Refused."""
     invited = invitation(request, installation)
@@ -161,6 +190,8 @@ def plan_for_printing(session: Session, request: Request) -> JoinPlan:
     async def keep_settings(connected: Session) -> JoinPlan:
         async with asyncio.timeout(LOOKUP_SECONDS):
             installation = await installed.find(connected.api, request.namespace)
+            if consequence := describe_change_of_hub(fresh.invitation, installation):
+                connected.note(consequence)
             if installation.cluster != fresh.invitation.cluster:
                 return fresh
             planned = plan(request, installation)
@@ -186,6 +217,10 @@ async def join(session: Session, request: Request, *, timeout: float, skip_check
     await join_progress.wait_for_deleted_namespace(api, namespace, report, timeout)
     planned = plan(request, await installed.find(api, namespace))
     invitation = planned.invitation
+    if (consequence := describe_change_of_hub(invitation, planned.installation)) and not request.replaces_hub:
+        raise OtherFederation(consequence)
+    if not planned.installation.settings:
+        await _note_earlier_rules(session, namespace)
     if proxies.login_of(invitation.proxy) and not invitation.mounts_proxy_login:
         report("this older agent needs the proxy's password in its ConfigMap; upgrade it and run this again")
     if not (skip_checks or request.only_invitation):
@@ -205,6 +240,15 @@ async def join(session: Session, request: Request, *, timeout: float, skip_check
             f"`kubectl -n {namespace} logs deployment/{edge_manifests.AGENT}`"
         ) from error
     return planned
+
+
+async def _note_earlier_rules(session: Session, namespace: str) -> None:
+    """`hanse leave` keeps the rules, which the owner may have written for another hub."""
+    with contextlib.suppress(errors.NotFound, errors.Forbidden):
+        if names := [
+            item["metadata"]["name"] for item in (await session.api.list("EdgePolicy", namespace)).items
+        ]:
+            session.note(f"the rules of EdgePolicy {sentences.listed(names)} apply to this hub's teams too")
 
 
 def _changes_proxy(planned: JoinPlan) -> bool:
@@ -236,6 +280,8 @@ async def _apply(session: Session, planned: JoinPlan, *, skip_checks: bool) -> N
     claim_fault = "" if request.only_invitation else await gate_mounts.find_fault(api, request.namespace)
     if installation.proxy and _changes_proxy(planned):  # it must not get the password of the previous one
         await applying.remove_proxy_login(api, request.namespace)
+    if request.namespace == edge_manifests.NAMESPACE and not request.only_invitation:
+        await applying.keep_bindings_of_others(api)
     for manifest in objects:
         await applying.apply(api, manifest)
     if claim_fault:  # only now, so that no agent of an earlier release starts and adds the claim again

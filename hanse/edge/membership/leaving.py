@@ -29,7 +29,7 @@ _USER_ROLES = ("hanse-datasets-view", "hanse-datasets-edit")
 
 _KEEPS = tuple(
     (kind, name)
-    for name in (edge_manifests.GUARD, "hanse-keep-rules", "hanse-keep-privacy")
+    for name in (edge_manifests.GUARD, *edge_manifests.PROTECTIONS)
     for kind in edge_manifests.GUARD_KINDS
 )
 """Protect the CRDs. The first refuses to delete them."""
@@ -210,6 +210,11 @@ async def _purgeable(api: client.Client, namespace: str) -> list[Item]:
         items.append(("PersistentVolumeClaim", name))
     if await kube_api.absent_is_none(api.get("NetworkPolicy", edge_manifests.DENY_POLICY, namespace)):
         items.append(("NetworkPolicy", edge_manifests.DENY_POLICY))
+    with contextlib.suppress(errors.Forbidden):  # a binding without rules in its namespace does nothing
+        for name in edge_manifests.PROTECTIONS:
+            binding = ("ValidatingAdmissionPolicyBinding", f"{name}-{namespace}")
+            if await kube_api.absent_is_none(api.get(*binding)):
+                items.append(binding)
     if is_used:
         return items
     for name in _USER_ROLES:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import json
 
+import pytest
 from typer import testing
 
 from hanse.cli import root
-from hanse.edge.membership import edge_manifests
+from hanse.edge.membership import edge_manifests, installed, joining
 from tests.fakes import fast_yaml
 from tests.fakes.invitations import CA_HASH, TOKEN, invitation
 
@@ -60,3 +61,39 @@ def test_the_command_refuses_in_one_sentence() -> None:
     )
     assert result.exit_code == 2
     assert result.stderr == "hanse: HUB 'hub': want HOST:PORT, such as hub.example.org:443\n"
+
+
+@pytest.mark.parametrize(
+    ("hub", "ca", "token", "has_joined", "asks"),
+    [
+        ("second.example:443", "b", TOKEN, True, True),
+        ("first.example:443", "b", TOKEN, True, False),  # the hub has changed its CA
+        ("moved.example:443", "a", TOKEN, True, False),
+        ("moved.example:443", "b", "", True, False),  # only its own hub knows the edge's key
+        ("second.example:443", "b", TOKEN, False, False),  # the first line had a slip
+    ],
+)
+def test_only_the_line_of_another_hub_needs_a_confirmation(hub, ca, token, has_joined, asks) -> None:
+    settings = {
+        "enrollment_address": "first.example:443",
+        "ca_pin": "sha256:" + "a" * 64,
+        "cluster": "zurich",
+    }
+    installation = installed.Installed(settings, has_joined=has_joined)
+    invitation = joining.invitation(joining.Request(hub, token, "sha256:" + ca * 64), installation)
+    assert ("second agent" in joining.describe_change_of_hub(invitation, installation)) == asks
+    assert (
+        "another machine" in joining.describe_change_of_hub(invitation, installation, on_machine=True)
+    ) == asks
+
+
+def test_two_agents_share_no_binding_of_an_admission_policy() -> None:
+    first, second = (
+        {
+            item["metadata"]["name"]
+            for item in edge_manifests.setup(namespace=name)
+            if "Binding" in item["kind"]
+        }
+        for name in ("hanse", "hanse-second")
+    )
+    assert len(first) == len(second) == 2 and not first & second
