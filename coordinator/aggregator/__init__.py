@@ -11,6 +11,7 @@ An update passes through its packages in this order:
 6. `recording`: the history of all rounds, for `hanse ui`, metrics and trackers.
 
 With secure aggregation, `masked` is between `serverapp` and `rounds`. `confidential` attests the process.
+`client_ledger` remembers each client's attempts and state marks, and `state_losses` judges those.
 `packages` keeps the wheels and files that an app brings, and sends them to the edges.
 
 Start reading in `app`, which connects these parts, and `driver`, which carries out what `rounds` decides.

@@ -422,6 +422,8 @@ class Aggregator:
         model_note += (
             f" {divergence.sentence(self._progress.metrics(), has_known_cause=has_known_cause)}".rstrip()
         )
+        if empty_round := self._watcher.round_without_examples:
+            model_note += f" Round {empty_round} changed nothing, because all of its replies had 0 examples."
         if not self._progress.is_exact:
             model_note += f" {failures.NOT_EXACT}"
         if not self._watcher.ended_early:
@@ -438,6 +440,10 @@ class Aggregator:
             why = "The ServerApp returned without sending a message, so nobody has trained"
             step = "call its strategy's start(grid, …) with at least one round"
             return final_report.build(reasons.TrainingReason.NO_CLUSTER_ASKED, f"{why}; {step}, then {again}")
+        if self._watcher.round_without_examples and not self._watcher.trained:
+            why = "No round has changed the model, because all replies had 0 examples"
+            step = "check the clusters' data, and the num-examples that the ClientApp reports"
+            return final_report.build(reasons.TrainingReason.NO_EXAMPLES, f"{why}; {step}, then {again}")
         if not participation.lacks_replies(has_model=self._watcher.kept[0] is not None):
             return None
         why = "The ServerApp returned, but no cluster has done its work: each reply was an error, or missing"

@@ -175,6 +175,8 @@ class Driver:
         self._ledger = client_ledger.ClientLedger({}, lambda *_: None, client_ledger.NoJournal())
         self._sent_before: dict[int, list[str]] = {}
         """By node that has not connected yet, the open messages that an earlier process has sent to it."""
+        self._nodes_ahead: set[int] = set()
+        """Those that have done work which this process has not found in the journal."""
         self._arrived: dict[tuple[str, int], ReceivedReply] = {}
         self._late_replies: dict[str, ReceivedReply] = {}
         self._missed: dict[int, Push] = {}  # by node, so that slow clients cost at most two models each
@@ -251,19 +253,29 @@ class Driver:
 
         If the journal has gone back in time, the client will not answer a message that it is done with.
         """
-        sent_before, is_ahead = self._sent_before.pop(node, ()), self._ledger.is_ahead(last_settled)
-        for message_id in sent_before:
-            if message_id in self._pushed and (
-                is_ahead or self._ledger.wire_id(message_id, node) == last_settled
-            ):
-                self._ledger.renew(message_id, node)
-        if is_ahead and node not in self._latest_sessions:
-            self._note_loss(node, state_losses.JOURNAL, state_losses.Kind.OLDER)
+        is_ahead = self._ledger.is_ahead(last_settled)
+        answered = [
+            message_id
+            for message_id in self._sent_before.pop(node, ())
+            if message_id in self._pushed
+            and (is_ahead or self._ledger.wire_id(message_id, node) == last_settled)
+        ]
+        for message_id in answered:
+            self._ledger.renew(message_id, node)
+        if answered or is_ahead:
+            self._note_lost_work(node)
 
     def reply_begins(self, node: int, header: pb.MessageHeader) -> None:
         """Compare the state from which a client has answered with that of its earlier replies."""
+        if self._ledger.is_ahead(header.reply_to_message_id):
+            self._note_lost_work(node)
         for part, kind in self._ledger.note_marks(node, header.reply_to_message_id, header.state_marks):
             self._note_loss(node, part, kind)
+
+    def _note_lost_work(self, node: int) -> None:
+        if node not in self._nodes_ahead:
+            self._nodes_ahead.add(node)
+            self._note_loss(node, state_losses.JOURNAL, state_losses.Kind.OLDER)
 
     def _note_loss(self, node: int, part: str, kind: state_losses.Kind) -> None:
         loss = state_losses.Loss(self._machine.round, part, kind, self._machine.cluster(node))

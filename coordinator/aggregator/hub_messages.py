@@ -72,6 +72,7 @@ class Progress:
     reason: why the training cannot continue now, as `message` explains; empty if it can.
     diverged: what the app did differently when it ran again after a crash; empty if nothing.
     unevaluated_round: the round of the last evaluation, if no cluster has answered it.
+    unused_clusters: those that have answered training messages, although no update of theirs has counted.
     round_started_at: Unix seconds.
     round_seconds, finished: only the hub sets these.
     """
@@ -92,6 +93,7 @@ class Progress:
     round_seconds: tuple[float, ...] = ()
     finished: final_report.Finished | None = None
     unevaluated_round: int | None = None
+    unused_clusters: tuple[str, ...] = ()
 
 
 KEPT_ROUND_SECONDS = 100
@@ -153,6 +155,7 @@ def progress_to_wire(report: Progress) -> pb.ProgressReport:
         reason=report.reason,
         diverged=report.diverged,
         unevaluated_round=report.unevaluated_round,
+        unused_clusters=report.unused_clusters,
         round_started_at=report.round_started_at,
         clusters=[
             pb.ClusterProgress(cluster=name, **dataclasses.asdict(cluster))
@@ -200,6 +203,9 @@ def progress_from_wire(message: pb.ProgressReport) -> Progress:
         unevaluated_round=_count(message.unevaluated_round)
         if message.HasField("unevaluated_round")
         else None,
+        unused_clusters=tuple(
+            filter(meta.is_dns_label, message.unused_clusters[: training.MAXIMUM_CLUSTERS])
+        ),
         round_started_at=_moment(message.round_started_at),
         clusters={
             entry.cluster: ClusterProgress(

@@ -12,6 +12,9 @@ from flwr.app import Message
 
 from coordinator.aggregator.rounds import events
 
+_REVOCABLE_ROUNDS = 16
+"""In a replay, the refusal of an update may be reported some rounds later."""
+
 
 class Participation:
     """Only grows, so the app's threads need no lock. A resumed app notes the journal's replies again."""
@@ -48,3 +51,28 @@ class Participation:
     def unevaluated_round(self) -> int | None:
         """The round of the last evaluation, if no cluster has answered it."""
         return self._evaluation_round if self._evaluated_round < self._evaluation_round else None
+
+
+class UpdateCounts:
+    """Finds the clusters that have answered training messages, although no update of theirs has counted."""
+
+    def __init__(self) -> None:
+        self._counted_rounds: dict[str, set[int]] = {}
+        """By cluster that has answered, a few rounds in which its update was accepted."""
+
+    def accepted(self, cluster: str, round_number: int) -> None:
+        rounds = self._counted_rounds.setdefault(cluster, set())
+        rounds.add(round_number)
+        if len(rounds) > _REVOCABLE_ROUNDS:
+            rounds.remove(sorted(rounds)[1])  # the first one stays, because no refusal of it can follow
+
+    def refused(self, cluster: str, round_number: int) -> None:
+        """A strategy may refuse an update that the checks have accepted."""
+        self._counted_rounds.setdefault(cluster, set()).discard(round_number)
+
+    def has_counted(self) -> dict[str, bool]:
+        """Return for each cluster that has answered whether an update of it has counted."""
+        return {cluster: bool(rounds) for cluster, rounds in self._counted_rounds.items()}
+
+    def unused(self) -> tuple[str, ...]:
+        return tuple(sorted(cluster for cluster, rounds in self._counted_rounds.items() if not rounds))

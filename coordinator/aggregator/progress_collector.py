@@ -43,6 +43,14 @@ update is not made good by a successful evaluation.
 """
 
 
+_OF_UNUSED_UPDATES = frozenset(
+    {
+        reasons.ClusterReason.UPDATE_REFUSED,
+        reasons.ClusterReason.REPLY_STOPPED,
+        reasons.ClusterReason.CLIENT_APP_FAILED,
+    }
+)
+
 _TRAIN = instructions.Phase.TRAIN
 _OF_REPLIES = frozenset({_TRAIN, instructions.Phase.EVALUATE, instructions.Phase.QUERY})
 
@@ -97,6 +105,7 @@ class Collector:
         """False once a client has said that a restart has reset a part of its state."""
         self._lock = threading.Lock()
         self._clusters: dict[str, _Cluster] = {}
+        self._updates = participation.UpdateCounts()
         self._round = 0
         self._rounds_total = 0
         self._phase: str = instructions.Phase.WAITING_FOR_CLIENTS
@@ -142,6 +151,11 @@ class Collector:
             entry.update(report.state, report.reason, message, self._reply_phase)
             entry.round = report.round or entry.round
             reported, trains = report.state is reasons.ClusterState.REPORTED, self._reply_phase == _TRAIN
+            is_replayed = reported and not self._reply_phase
+            if report.reason in _OF_UNUSED_UPDATES and (trains or is_replayed):
+                self._updates.refused(report.cluster, report.round)
+            elif reported and trains and not report.reason:
+                self._updates.accepted(report.cluster, report.round)
             entry.trains |= trains and (reported or report.reason in _LASTING)
             if reported and report.reason == reasons.ClusterReason.UPDATE_REFUSED:
                 entry.last_update_at, entry.examples = entry.before
@@ -202,7 +216,7 @@ class Collector:
         with self._lock:
             metrics = [[*key, dict(values)] for key, values in self._metrics.items()]
             examples = {name: entry.examples for name, entry in self._clusters.items()}
-            return {"metrics": metrics, "examples": examples}
+            return {"metrics": metrics, "examples": examples, "updates": self._updates.has_counted()}
 
     def restore(self, number: int, saved: Mapping[str, Any]) -> None:
         """Restore the state of an earlier process's rounds up to this one."""
@@ -214,14 +228,21 @@ class Collector:
                 self._unreported.append((round_number, phase))
             for name, count in saved["examples"].items():
                 self._clusters.setdefault(name, _Cluster()).examples = count
+            of_older_release = {name: True for name, count in saved["examples"].items() if count is not None}
+            for name, has_counted in saved.get("updates", of_older_release).items():
+                (self._updates.accepted if has_counted else self._updates.refused)(name, number)
 
-    def replayed(self, number: int | None, kind: events.Kind, examples: Mapping[str, int]) -> None:
-        """Record a phase that an earlier process had finished, with the examples of each cluster."""
+    def replayed(self, number: int | None, kind: events.Kind, verdicts: Mapping[str, events.Verdict]) -> None:
+        """Record a phase that an earlier process had finished, with the verdict on each cluster's reply."""
         with self._lock:
             self._round = max(number or 0, self._round)
-            if kind is events.Kind.TRAIN:
-                for cluster, count in examples.items():
-                    self._clusters.setdefault(cluster, _Cluster()).examples = count
+            for cluster, verdict in verdicts.items() if kind is events.Kind.TRAIN else ():
+                if not isinstance(verdict, events.Accepted):
+                    self._updates.refused(cluster, number or 0)
+                    continue
+                self._updates.accepted(cluster, number or 0)
+                if verdict.examples:
+                    self._clusters.setdefault(cluster, _Cluster()).examples = verdict.examples
 
     def transferred(self, cluster: str, *, sent: int = 0, received: int = 0) -> None:
         """Count bytes that were sent to a cluster's client or received from it."""
@@ -373,6 +394,7 @@ class Collector:
                 reason=reason or self._reason,
                 diverged=f"{self._diverged} {state_losses.describe(self.state_losses)}".strip(),
                 unevaluated_round=self._unevaluated_round,
+                unused_clusters=self._updates.unused(),
                 round_started_at=self._round_started_at,
                 clusters={
                     name: hub_messages.ClusterProgress(

@@ -64,7 +64,7 @@ _WHAT = {
 def describe(losses: Iterable[Loss]) -> str:
     """Return sentences for the status; empty if there are no losses."""
     groups: dict[tuple[int, str, Kind], list[str]] = collections.defaultdict(list)
-    for loss in sorted(losses):
+    for loss in sorted(losses, key=lambda loss: (loss.round, loss.part != JOURNAL, loss)):
         groups[loss.round, loss.part, loss.kind].append(loss.cluster)
     texts = []
     for (number, part, kind), clusters in list(groups.items())[:_NAMED_GROUPS]:

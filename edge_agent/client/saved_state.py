@@ -338,7 +338,8 @@ class SavedState:
             # After a restart of the training the state is written even if it is equal to that of the old
             # history, so that a restarted client does not take it for the old one.
             changed, state_number = described != self._described or (begins and len(state) > 0), self._state
-            self._note_answer(message_id, reply, begins=begins, is_changed=described != self._described)
+            changed |= self._is_another_attempt(message_id)  # it did not start from the saved state
+            self._note_answer(message_id, reply, begins=begins, is_changed=changed)
             changed |= has_noise
             if changed:
                 state_number = number

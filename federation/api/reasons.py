@@ -60,6 +60,10 @@ class TrainingCondition(Documented):
         "Absent otherwise.",
     )
     EVALUATED = "Evaluated", "False if no cluster has answered the last evaluation. Absent otherwise."
+    CONTRIBUTED = (
+        "Contributed",
+        "False if a cluster has replied, but no update of it has counted. Absent otherwise.",
+    )
     COMPLETED = "Completed", "All rounds are done and the model is stored; final."
     FAILED = "Failed", "The training ended before its last round; final."
     SUSPENDED = "Suspended", "The training is suspended because spec.suspend is true."
@@ -67,7 +71,7 @@ class TrainingCondition(Documented):
     DIVERGED = (
         "Diverged",
         "After a restart, the ServerApp did something else than before and continued from there, or its "
-        "journal was gone. Only present if this happened.",
+        "journal was gone or older, or a client's state did not fit. Only present if this happened.",
     )
     MASKED = "Masked", "The hub learns only sums of updates. Absent without spec.privacy.secureAggregation."
     TRACKED = (
@@ -171,6 +175,7 @@ class TrainingReason(Documented):
         "The ServerApp raised an exception; the message has the end of the traceback, or the app's reason.",
     )
     NO_CLUSTER_ASKED = "NoClusterAsked", "The ServerApp returned without sending a message. Correct the app."
+    NO_EXAMPLES = "NoExamples", "All replies had 0 examples, so no round changed the model. Check the data."
     SERVER_APP_EXITED = "ServerAppExited", "The ServerApp's process ended without a result."
     CLIENT_APP_FAILED = (
         "ClientAppFailed",
@@ -251,6 +256,11 @@ class TrainingReason(Documented):
     CANCELLED = "Cancelled", "The training was stopped or deleted."
     # Evaluated
     EVALUATION_FAILED = "EvaluationFailed", "Each reply to the last evaluation was an error, or missing."
+    # Contributed
+    NO_UPDATE_COUNTED = (
+        "NoUpdateCounted",
+        "Each update of a cluster was refused, or was an error. See its entry.",
+    )
     # Suspended
     SUSPEND_REQUESTED = "SuspendRequested", "spec.suspend is true."
     NOT_SUSPENDED = "NotSuspended", "spec.suspend is false."

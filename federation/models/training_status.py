@@ -92,6 +92,11 @@ def unevaluated(status: Status) -> str:
     return evaluated.message if evaluated.status == "False" else ""
 
 
+def unused_clusters(status: Status) -> str:
+    """Return the sentence about clusters whose updates never counted; empty if there are none."""
+    return status.condition(Condition.CONTRIBUTED).message
+
+
 def of_simulation(status: Status) -> Status:
     """Return a status whose messages have the next steps of a simulation."""
     changed = {

@@ -503,7 +503,7 @@ class AggregatorHello(_message.Message):
     def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., exchange_address: _Optional[str] = ..., server_name: _Optional[str] = ..., bundle_sha256: _Optional[str] = ...) -> None: ...
 
 class ProgressReport(_message.Message):
-    __slots__ = ("round", "rounds_total", "phase", "message", "round_started_at", "clusters", "metrics", "disk_free_bytes", "disk_total_bytes", "bytes_sent", "bytes_received", "phase_seconds", "reason", "diverged", "asked", "reported", "awaited", "unevaluated_round")
+    __slots__ = ("round", "rounds_total", "phase", "message", "round_started_at", "clusters", "metrics", "disk_free_bytes", "disk_total_bytes", "bytes_sent", "bytes_received", "phase_seconds", "reason", "diverged", "asked", "reported", "awaited", "unevaluated_round", "unused_clusters")
     class PhaseSecondsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -529,6 +529,7 @@ class ProgressReport(_message.Message):
     REPORTED_FIELD_NUMBER: _ClassVar[int]
     AWAITED_FIELD_NUMBER: _ClassVar[int]
     UNEVALUATED_ROUND_FIELD_NUMBER: _ClassVar[int]
+    UNUSED_CLUSTERS_FIELD_NUMBER: _ClassVar[int]
     round: int
     rounds_total: int
     phase: str
@@ -547,7 +548,8 @@ class ProgressReport(_message.Message):
     reported: int
     awaited: _containers.RepeatedScalarFieldContainer[str]
     unevaluated_round: int
-    def __init__(self, round: _Optional[int] = ..., rounds_total: _Optional[int] = ..., phase: _Optional[str] = ..., message: _Optional[str] = ..., round_started_at: _Optional[float] = ..., clusters: _Optional[_Iterable[_Union[ClusterProgress, _Mapping]]] = ..., metrics: _Optional[_Iterable[_Union[RoundMetrics, _Mapping]]] = ..., disk_free_bytes: _Optional[int] = ..., disk_total_bytes: _Optional[int] = ..., bytes_sent: _Optional[int] = ..., bytes_received: _Optional[int] = ..., phase_seconds: _Optional[_Mapping[str, float]] = ..., reason: _Optional[str] = ..., diverged: _Optional[str] = ..., asked: _Optional[int] = ..., reported: _Optional[int] = ..., awaited: _Optional[_Iterable[str]] = ..., unevaluated_round: _Optional[int] = ...) -> None: ...
+    unused_clusters: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, round: _Optional[int] = ..., rounds_total: _Optional[int] = ..., phase: _Optional[str] = ..., message: _Optional[str] = ..., round_started_at: _Optional[float] = ..., clusters: _Optional[_Iterable[_Union[ClusterProgress, _Mapping]]] = ..., metrics: _Optional[_Iterable[_Union[RoundMetrics, _Mapping]]] = ..., disk_free_bytes: _Optional[int] = ..., disk_total_bytes: _Optional[int] = ..., bytes_sent: _Optional[int] = ..., bytes_received: _Optional[int] = ..., phase_seconds: _Optional[_Mapping[str, float]] = ..., reason: _Optional[str] = ..., diverged: _Optional[str] = ..., asked: _Optional[int] = ..., reported: _Optional[int] = ..., awaited: _Optional[_Iterable[str]] = ..., unevaluated_round: _Optional[int] = ..., unused_clusters: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ClusterProgress(_message.Message):
     __slots__ = ("cluster", "state", "reason", "message", "round", "examples", "last_update_at", "bytes_sent", "bytes_received", "transfer")

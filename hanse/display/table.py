@@ -117,7 +117,8 @@ def _head(status: training_status.Status) -> Iterator[tuple[Text, int]]:
     metrics = training_status.metrics(status, deciding)
     if metrics:
         yield Text(f"round {metrics['round']}: {app_metrics.line(metrics['values'], deciding)}"), 1
-    for warning in filter(None, (training_status.diverged(status), training_status.unevaluated(status))):
+    warnings = (training_status.diverged, training_status.unevaluated, training_status.unused_clusters)
+    for warning in filter(None, (read(status) for read in warnings)):
         yield Text(warning, style="yellow"), _SENTENCE_LINES
     if seconds := training_status.phase_seconds(status):
         times = ", ".join(f"{name} {value:.2f} s" for name, value in seconds.items())

@@ -120,8 +120,8 @@ class Lines(View):
             self._show_packages(" ".join(steps))
         self._print_rounds(status)
         if (divergence := training_status.diverged(status)) != self._diverged:
+            self.start(divergence.removeprefix(self._diverged).strip())
             self._diverged = divergence
-            self.start(divergence)
         before, obstacle = training_status.obstacle(self._status), training_status.obstacle(status)
         if obstacle and obstacle != before:
             self.start(f"{obstacle}: {training_status.message(status)}")

@@ -114,6 +114,8 @@ def problems(outcome: outcomes.Outcome) -> Iterator[str]:
     yield from _absences(outcome)
     if unevaluated := training_status.unevaluated(Training(_training(outcome)).status):
         yield unevaluated
+    if outcome.succeeded and (unused := training_status.unused_clusters(Training(_training(outcome)).status)):
+        yield unused
     causes = failure_report.causes(outcome.reason, outcome.message, outcome.cluster_statuses)
     history_file = Path(outcome.results, round_history.FILE)
     if history_file.is_file():

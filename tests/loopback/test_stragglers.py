@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import concurrent.futures
 import dataclasses
 import shutil
 import threading
@@ -15,6 +16,7 @@ from flwr.app import Array, ArrayRecord, ConfigRecord, Context, Message, MetricR
 from coordinator.aggregator.rounds import events
 from edge_agent.client import saved_state
 from federation.api import reasons, training
+from tests.chaos import proxy as proxies
 from tests.fakes import exchange as fakes
 from tests.fakes import waiting
 
@@ -152,3 +154,53 @@ def test_a_late_reply_counts_in_the_next_round_after_a_restart(
         assert one_round(third, 1) == {"zurich": 1.25}
         third.grid.get_node_ids()
         assert one_round(third, 2) == {"geneva": 1.5}
+
+
+def test_a_cluster_that_was_given_up_is_not_awaited_after_a_restart(tmp_path: Path) -> None:
+    """Its reply came too late and was confirmed, so it will not come again. The round is still open."""
+    rules = dataclasses.replace(fakes.RULES, link_grace_seconds=0, start_deadline_seconds=3600)
+    gates = {cluster: threading.Event() for cluster in BOTH}
+    calls: list[str] = []
+
+    def held(cluster: str) -> fakes.Answer:
+        def answer(message: Message, context: Context) -> Message:
+            calls.append(cluster)
+            assert gates[cluster].wait()
+            return trained(message, 0.5)
+
+        return answer
+
+    def ask(federation: fakes.Federation) -> list[Message]:
+        federation.grid.get_node_ids()
+        content = RecordDict({"arrays": ArrayRecord({"w": Array(np.zeros(1, np.float32))})})
+        return federation.grid.send_and_receive(
+            [Message(content, fakes.node(name), "train") for name in BOTH]
+        )
+
+    with (
+        fakes.Federation(tmp_path, rules=rules) as federation,
+        concurrent.futures.ThreadPoolExecutor(2) as pool,
+    ):
+        link = federation.call(proxies.Proxy("127.0.0.1", federation.port).start())
+        federation.expect(*BOTH)
+        geneva, _ = (federation.client(name, held(name), address=link.address) for name in BOTH)
+        federation.started()
+        pool.submit(ask, federation)
+        waiting.until(lambda: len(calls) == 2)
+        session = federation.driver.sessions[fakes.node("geneva")]
+        federation.after("geneva", session.close)  # type: ignore[attr-defined]
+        gates["geneva"].set()
+        waiting.until(lambda: geneva.confirmed)
+
+        federation.dies()
+        federation.expect(*BOTH)
+        federation.on_loop(lambda: link.lead_to(federation.port))
+        gates["zurich"].set()
+        replies = {reply.metadata.src_node_id: reply for reply in pool.submit(ask, federation).result()}
+        for client in federation.clients:
+            client.join()
+        federation.call(link.stop())
+
+    assert replies[fakes.node("geneva")].error.code == 5
+    assert replies[fakes.node("zurich")].has_content()
+    assert sorted(calls) == list(BOTH)

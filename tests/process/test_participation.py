@@ -7,7 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.process import federations, running
+from federation.models.training_view import Training
+from hanse.results import live_status
+from tests.process import deaths, federations, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -70,3 +72,29 @@ def test_an_evaluation_that_always_fails_is_shown(tmp_path: Path) -> None:
     as_table = running.Run(tmp_path, "models", "list")
     assert as_table.wait() == 0
     assert "not evaluated; in training: loss=0.5" in as_table.stdout
+
+
+@pytest.mark.promise("A training in which nobody has trained is not Completed")
+def test_replies_without_examples_train_nothing(tmp_path: Path) -> None:
+    run = running.simulate(tmp_path, with_one_edge(tmp_path, "no-examples"))
+
+    assert (run.report["state"], run.report["reason"]) == ("Failed", "NoExamples"), run.diagnostics()
+    assert not run.report.get("model")
+
+
+def test_an_edge_whose_updates_never_count_is_in_a_condition(tmp_path: Path) -> None:
+    """Its evaluations count. The aggregator is killed after the last update, so the next one must know it."""
+    edges = {"basel": {"behaviour": "nan"}, "bern": {"behaviour": "nan", "from-round": 2}, "zurich": {}}
+    scenario = federations.SimulationFiles(edges, ONE_EDGE_IS_ENOUGH).write(tmp_path / "scenario")
+    plan = deaths.Plan(tmp_path, {"aggregator.app-ended": 1})
+
+    run = running.complete(
+        tmp_path, "simulate", scenario, "--keep", tmp_path / "kept", environment=plan.environment
+    )
+
+    assert run.process.returncode == 0, run.diagnostics()
+    status = Training(live_status.read(tmp_path / "kept")["training"]).status
+    condition = status.condition("Contributed")
+    assert (condition.status, condition.reason) == ("False", "NoUpdateCounted")
+    assert condition.message.startswith("No update of basel has counted")
+    assert condition.message in run.stdout

@@ -119,6 +119,8 @@ class Replay:
         self._maximum_repeats = _MAXIMUM_REPEATS_WITH_THREADS if threads_send else _MAXIMUM_REPEATS
         for position, entry in enumerate(recorded):
             self._add(position, entry)
+        self.clusters = {node.node: node.cluster for at in self._nodes for node in at.entry.nodes}
+        """The cluster of each node in any list, also of one that has left since."""
         self.empty = not (self._main or self._pushed or self._pulled or self._snapshots)
         """Whether there was no call, so that the training starts from the beginning."""
 
@@ -178,6 +180,7 @@ class Replay:
     def remember(self, nodes: tuple[entries.Node, ...], number: int) -> None:
         """Take over the nodes and the round of an earlier replay, whose other entries are discarded."""
         self._nodes.append(_Recorded(0, entries.NodesGiven(nodes=nodes, main=False)))
+        self.clusters |= {node.node: node.cluster for node in nodes}
         self.round = number
 
     @property
@@ -343,8 +346,7 @@ class Replay:
         return self._nodes[max(following - 1, 0)].entry.nodes
 
     def _name_of(self, node: int) -> str:
-        lists = (at.entry.nodes for at in reversed(self._nodes))
-        return next((known.cluster for nodes in lists for known in nodes if known.node == node), str(node))
+        return self.clusters.get(node, str(node))
 
     def _answered(self, position: int) -> None:
         self.calls += 1

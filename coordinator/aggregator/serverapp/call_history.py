@@ -116,6 +116,11 @@ class History:
         return self._replay.round
 
     @property
+    def known_nodes(self) -> tuple[entries.Node, ...]:
+        """The last list of nodes that an earlier process gave to the app."""
+        return self._replay.known_nodes
+
+    @property
     def is_replaying(self) -> bool:
         """Whether an earlier process made more calls than the app has made until now."""
         return not self._live and not self._replay.over
@@ -256,17 +261,13 @@ class History:
 
     def clusters(self) -> dict[int, str]:
         """Return the cluster of each node that an earlier process knew."""
-        return {node.node: node.cluster for node in self._replay.known_nodes}
+        return self._replay.clusters
 
-    def examples(self, batch: replay.Batch) -> dict[str, int]:
-        """Return the examples in each cluster's accepted reply to a batch, by cluster."""
-        names = self.clusters()
+    def verdicts(self, batch: replay.Batch) -> dict[str, events.Verdict]:
+        """Return the verdict on each cluster's reply to a batch, by cluster."""
+        names, replies = self.clusters(), self._arrived(batch.pushed).values()
         return {
-            names[entry.node]: entry.verdict.examples
-            for entry in self._arrived(batch.pushed).values()
-            if isinstance(entry.verdict, entries.AcceptedReply)
-            and entry.verdict.examples
-            and entry.node in names
+            names[reply.node]: entries.event_of(reply.verdict) for reply in replies if reply.node in names
         }
 
     # -- snapshots -------------------------------------------------------------------------------

@@ -96,7 +96,7 @@ class HanseGrid(Grid):
         self._run = run
         self._watcher = watcher or observer.Watcher(progress, driver)
         self._is_legacy = history.in_phases = is_legacy
-        self._clusters = history.clusters()
+        self._clusters = {node.node: node.cluster for node in history.known_nodes}
         self._spool_directory = spool_directory
         self._on_round = on_round
         self._on_replies = on_replies
@@ -205,7 +205,7 @@ class HanseGrid(Grid):
         if batch.outcomes is not None:  # answered before a restart
             self._history.replayed(phase.messages)
             self._spool(phase.carried.values())
-            self._progress.replayed(phase.number, phase.kind, self._history.examples(batch))
+            self._progress.replayed(phase.number, phase.kind, self._history.verdicts(batch))
             if not phase.is_for_gates:
                 clusters = self._history.clusters()
                 self._progress.recorder.replayed(phase.number, phase.kind.value, received, clusters)

@@ -80,6 +80,8 @@ class Watcher:
         self._aggregates = False
         self._has_no_examples = False
         """Whether all clients of the older API have reported 0 examples in this round."""
+        self.round_without_examples = 0
+        """The last round that made no model, because all of its replies had 0 examples; else 0."""
 
     @property
     def kept(self) -> tuple[ArrayRecord | None, int]:
@@ -276,7 +278,10 @@ class Watcher:
         except ZeroDivisionError:
             if not consistency.counts_nothing(replies, weights):
                 raise
-            return (None, None) if trains else None  # as if no client had replied
+            if not trains:
+                return None
+            self.round_without_examples = number
+            return None, None  # as if no client had replied
         joint = result[1] if trains and isinstance(result, tuple) else result
         average = consistency.average_of(strategy, trains=trains)
         if isinstance(joint, MetricRecord) and average is not None:
@@ -321,6 +326,8 @@ class Watcher:
         self._progress.recorder.aggregated(self.numbering.through(server_round), "Train")
         if arrays is not None and len(arrays):
             self._take(arrays, self.numbering.through(server_round), "of the aggregate")
+        elif self._has_no_examples:
+            self.round_without_examples = self.numbering.through(server_round)
         self._measured(server_round, "Train", values)
 
     def _take(self, arrays: ArrayRecord, number: int, which: str) -> None:

@@ -301,6 +301,7 @@ def _conditions(snap: snapshot.Snapshot, plan: desired.DesiredState) -> list[dic
         ),
         *_blocked(plan),
         *_unevaluated(snap),
+        *_unused_clusters(snap),
         *_masked(snap),
         *_diverged(snap),
         *_tracked(snap),
@@ -324,6 +325,18 @@ def _unevaluated(snap: snapshot.Snapshot) -> list[dict[str, Any]]:
         "none (fraction_evaluate=0)."
     )
     return [conditions.condition(Condition.EVALUATED, False, Reason.EVALUATION_FAILED, message)]
+
+
+def _unused_clusters(snap: snapshot.Snapshot) -> list[dict[str, Any]]:
+    """Return the condition about clusters whose updates never counted. It stays without an aggregator."""
+    progress, before = snap.aggregator.progress, snap.training.status.condition(Condition.CONTRIBUTED)
+    if not progress.unused_clusters:
+        return [before.stored()] if before.type and not progress.round else []
+    message = (
+        f"No update of {sentences.listed(progress.unused_clusters)} has counted, so the model has learned "
+        "nothing there. The clusters' entries have the causes."
+    )
+    return [conditions.condition(Condition.CONTRIBUTED, False, Reason.NO_UPDATE_COUNTED, message)]
 
 
 def _masked(snap: snapshot.Snapshot) -> list[dict[str, Any]]:

@@ -60,9 +60,11 @@ def between(before: Status, now: Status) -> tuple[Record, ...]:
     diverged = now.condition(reasons.TrainingCondition.DIVERGED)
     if diverged.type and not before.condition(diverged.type).type:
         events.append(Record(diverged.reason, diverged.message, warning=True))
-    evaluated = now.condition(reasons.TrainingCondition.EVALUATED)
-    if evaluated.type and not before.condition(evaluated.type).type:
-        events.append(Record(evaluated.reason, evaluated.message, warning=True))
+    for lack in map(
+        now.condition, (reasons.TrainingCondition.EVALUATED, reasons.TrainingCondition.CONTRIBUTED)
+    ):
+        if lack.type and not before.condition(lack.type).type:
+            events.append(Record(lack.reason, lack.message, warning=True))
     why, is_blocked = training_status.explanation(now), training_status.is_blocked(now)
     if now.phase != before.phase or (is_blocked and why.reason != training_status.explanation(before).reason):
         is_fault = now.phase == Phase.FAILED or (

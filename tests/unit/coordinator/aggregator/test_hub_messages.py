@@ -20,6 +20,7 @@ PROGRESS = hub_messages.Progress(
     message="Round 7 waits for zurich.",
     reason="StorageFull",
     diverged="Call 3 differs.",
+    unused_clusters=("zurich",),
     round_started_at=1_780_000_000.5,
     clusters={
         "zurich": hub_messages.ClusterProgress(

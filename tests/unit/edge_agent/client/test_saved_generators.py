@@ -74,11 +74,14 @@ class DrawingApp:
             self._saved.open(is_restart=is_restart)
         return [line["name"] for line in lines if line["event"] == config.NOT_RESTORED]
 
-    def answer(self, message_id: str, content: str = "") -> list[float]:
+    def answer(self, message_id: str, content: str = "", *, fails: bool = False) -> list[float]:
         message = Message(RecordDict({"config": ConfigRecord({"text": content})}), 5, "train")
         flower_messages.set_message_id(message, message_id)
-        with self._saved.answering(message):
-            return list(self._module.draw())
+        with self._saved.answering(message) as attempt:
+            numbers, attempt.has_failed = list(self._module.draw()), fails
+        assert attempt.mark is not None
+        self.mark = attempt.mark.before, attempt.mark.after
+        return numbers
 
     def forget_modules(self) -> None:
         importlib.invalidate_caches()
@@ -183,3 +186,26 @@ def test_a_client_without_saved_generators_starts_and_says_so(edge: DrawingApp, 
     assert edge.start() == ["the random generators"]
     assert edge.answer("m-2")
     assert edge.start() == []
+
+
+@pytest.mark.parametrize(
+    ("fails", "message_id", "content", "is_repeated"),
+    [
+        (True, "t-4-5.a1", "", True),
+        (False, "t-4-5.a1", "", False),
+        (True, "t-6-5", "", False),
+        (True, "t-4-5.a1", "another model", False),
+    ],
+)
+def test_only_the_numbers_of_a_failed_attempt_are_drawn_again(
+    edge: DrawingApp, fails: bool, message_id: str, content: str, is_repeated: bool
+) -> None:
+    """Equal noise on two results would reveal their difference."""
+    edge.start(is_restart=False)
+    edge.answer("t-2-5")
+    assert edge.mark == ("", "t-2-5")
+    numbers = edge.answer("t-4-5", fails=fails)
+    assert edge.mark == ("t-2-5", "t-2-5" if fails else "t-4-5")
+    edge.start()
+    assert (edge.answer(message_id, content) == numbers) == is_repeated
+    assert edge.mark == ("t-2-5" if is_repeated else "t-4-5", message_id)

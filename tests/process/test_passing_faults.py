@@ -1,0 +1,85 @@
+"""An app that has worked at an edge gets another chance there."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.process import federations, masked, running
+
+pytestmark = [pytest.mark.process, pytest.mark.slow]
+
+FAULTY_ONCE = federations.CLIENT_APP.replace(
+    "    match behaviour:\n",
+    """    if behaviour != "honest" and os.path.exists("has-failed"):
+        behaviour = "honest"
+    pathlib.Path("has-failed").touch()
+    match behaviour:
+""",
+)
+ROUNDS = {"app": {"source": {"path": "app"}, "runConfig": {"rounds": 3, "fraction-evaluate": 0.0}}}
+
+
+def simulate(place: Path, behaviour: str, spec: dict[str, object], rule: dict[str, object]) -> running.Run:
+    edges = federations.honest(3) | {"edge-1": {"behaviour": behaviour, "from-round": 2}}
+    files = federations.SimulationFiles(
+        edges,
+        ROUNDS | {"clusters": {"minimum": 3}} | spec,
+        client_app=FAULTY_ONCE,
+        policies={edge: [federations.allow_all() | rule] for edge in edges},
+    )
+    return running.simulate(place, files.write(place / "scenario"), "--keep", place / "kept")
+
+
+@pytest.mark.promise("One exception in a ClientApp that has worked does not end a training")
+@pytest.mark.parametrize(
+    ("replies", "state"), [(3, "Failed"), pytest.param(4, "Completed", marks=pytest.mark.full)]
+)
+def test_a_gate_counts_each_attempt(tmp_path: Path, replies: int, state: str) -> None:
+    release = {"arrays": ["*"], "replyIntervalSeconds": 0, "maximumReplies": replies}
+
+    run = simulate(tmp_path, "raises", {}, {"release": release})
+
+    assert (run.report["state"], run.report["rounds"]) == (state, 3), run.diagnostics()
+    assert state == "Completed" or "maximumReplies allows 3 replies" in run.cluster("edge-1")["message"]
+
+
+@pytest.mark.full
+def test_another_attempt_has_the_masks_of_its_round(tmp_path: Path) -> None:
+    run = simulate(tmp_path, "raises", {"privacy": masked.PRIVACY}, masked.RULE)
+
+    assert (run.report["state"], run.report["rounds"]) == ("Completed", 3), run.diagnostics()
+
+
+@pytest.mark.full
+@pytest.mark.promise("A client that hangs beyond its deadline is restarted")
+@pytest.mark.parametrize("options", [(), ("--pool",)], ids=["processes", "pool"])
+def test_a_client_that_hangs_takes_part_again(tmp_path: Path, options: tuple[str, ...]) -> None:
+    """The ServerApp asks again after each deadline, until the edge answers."""
+    edges = {"edge-1": {"behaviour": "hangs"}}
+    spec = {"clusters": {"minimum": 1}, "round": {"deadlineSeconds": 2}}
+    files = federations.SimulationFiles(edges, spec, client_app=FAULTY_ONCE, server_app=ASKS_UNTIL_ANSWERED)
+
+    run = running.simulate(
+        tmp_path, files.write(tmp_path / "scenario"), "--keep", tmp_path / "kept", *options
+    )
+
+    assert run.report["state"] == "Completed", run.diagnostics()
+    assert "client app hangs" in "".join(log.read_text() for log in running.files(tmp_path / "kept", "*.log"))
+
+
+ASKS_UNTIL_ANSWERED = """
+import numpy as np
+from flwr.app import Array, ArrayRecord, ConfigRecord, Message, RecordDict
+from flwr.serverapp import ServerApp
+app = ServerApp()
+
+@app.main()
+def main(grid, context):
+    arrays = ArrayRecord({"weights": Array(np.zeros((4, 3), np.float32))})
+    content = RecordDict({"arrays": arrays, "config": ConfigRecord({"server-round": 1})})
+    (node,) = grid.get_node_ids()
+    while not any(reply.has_content() for reply in grid.send_and_receive([Message(content, node, "train")])):
+        pass
+"""

@@ -1,0 +1,214 @@
+"""A client's state is compared with the journal, through restarts and steps back in time."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from coordinator.aggregator import client_ledger, state_losses
+from coordinator.aggregator.journal import database, entries, message_ids, replay, schema
+from coordinator.aggregator.rounds import events
+from federation.wire import hanse_pb2 as pb
+from federation.wire import outbox, state_marks
+
+NODE = 7
+
+
+class Aggregators:
+    """One aggregator after another, on one journal."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory / "journal"
+        self._open()
+
+    def _open(self) -> None:
+        self.journal = database.Journal(self._directory, {})
+        recorded_ids = replay.Replay(entry for entry, _ in self.journal.recovered).messages
+        self.ids = message_ids.MessageIds(self.journal, recorded_ids)
+        self.ledger = client_ledger.ClientLedger(self.journal.facts, self.journal.append_fact, self.ids)
+
+    def restart(self, *, takes_snapshot: bool = False, from_snapshot: bool = False) -> None:
+        self.journal.close()
+        if takes_snapshot:
+            shutil.copytree(self._directory, self._directory.with_name("snapshot"))
+        if from_snapshot:
+            shutil.rmtree(self._directory)
+            self._directory.with_name("snapshot").rename(self._directory)
+        self._open()
+
+    def send(self) -> str:
+        batch_id, (message_id,) = self.ids.of_batch([NODE])
+        sent = (entries.SentMessage(message_id=message_id, node=NODE, fingerprint=""),)
+        self.journal.append(
+            entries.Pushed(
+                batch_id=batch_id, kind=events.Kind.TRAIN, round=1, waits=True, main=True, messages=sent
+            )
+        )
+        return message_id
+
+    def reply(self, answered: str, before: str, after: str) -> list[str]:
+        mark = pb.StateMark(part=state_marks.STATE, before=before, after=after)
+        return [kind for _, kind in self.ledger.note_marks(NODE, answered, [mark])]
+
+    def train(self, before: str) -> str:
+        """Play a round in which the state fits and changes."""
+        message_id = self.send()
+        assert self.reply(message_id, before, message_id) == []
+        return message_id
+
+
+@pytest.fixture
+def hub(tmp_path: Path) -> Iterator[Aggregators]:
+    aggregators = Aggregators(tmp_path)
+    yield aggregators
+    aggregators.journal.close()
+
+
+def test_restarts_repeated_replies_and_unseen_ones_are_no_loss(hub: Aggregators) -> None:
+    first = hub.train("")
+    second = hub.train(first)
+    hub.restart()
+    assert hub.reply(first, "", first) == hub.reply(second, first, second) == []
+    third = hub.train(second)
+    too_late = hub.send()
+    hub.restart()
+    hub.train(too_late)
+    assert not any(map(hub.ledger.is_ahead, ("", first, third, too_late, "other-99-7")))
+
+
+def test_a_lost_or_older_state_is_found_once(hub: Aggregators) -> None:
+    first = hub.train("")
+    second = hub.train(first)
+    assert hub.reply(first, "", first) == []
+    hub.restart()
+    third = hub.send()
+    assert hub.reply(third, first, first) == ["Older"]
+    assert hub.reply(hub.send(), first, first) == []
+    assert hub.reply(hub.send(), "", "") == ["Lost"]
+    assert hub.reply(hub.send(), "", "") == []
+    assert second != third
+
+
+def test_a_journal_from_a_snapshot_uses_no_id_again(hub: Aggregators) -> None:
+    kept = hub.train("")
+    hub.restart(takes_snapshot=True)
+    lost = hub.train(kept)
+    hub.restart(from_snapshot=True)
+
+    repeated = hub.send()
+    hub.send()
+    hub.restart()
+
+    assert repeated != lost
+    assert outbox.history_of(repeated) == outbox.history_of(lost)
+    assert [hub.ledger.is_ahead(message_id) for message_id in (kept, lost, repeated)] == [False, True, False]
+    assert hub.reply(lost, kept, lost) == [], "a reply that nobody asks for says nothing"
+    assert hub.reply(hub.send(), lost, lost) == ["Later"]
+    assert hub.reply(hub.send(), lost, lost) == []
+
+
+def test_the_process_of_a_snapshot_may_have_gone_on(hub: Aggregators, tmp_path: Path) -> None:
+    kept = hub.train("")
+    hub.journal.commit()
+    shutil.copytree(tmp_path / "journal", tmp_path / "snapshot")
+    lost = hub.train(kept)
+    hub.restart(from_snapshot=True)
+    assert hub.send() != lost
+    assert (hub.ledger.is_ahead(kept), hub.ledger.is_ahead(lost)) == (False, True)
+
+
+def test_discarded_messages_leave_a_later_state(hub: Aggregators) -> None:
+    kept = hub.train("")
+    discarded = hub.train(kept)
+    hub.restart()
+    hub.ids.discard_after(outbox.number_of(kept))
+    assert hub.reply(hub.send(), discarded, discarded) == ["Later"]
+    assert not hub.ledger.is_ahead(kept)
+
+
+def test_a_training_that_begins_again_resets_its_clients(hub: Aggregators) -> None:
+    discarded = hub.train("")
+    hub.restart()
+    hub.ids.discard_after(0)
+    first = hub.train("")
+    hub.restart()
+    assert outbox.history_of(hub.train(first)) == outbox.history_of(first) != outbox.history_of(discarded)
+
+
+def test_a_second_answer_to_a_message_has_a_later_state(hub: Aggregators) -> None:
+    message_id = hub.train("")
+    hub.ledger.renew(message_id, NODE)
+    attempt = hub.ledger.wire_id(message_id, NODE)
+    assert hub.reply(attempt, message_id, attempt) == ["Later"]
+
+
+def test_only_the_last_attempt_counts_also_after_a_restart(hub: Aggregators) -> None:
+    other, message_id = hub.send(), hub.send()
+    attempts = [message_id]
+    for _ in range(2):
+        hub.ledger.renew(message_id, NODE)
+        attempts.append(hub.ledger.wire_id(message_id, NODE))
+    hub.restart()
+    assert len(set(attempts)) == 3
+    is_current = [hub.ledger.message_of(attempt, NODE) == message_id for attempt in attempts]
+    assert is_current == [False, False, True]
+    assert hub.ledger.wire_id(other, NODE) == hub.ledger.message_of(other, NODE) == other
+
+
+def test_a_message_stays_given_up_until_the_training_is_retried(hub: Aggregators) -> None:
+    message_id = hub.send()
+    hub.ledger.give_up(message_id, NODE, (5, "gone"))
+    hub.restart()
+    assert hub.ledger.given_up(message_id, NODE) == (5, "gone")
+    hub.journal.reopen(1)
+    hub.restart()
+    assert hub.ledger.given_up(message_id, NODE) is None
+    hub.ledger.give_up(hub.send(), NODE, (5, "gone"))
+    assert hub.ledger.given_up(message_id, NODE) is None
+
+
+def test_a_client_cannot_fill_the_journal(hub: Aggregators) -> None:
+    message_id = hub.send()
+    for number in range(100):
+        marks = [
+            pb.StateMark(part=part, before=f"{number}" * 999, after="9" * 999)
+            for part in (str(number), state_marks.STATE)
+        ]
+        hub.ledger.note_marks(NODE, message_id, marks)
+        hub.ledger.note_loss(NODE, state_losses.Loss(number, state_marks.STATE, state_losses.Kind.LOST, "a"))
+    hub.restart()
+    assert [loss.round for loss in hub.ledger.losses()] == list(range(client_ledger.REMEMBERED))
+    assert sum(map(len, hub.journal.facts.values())) < 3000
+
+
+def test_damaged_facts_cost_no_round(hub: Aggregators) -> None:
+    hub.restart()
+    message_id = hub.train("")
+    hub.journal.commit()
+    for name in (schema.PREFIXES, f"{schema.CLIENT}{NODE:x}"):
+        hub.journal.replace_fact(name, "{damaged")
+    hub.restart()
+    hub.train(message_id)
+
+
+def test_the_status_names_cluster_part_and_round() -> None:
+    kind, state = state_losses.Kind, state_marks.STATE
+    losses = [
+        state_losses.Loss(7, state, kind.LOST, "bern"),
+        state_losses.Loss(7, state, kind.LOST, "basel"),
+        state_losses.Loss(3, state_losses.JOURNAL, kind.OLDER, "bern"),
+    ]
+    assert state_losses.describe([]) == ""
+    assert (
+        state_losses.describe(losses[2:])
+        == "In round 3, the journal lacked work that bern had done, so it is repeated."
+    )
+    assert state_losses.describe(losses).endswith(
+        "repeated. In round 7, basel, bern had lost the ClientApp's context.state. "
+        "The model may differ from an unbroken run's."
+    )
+    many = state_losses.describe(state_losses.Loss(number, state, kind.LATER, "bern") for number in range(6))
+    assert (many.count("In round"), "card lists more" in many) == (5, True)
