@@ -6,6 +6,9 @@ are two exceptions: if replies do not fit together, the observer may replace the
 any examples has no result. Only the outermost call is reported, not `super()` calls or a strategy inside a
 differential-privacy wrapper.
 
+A method gets all of its arguments, and keeps its result. One that an app calls without a round, or that
+returns something else than Flower's, is not reported.
+
 With `ModelRules`, a strategy can also start with another model, and end before its last round.
 
 Two behaviours of Flower are changed. Its older server passes results on in the order of a set. Here they are
@@ -15,13 +18,12 @@ sorted by node id, like all replies, so that averages are bit-identical. And if 
 
 from __future__ import annotations
 
-import dataclasses
 import functools
 import inspect
 import math
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, SupportsFloat
 
 from flwr.app import Array, ArrayRecord, Message
 from flwr.common import Parameters
@@ -30,7 +32,7 @@ from flwr.server.strategy import Strategy as LegacyStrategy
 from flwr.serverapp.strategy import Result, Strategy
 
 from federation.api import gate_terms
-from federation.flower import checkpoints, kept_rounds
+from federation.flower import checkpoints, kept_rounds, method_calls
 from federation.wire import npy
 
 Metrics = Mapping[str, Any]
@@ -115,41 +117,30 @@ _FLOWERS_TIMEOUT: Final = inspect.signature(Strategy.start).parameters[_TIMEOUT]
 WATCHED: Final = "__hanse_watched__"
 
 
-@dataclasses.dataclass(frozen=True)
-class _Call:
-    """A call of a strategy's method. is_outermost: it is not inside a method of the same name."""
-
-    name: str
-    method: Callable[..., Any]
-    args: tuple[Any, ...]
-    kwargs: dict[str, Any]
-    is_outermost: bool
-
-    def run(self) -> Any:
-        return self.method(*self.args, **self.kwargs)
-
-    def values(self, *names: str) -> tuple[Any, ...]:
-        """Return the positional arguments after `self`, followed by these keyword arguments."""
-        return (*self.args[1:], *(self.kwargs[name] for name in names if name in self.kwargs))
-
-    @property
-    def server_round(self) -> int:
-        return int(self.values("server_round")[0])
+_Call = method_calls.Call
 
 
 def _configure_train(rules: ModelRules, call: _Call) -> Any:
-    if call.is_outermost and rules.ends_before(call.server_round):
+    if call.is_outermost and call.server_round is not None and rules.ends_before(call.server_round):
         raise kept_rounds.RoundsOver
     return call.run()
 
 
 def _initialize(rules: ModelRules, call: _Call) -> Any:
     app_parameters = call.run()
-    if not call.is_outermost:
+    if not call.is_outermost or not isinstance(app_parameters, Parameters | None):
         return app_parameters
     arrays = None if app_parameters is None else arrays_of(app_parameters)
     instead = rules.first(arrays)
     return app_parameters if instead is arrays else parameters_of(instead)
+
+
+def _read_pair(result: object, first_type: type) -> tuple[Any, Any] | None:
+    """Return the two values of Flower's result, to which an app may have added; None for another result."""
+    match result:
+        case [first, Mapping() | None as metrics, *_] if first is None or isinstance(first, first_type):
+            return first, metrics
+    return None
 
 
 def _with_loss(loss: float | None, metrics: Metrics | None) -> Metrics | None:
@@ -296,70 +287,79 @@ class Watch:
 
     def _aggregate(self, call: _Call) -> Any:
         trains = call.name == "aggregate_train"
-        match call.values("server_round", "replies"):
-            case server_round, replies:
-                result = self._observer.aggregates(
-                    call.args[0],
-                    server_round,
-                    replies if isinstance(replies, list) else list(replies),
-                    functools.partial(call.method, call.args[0], server_round),
-                    trains=trains,
-                )
-            case _:
-                result = call.run()
+        server_round, replies = call.server_round, call.read(2, "replies")
+        if server_round is None or not isinstance(replies, Iterable):
+            return call.run()
+        if isinstance(replies, Iterator):
+            call = call.replace(2, "replies", replies := list(replies))
+        messages = replies if isinstance(replies, list) else list(replies)
+
+        def aggregate(usable: Sequence[Message]) -> Any:
+            return (call if usable is messages else call.replace(2, "replies", usable)).run()
+
+        if all(isinstance(reply, Message) for reply in messages):
+            result = self._observer.aggregates(call.args[0], server_round, messages, aggregate, trains=trains)
+        else:
+            result = call.run()
         if not call.is_outermost:
             return result
         self._local.announced = 0  # a nested start counts its rounds from 1 again
-        if trains:
-            arrays, metrics = result
+        if trains and (pair := _read_pair(result, ArrayRecord)):
+            arrays, metrics = pair
             if arrays is not None:
                 self._result.arrays = arrays
             if metrics is not None:
-                self._result.train_metrics_clientapp[call.server_round] = metrics
-            self._observer.train_aggregated(call.server_round, arrays, metrics)
-        else:
+                self._result.train_metrics_clientapp[server_round] = metrics
+            self._observer.train_aggregated(server_round, arrays, metrics)
+        elif not trains and isinstance(result, Mapping | None):
             if result is not None:
-                self._result.evaluate_metrics_clientapp[call.server_round] = result
-            self._observer.evaluate_aggregated(call.server_round, result)
+                self._result.evaluate_metrics_clientapp[server_round] = result
+            self._observer.evaluate_aggregated(server_round, result)
         return result
 
     def _legacy_step(self, call: _Call) -> Any:
-        if not call.is_outermost:
+        server_round = call.server_round
+        if not call.is_outermost or server_round is None:
             return call.run()
         if call.name == "configure_fit" and self._rules is not None:
-            self._skips = self._rules.ends_before(call.server_round)
+            self._skips = self._rules.ends_before(server_round)
         if self._skips:
             return _SKIPPED[call.name]
         result = call.run()
         if call.name == "configure_fit":
-            self._observer.round_begun(call.server_round)
-        elif call.name == "evaluate" and result is not None:  # it is None without an evaluation function
-            self._observer.server_evaluated(call.server_round, _with_loss(*result))
+            self._observer.round_begun(server_round)
+        elif call.name == "evaluate" and (pair := _read_pair(result, SupportsFloat)):
+            self._observer.server_evaluated(server_round, _with_loss(*pair))
         return result
 
     def _legacy_aggregate(self, call: _Call) -> Any:
         trains = call.name == "aggregate_fit"
+        server_round, results, failures = call.server_round, call.read(2, "results"), call.read(3, "failures")
+        if server_round is None or not isinstance(results, Sequence):
+            return call.run()
         of_clients: Metrics = {}
-        match call.values("server_round", "results", "failures"):
-            case server_round, results, failures if call.is_outermost:
-                if isinstance(results, list):
-                    results.sort(key=_node_id)
-                if trains:
-                    self._observer.fit_collected(server_round, results, failures)
-                of_clients = _average(reply for _, reply in results)
+        if call.is_outermost:
+            if isinstance(results, list):
+                results.sort(key=_node_id)
+            if trains:
+                self._observer.fit_collected(
+                    server_round, results, failures if isinstance(failures, Sequence) else ()
+                )
+            of_clients = _average(reply for _, reply in results)
         try:
             result = call.run()
         except ZeroDivisionError:
-            if any(reply.num_examples for _, reply in call.values("server_round", "results")[1]):
+            if any(reply.num_examples for _, reply in results):
                 raise
             result = None, {}
-        if call.is_outermost and trains:
-            parameters, metrics = result
+        pair = _read_pair(result, Parameters if trains else SupportsFloat) if call.is_outermost else None
+        if pair is not None and trains:
+            parameters, metrics = pair
             arrays = None if parameters is None else arrays_of(parameters)
-            self._observer.train_aggregated(call.server_round, arrays, metrics or of_clients)
-        elif call.is_outermost:
-            loss, metrics = result
-            self._observer.evaluate_aggregated(call.server_round, _with_loss(loss, metrics or of_clients))
+            self._observer.train_aggregated(server_round, arrays, metrics or of_clients)
+        elif pair is not None:
+            loss, metrics = pair
+            self._observer.evaluate_aggregated(server_round, _with_loss(loss, metrics or of_clients))
         return result
 
     def _start(self, call: _Call) -> Any:
@@ -405,7 +405,11 @@ class Watch:
 
         def evaluating(*args: Any, **kwargs: Any) -> Any:
             result = evaluate_fn(*args, **kwargs)
-            server_round = args[0] if args else next(iter(kwargs.values()))
+            server_round = method_calls.as_round(
+                kwargs.get("server_round", next(iter((*args, *kwargs.values())), None))
+            )
+            if server_round is None or not isinstance(result, Mapping | None):
+                return result
             if result is not None:
                 self._result.evaluate_metrics_serverapp[server_round] = result
             self._observer.server_evaluated(server_round, result)
