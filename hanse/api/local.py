@@ -197,6 +197,11 @@ def sweep(
         if ranking[0].state == "Completed":
             for problem in problems:
                 session.note(problem)
+            for group in experiment.groups:
+                if group.mean is not None:
+                    spread = "" if group.deviation is None else f", deviation {group.deviation:.4g}"
+                    title = group.label or "all runs"
+                    session.note(f"{title}: mean {group.mean:.4g}{spread} over {len(group.values)} seeds")
             return Runs(map(Run, ranking), experiment.draw())
     raise TrainingFailed("\n".join(problems), Run(ranking[0]))
 

@@ -14,7 +14,7 @@ import functools
 import secrets
 import shlex
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
 from federation.models import app_metrics, divergence, training_status
@@ -26,7 +26,7 @@ from hanse.results import earlier_runs, records, run_notes, selection, setting_p
 from hanse.session import suggestions
 from hanse.session.errors import Error, Interrupted, Refused
 from hanse.session.session import Session
-from hanse.simulation import app_environments, local_run, summary, sweep_settings, tracking
+from hanse.simulation import app_environments, local_run, seed_groups, summary, sweep_settings, tracking
 from hanse.simulation.local import checkpoints, engine, preflight, scenario
 
 
@@ -35,6 +35,7 @@ class Trial:
     """One run of a sweep. record: None until it has ended."""
 
     label: str
+    settings: Mapping[str, str]
     simulation: local_run.LocalRun
     record: Record | None = None
     curves: dict[str, list[tuple[int, float]]] = dataclasses.field(default_factory=dict)
@@ -67,7 +68,7 @@ class Sweep:
                 timeout=timeout,
                 manifests=self._manifests,
             )
-            self.trials.append(Trial(label, simulation))
+            self.trials.append(Trial(label, combination, simulation))
 
     @functools.cached_property
     def _manifests(self) -> scenario.Scenario:
@@ -79,6 +80,32 @@ class Sweep:
         ended = [trial.record for trial in self.trials if trial.record]
         ranked = selection.select(ended, sort=selection.main_metric(ended))
         return sorted(ranked, key=lambda record: (record.state != "Completed", not record.can_be_best))
+
+    @property
+    def groups(self) -> list[seed_groups.Group]:
+        """The runs by their settings apart from the seed, the best mean first. Empty unless a seed varies."""
+        ranking = self.ranking
+        metric = selection.main_metric(ranking)
+        if not metric or (direction := selection.direction(ranking, metric)) is None:
+            return []
+        outcomes = [
+            seed_groups.Outcome(
+                record.run, trial.settings, record.metrics.get(metric) if record.can_be_best else None
+            )
+            for trial in self.trials
+            if (record := trial.record) is not None
+        ]
+        return seed_groups.group(outcomes, is_maximised=direction.is_maximised)
+
+    @property
+    def best(self) -> Record | None:
+        """The best run. If a seed varies, it is the first run of the settings with the best mean."""
+        ranking, groups = self.ranking, self.groups
+        if not groups:
+            return selection.best(ranking)
+        if not groups[0].is_complete:
+            return None
+        return next(record for record in ranking if record.run == groups[0].outcomes[0].run)
 
     def run(self, parallel: int | None, display: view.View) -> None:
         """Run until all trials have ended or the user interrupts. Raises: Refused, SimulationError."""

@@ -98,6 +98,7 @@ def notes(scenario: Scenario, *, on_clusters: bool = False) -> list[str]:
         *_without_namespace(scenario),
         *dict.fromkeys(f"{file.location}: {file.problem}" for file in missing_files.find(scenario)),
         *shared_folders.warnings(scenario),
+        *shared_folders.find_copied_data(scenario),
         *shared_folders.find_equal_arguments(scenario),
         *_about_environment(scenario, on_clusters),
         *_about_tracking(scenario, on_clusters),

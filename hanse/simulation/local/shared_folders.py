@@ -7,7 +7,8 @@ import os
 import re
 from pathlib import Path
 
-from federation.api.dataset import MOUNT_PATH_TEXT
+from federation.api import sentences
+from federation.api.dataset import MOUNT_PATH_TEXT, Volume
 from federation.apps import config, errors
 from hanse.apps import script_checks
 from hanse.simulation.local.scenario import EDGES, PARTITION_ID, Scenario
@@ -38,6 +39,30 @@ def warnings(scenario: Scenario) -> list[str]:
         for (folder, _), edges in edges_by_data.items()
         if len(edges) > 1
     ]
+
+
+def find_copied_data(scenario: Scenario) -> list[str]:
+    """Return a sentence if `--edges` has added edges that read the rows of others.
+
+    They do not if the app divides one source by `partition-id`: one volume of all edges, or a download.
+    """
+    copies = [edge.name for edge in scenario.edges if edge.is_copy]
+    if not copies:
+        return []
+    originals = (dataset.spec for edge in scenario.edges if not edge.is_copy for dataset in edge.datasets)
+    specs = [spec for spec in originals if spec.name == scenario.training.spec.dataset]
+    sources = {spec.volume.model_dump_json() for spec in specs if _has_files(spec.volume)}
+    if len(sources) <= 1 and all(PARTITION_ID in spec.node_config for spec in specs):
+        return []
+    return [
+        f"--edges gives the same data to several edges, so their rows count twice or more (copies: "
+        f"{sentences.listed(copies, 3)}); `hanse new --partition FILE --edges {len(scenario.edges)}` "
+        "divides a table instead"
+    ]
+
+
+def _has_files(volume: Volume) -> bool:
+    return volume.host_path is None or any(Path(volume.host_path.path).glob("[!.]*"))
 
 
 def _tells_edges_apart(app: Path) -> bool:
