@@ -32,7 +32,7 @@ DRAWS = [
 
 def simulate(draw: draws.Draw, place: Path, *, has_restart: bool) -> running.Run:
     scenario = draw.write(place, has_restart=has_restart)
-    return running.simulate(place, scenario, "--keep", place / "kept")
+    return running.simulate(place, scenario, "--keep", place / "kept", environment=draw.environment)
 
 
 def diverged(run: running.Run) -> str:

@@ -9,7 +9,8 @@ import shutil
 from pathlib import Path
 from typing import Any
 
-from tests.process import federations
+from coordinator.aggregator.serverapp import snapshots
+from tests.process import deaths, federations
 
 ROUNDS = 6
 SLOW_REPLAY_DEADLINE_SECONDS = 20
@@ -46,10 +47,19 @@ class Draw:
     has_client_state: bool
     evaluates_on_server: bool
     draws_first_model: bool
+    takes_snapshots: bool = False
 
     def __str__(self) -> str:
         features = [name for name, value in dataclasses.asdict(self).items() if value is True]
         return "+".join([self.api, self.difference, f"round-{self.crash_round}", *features])
+
+    @property
+    def environment(self) -> dict[str, str]:
+        """Snapshots would skip the rounds in which some differences happen."""
+        needs_replay = self.difference.startswith("app-differs") or self.difference.endswith("replay")
+        return (
+            {snapshots.RULE_VARIABLE: deaths.EACH_ROUND} if self.takes_snapshots and not needs_replay else {}
+        )
 
     def write(self, directory: Path, *, has_restart: bool) -> Path:
         """Write the federation. Without the restart, a member that leaves still does."""
@@ -82,6 +92,6 @@ def draw(seed: str, count: int) -> list[Draw]:
     rng.shuffle(pairs)
     pairs.sort(key=lambda pair: pair[1] == "slow-replay")  # it takes half a minute, so it comes last
     return [
-        Draw(*pairs[number % len(pairs)], rng.randint(4, ROUNDS), *(rng.random() < 0.6 for _ in range(4)))
+        Draw(*pairs[number % len(pairs)], rng.randint(4, ROUNDS), *(rng.random() < 0.6 for _ in range(5)))
         for number in range(count)
     ]

@@ -28,7 +28,7 @@ def server_begins_round(number):
     """Return the config of this round."""
     journal = pathlib.Path("../journal").resolve()
     (SIGNALS / "aggregator").write_text(f"{os.getpid()} {journal}")
-    if number == EARLY_ROUND and has_crashed():
+    if number == EARLY_ROUND + 1 and has_crashed():
         if DIFFERENCE == "error-in-replay" and is_first_time("error"):
             raise OSError(116, "Stale file handle")
         if DIFFERENCE == "slow-replay":
