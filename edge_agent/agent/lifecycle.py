@@ -466,7 +466,9 @@ class AssignmentStateMachine:
             before, entry.assignment = entry.assignment, assignment
             if before.on_hold:  # every client enters its queue again, however it has ended
                 entry.history.ended_by_itself = False
-            if _task(before) == _task(assignment):
+            # An agent that was away from a training's failure until its retry sees only a new generation.
+            is_retried = entry.state is State.FAILED and before.generation != assignment.generation
+            if _task(before) == _task(assignment) and not is_retried:
                 continue
             entry.decision = None  # the decision was about the earlier assignment
             if entry.state is State.RUNNING and _work(before) == _work(assignment):
@@ -563,6 +565,8 @@ class AssignmentStateMachine:
         if preparing.due_at is not None and now < preparing.due_at:
             return
         preparing.due_at = None
+        if entry.assignment.failed:  # the hub may no longer have its app
+            return
         assignment, supplies = entry.assignment, entry.supplies
         is_asked_for = assignment.app_digest in (supplies.fetched_digest, supplies.fetching_digest)
         if assignment.from_bundle and not is_asked_for:

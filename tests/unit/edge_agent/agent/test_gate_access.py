@@ -173,7 +173,8 @@ def test_only_the_files_of_unwanted_clients_are_removed(gate: gate_access.GateAc
     gate.publish([route(gate), wanted := route(gate, uid="kept"), route(gate, uid="without state")])
     for assignment, reload in itertools.product((ASSIGNMENT, kept, unrouted), "12"):
         gate.revisions.follow(assignment, dataclasses.replace(OFFER, reload=reload))
-    wanted.credential_directory.mkdir()
+    for opened in (wanted, route(gate)):
+        opened.credential_directory.mkdir()
     gate.prune(lambda name: name == wanted.name)
     assert list_files() == {
         f"{wanted.name}/{name}" for name in ("route.json", "credentials", "data-revision.json")

@@ -582,3 +582,39 @@ def test_a_laxer_rule_for_the_next_app_reveals_nothing_of_the_filtered_one() -> 
     assert not table.appears_running(UID)
     assert "boom" not in repr(table.handle(2, died()))
     assert not table.is_filtered(UID)
+
+
+FAILED_TRAINING = dataclasses.replace(PLAIN, on_hold=True, failed=True)
+
+
+@pytest.mark.parametrize("is_connected", [True, False])
+def test_a_retry_gives_a_failed_client_all_its_restarts_again(is_connected: bool) -> None:
+    table, retried = running(), dataclasses.replace(ADDRESSED, generation=2)
+    for now in (100, 200, 300):
+        table.handle(now, died())
+        table.handle(now + 90)
+    assert table.states() == {UID: State.FAILED}
+    if is_connected:
+        table.handle(400, wanted(FAILED_TRAINING), decided(YES))
+    to_do = kinds(table.handle(500, wanted(retried), decided(YES)))
+    assert "StartClient" in to_do and "Discard" not in to_do
+    table.handle(501, died())
+    assert table.states() == {UID: State.RESTARTING}
+
+
+def test_nothing_is_fetched_for_a_failed_training() -> None:
+    table = lifecycle.AssignmentStateMachine()
+    assert kinds(table.handle(0, wanted(FAILED_TRAINING), decided(YES))) == ["PREPARING"]
+    assert "FetchBundle" in kinds(table.handle(1, wanted(PLAIN), decided(YES)))
+
+
+def test_the_state_of_a_training_that_was_just_retried_does_not_expire() -> None:
+    assert running().handle(1, events.StateExpired(FAILED_TRAINING)) == []
+
+
+def test_a_certificate_counts_only_for_the_identity_that_has_asked() -> None:
+    table, renamed = lifecycle.AssignmentStateMachine(), dataclasses.replace(ADDRESSED, name="other")
+    table.handle(0, wanted(ADDRESSED), decided(YES))
+    assert kinds(table.handle(1, wanted(renamed))) == ["STOPPED TrainingEnded", "Discard"]
+    assert "StartClient" not in kinds(table.handle(2, decided(YES), FETCHED, ISSUED))
+    assert "StartClient" in kinds(table.handle(3, events.CertificateIssued(UID, renamed.identity)))

@@ -103,3 +103,10 @@ def test_each_value_of_the_hub_has_a_limit(make: Callable[[int], dict], most: in
 def test_a_note_of_an_earlier_agent_is_checked_like_a_message(fields: dict) -> None:
     with pytest.raises(assignments.InvalidAssignment):
         assignments.from_text(assignments.to_text("hub", dataclasses.replace(ASSIGNMENT, **fields)))
+
+
+def test_an_assignment_needs_no_address_and_no_packages_and_a_note_no_run_config() -> None:
+    bare = dataclasses.replace(
+        ASSIGNMENT, aggregator_address="", packages=None, evaluates=None, run_config=""
+    )
+    assert assignments.from_text(assignments.to_text("hub", bare)) == ("hub", bare)

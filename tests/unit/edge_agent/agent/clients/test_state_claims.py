@@ -50,6 +50,10 @@ async def test_a_client_gets_its_state_again_and_another_owner_never(edge: Edge)
     key = await edge.start()
     assert await edge.start(rounds=9) == key != await edge.start("client-b")
     spec = (await edge.api.get(CLAIM, "client-a-state", "hanse"))["spec"]
+    secret = (await edge.api.get("Secret", "client-a-state", "hanse"))["metadata"]
+    assert secret["labels"]["hanse.dev/dataset"] == "rows"
+    (owner,) = secret["ownerReferences"]
+    assert owner.items() >= {"apiVersion": "v1", "kind": CLAIM, "name": "client-a-state"}.items()
     assert (spec["storageClassName"], spec["resources"]["requests"]["storage"]) == ("fast", "1Gi")
     with pytest.raises(interface.RuntimeUnavailable):
         await edge.start(dataset="other")
@@ -69,7 +73,7 @@ async def test_a_claim_of_an_earlier_version_is_bound_to_the_code_that_finds_it(
     "damage",
     [
         {"data": None},
-        {"data": {"state.key": None, "other": ""}},
+        {"data": {"state.key": "c2hvcnQ="}},
         {"metadata": {"ownerReferences": None}},
         {"metadata": {"ownerReferences": [{"uid": "an earlier claim"}]}},
     ],
@@ -78,6 +82,7 @@ async def test_a_key_that_is_damaged_or_about_to_be_deleted_is_replaced(edge: Ed
     key = await edge.start()
     await edge.patch("Secret", **damage)
     assert key != await edge.start() == await edge.start()
+    assert len(await edge.start()) == 32
     await edge.api.delete(CLAIM, "client-a-state", "hanse")
     assert edge.names() == [], "the key goes with its claim"
 
@@ -93,7 +98,7 @@ async def test_a_claim_that_is_being_deleted_is_neither_used_nor_deleted_again(e
 
 async def test_only_the_state_of_unwanted_clients_is_deleted(edge: Edge) -> None:
     await edge.api.create(
-        {"apiVersion": "v1", "kind": CLAIM, "metadata": {"name": "patients", "namespace": "hanse"}}
+        {"apiVersion": "v1", "kind": CLAIM, "metadata": {"name": "patients-state", "namespace": "hanse"}}
     )
     for name in ("client-a", "client-b"):
         await edge.start(name)
@@ -104,7 +109,7 @@ async def test_only_the_state_of_unwanted_clients_is_deleted(edge: Edge) -> None
         edge.server.stop(refusal)
         assert len(edge.names()) == 5, "a claim without its key would be useless"
     await edge.claims.prune(lambda name: name == "client-b")
-    assert edge.names() == ["client-b-state", "patients", "client-b-state"]
+    assert edge.names() == ["client-b-state", "patients-state", "client-b-state"]
     edge.server.refuse("GET", "persistentvolumeclaims", 403)
     with pytest.raises(interface.RuntimeUnavailable):
         await edge.start("client-b")

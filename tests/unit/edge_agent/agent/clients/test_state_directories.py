@@ -1,6 +1,7 @@
 """Whose state a client's directory holds, also after an upgrade and after damage."""
 
 import dataclasses
+import errno
 import json
 import pathlib
 
@@ -8,6 +9,7 @@ import pytest
 
 from edge_agent.agent.clients import client_workloads, state_directories
 from federation.wire import assignments
+from tests.fakes import system_calls
 
 ASSIGNMENT = assignments.Assignment("u", "lab", "study", "rows", f"sha256:{'5c' * 32}")
 
@@ -62,3 +64,18 @@ def test_a_state_whose_owner_cannot_be_read_reaches_nobody(tmp_path: pathlib.Pat
     start(tmp_path)
     (client_workloads.AgentPaths(tmp_path).client(ASSIGNMENT) / "owner.json").write_bytes(content)
     assert not start(tmp_path)
+
+
+def test_a_key_that_was_cut_is_replaced(tmp_path: pathlib.Path) -> None:
+    start(tmp_path)
+    (paths := client_workloads.AgentPaths(tmp_path)).state_key(ASSIGNMENT).write_bytes(b"short")
+    assert len(state_directories.provide(paths, ASSIGNMENT, is_synced=True)) == 32
+
+
+def test_no_client_starts_while_the_state_of_another_cannot_be_removed(
+    tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    start(tmp_path)
+    system_calls.fail(monkeypatch, "unlink", errno.EBUSY, lambda path, *_: str(path).endswith("saved"))
+    with pytest.raises(OSError, match="cannot be removed"):
+        start(tmp_path, dataset="other")
