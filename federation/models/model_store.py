@@ -267,11 +267,10 @@ def _versions(url: str, key: Key) -> list[model_versions.Version]:
     versions = []
     with _translated(url, key):
         for entry in filesystem.ls(path, detail=False) if filesystem.isdir(path) else ():
-            match = model_versions.NAME.match(str(entry).rstrip("/").rpartition("/")[2])
+            match = model_versions.NAME.match(pathlib.PurePosixPath(entry).name)
             if match is None or not filesystem.exists(file := f"{path}/{match[0]}/{CARD}"):
                 continue
-            is_bucket = url.startswith("s3://")
-            stored_at = filesystem.modified_at(file) if is_bucket else _modified_at(filesystem.info(file))
+            stored_at = _stored_at(filesystem, url, file, filesystem.info(file))
             card = _parse_card(filesystem.cat_file(file))
             versions.append(model_versions.Version(int(match[1]), int(match[2] or 1), card, stored_at))
     return versions
@@ -305,16 +304,17 @@ def _list_models(url: str, key: Key) -> list[dict[str, Any]]:
         sizes[parts[:2]] += int(details.get("size") or 0)
         if parts[2:] == (CARD,) and model_versions.NAME.match(parts[1]):
             with _translated(url, key):
-                is_bucket = url.startswith("s3://")
-                stored_at[parts[:2]] = filesystem.modified_at(name) if is_bucket else _modified_at(details)
+                stored_at[parts[:2]] = _stored_at(filesystem, url, name, details)
     return [
         {"training": model[0], "version": model[1], "bytes": sizes[model], "storedAt": moment}
         for model, moment in sorted(stored_at.items())
     ]
 
 
-def _modified_at(details: Mapping[str, Any]) -> float:
-    """Fsspec's classes name a file's time differently."""
+def _stored_at(filesystem: Any, url: str, file: str, details: Mapping[str, Any]) -> float:
+    """Return a file's time in Unix seconds; 0 if the store has none. Fsspec's classes name it differently."""
+    if url.startswith("s3://"):
+        return float(filesystem.modified_at(file))
     for name in ("mtime", "LastModified"):
         if isinstance(moment := details.get(name), dt.datetime):
             return moment.timestamp()

@@ -83,7 +83,7 @@ def place(versions: Collection[Version], card: Mapping[str, Any]) -> tuple[str, 
         for round_number, copy in (*version.lineage.copies.items(), (version.round, version.copy)):
             copies[round_number] = max(copy, copies.get(round_number, copy))
     lineage = Lineage(serial=max(version.lineage.serial for version in versions) + 1, copies=copies)
-    return name_of(number, copies.get(number, 0) + 1), {**card, LINEAGE: lineage.model_dump(mode="json")}
+    return name_of(number, copies.get(number, 0) + 1), {**card, LINEAGE: lineage.model_dump()}
 
 
 def surplus(

@@ -290,3 +290,10 @@ def test_a_restored_service_keeps_the_model_that_its_rollout_chose(story: Story)
         story.step(story.world.restore_like_velero(5), 70)
     service = story.run(story.world.hub.api.get("ModelService", FIRST[1], FIRST[0]))
     assert service["status"]["model"]["version"] == "4"
+
+
+def test_a_data_set_that_goes_just_before_the_first_round_is_waited_for(story: Story) -> None:
+    story.train(edges=1, minimum=1, seconds=4)
+    assert (story.training.phase, story.training.current_round) == ("Preparing", 0)
+    story.step(story.world.edges["basel"].declare_dataset(False), 70)
+    story.completes_after_the_advised_steps()

@@ -71,7 +71,7 @@ class Judge:
             tests = [
                 item
                 for item in session.items
-                if any(selection.covers(name, item.nodeid) for name in row.tests)
+                if any(selection.covers(name, item.nodeid.partition("[")[0]) for name in row.tests)
                 and baselines[item.nodeid].lines[mutant.path].intersection(mutant.lines)
             ]
             # The likeliest and the quickest come first.

@@ -38,14 +38,14 @@ class Results:
             lines.write(json.dumps(entry) + "\n")
 
     def _tests_digest(self, row: selection.Row, failed_test: str) -> str:
-        return _digest(self._root, (failed_test.partition("::")[0],) if failed_test else row.tests)
+        return _digest(self._root, (failed_test,) if failed_test else row.tests)
 
 
 @functools.cache
 def _digest(root: Path, tests: tuple[str, ...]) -> str:
     digest = hashlib.sha256()
     for name in tests:
-        path = root / name
+        path = root / name.partition("::")[0]
         for file in [path] if path.is_file() else sorted(path.rglob("*.py")):
             digest.update(file.read_bytes())
     return digest.hexdigest()[:20]

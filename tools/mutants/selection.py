@@ -25,7 +25,7 @@ class Row:
     code: tuple[str, ...]
     """Each is `FILE`, `FILE::FUNCTION`, `FILE::CLASS` or `FILE::CLASS.METHOD`."""
     tests: tuple[str, ...]
-    """Files or directories."""
+    """Directories, files, or `FILE::TEST`."""
 
 
 def read_rows(table: Path) -> list[Row]:

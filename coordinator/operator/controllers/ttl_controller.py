@@ -105,7 +105,7 @@ class TtlController:
             record = json.loads(config_map["data"][finished_records.KEY])
             status = api.read_status(record["status"])
             if snapshot.is_over(status) and _task(record["spec"]) == _task(resource["spec"]):
-                return _restored(status, resource["metadata"].get("generation", 1))
+                return _restored(status, resource["metadata"]["generation"])
         return None
 
     async def keep(self, resource: stores.Object, status: api.FederatedTrainingStatus) -> None:
@@ -175,9 +175,7 @@ class TtlController:
         if retries.has_last_copy(Training(self._trainings.get(key, {}))):
             return True
         return any(
-            other.namespace == key.namespace
-            and other != key
-            and model_uses.first_training(resource) == key.name
+            other.namespace == key.namespace and model_uses.first_training(resource) == key.name
             for other, resource in self._trainings.items()
         )
 
@@ -187,7 +185,7 @@ class TtlController:
         for namespace, name in runs.surplus([self._trainings[key] for key in finished], self._kept):
             key = stores.Key("FederatedTraining", name, namespace)
             if self._awaits_export(key) or self._is_needed(key):
-                again_at = again_at or self._now() + IN_USE_SECONDS
+                again_at = self._now() + IN_USE_SECONDS
                 continue
             try:
                 await self._delete(key)

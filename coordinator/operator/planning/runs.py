@@ -159,6 +159,6 @@ def expires_at(training: snapshot.Training) -> float | None:
     If the object was created after the end, from a backup or by a GitOps tool, its own creation time is used.
     """
     seconds, completed = training.spec.ttl_seconds_after_finished, training.status.completed_at
-    if seconds is None or not completed or not training.has_ended:
+    if seconds is None or completed is None:
         return None
     return max(completed.timestamp(), training.created_at) + seconds

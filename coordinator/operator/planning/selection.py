@@ -385,10 +385,16 @@ def _is_away_for_a_while(name: str, report: snapshot.Report, snap: snapshot.Snap
     if report.state not in ("REFUSED", "WAITING") or report.reason not in PASSING_CAUSES:
         return False
     previous = training.cluster_status(name)
-    took_part = previous.state in snapshot.TAKING_PART and retries.has_worked(previous)
     client = snap.aggregator.progress.clusters.get(name)
+    has_worked = (previous.state in snapshot.TAKING_PART and retries.has_worked(previous)) or (
+        client is not None and client.round > 0
+    )
+    # Before its first message, a waiting cluster is waited for anyway, and one that never agreed stays out.
+    had_agreed = previous.state in snapshot.TAKING_PART - {State.SELECTED}
+    is_started = snap.aggregator.started or training.has_begun
+    withdraws = report.state == "REFUSED" and had_agreed and is_started
     # A model service does not wait for an evaluation without end.
-    return (took_part or (client is not None and client.round > 0)) and training.evaluates is None
+    return (has_worked or withdraws) and training.evaluates is None
 
 
 def _crash(

@@ -28,7 +28,7 @@ def test_a_first_model_stays_while_a_training_may_start_from_it(phase, policy, v
 
 def test_every_version_stays_during_a_rollout():
     service = resources.resource("ModelService", "risk", "team", {"model": {"training": "base"}}, {})
-    service["status"] = {"model": {"training": "base", "version": "3"}}
+    service["status"] = {"model": {"training": "base", "version": "3"}, "conditions": NOT_READY}
     assert protected_versions(service) is None
     service["status"]["conditions"] = [{"type": "Ready", "status": "True"}]
     assert protected_versions(service) == {"3"}

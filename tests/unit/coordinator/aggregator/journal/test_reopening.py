@@ -48,12 +48,14 @@ def retried(
         journal.append(entry)
     journal.commit()
     journal.close()
-    replays = []
+    replays, prefixes = [], set()
     for _ in range(2):
         journal = database.Journal(directory, FACTS)
         journal.reopen(retry)
         replays.append([entry for entry, _ in journal.recovered])
+        prefixes.add(journal.facts[schema.PREFIX])
         journal.close()
+    assert len(prefixes) == 1
     assert replays[0] == replays[1]
     return replays[0]
 
@@ -111,3 +113,25 @@ def test_a_restart_without_a_new_retry_changes_nothing(tmp_path: Path) -> None:
     assert retried(tmp_path / "never", recorded, retry=0) == recorded
     assert retried(tmp_path / "once", []) == []
     assert retried(tmp_path / "once", recorded) == recorded
+
+
+def test_each_thread_that_has_failed_is_asked_again(tmp_path: Path) -> None:
+    basel, zurich = pushed(1, BASEL, main=False), pushed(1, ZURICH, main=False)
+    restart = entries.Resumed(at_unix=1)
+    assert retried(tmp_path, [basel, zurich, closed(basel), closed(zurich), restart]) == [basel, zurich, restart]
+
+
+def test_of_an_own_loop_only_the_last_call_is_repeated(tmp_path: Path) -> None:
+    """The app has seen the first error, and has asked another cluster."""
+    first, last = pushed(1, BASEL), pushed(1, ZURICH)
+    finished = [first, failed(1, BASEL), closed(first)]
+    *earlier, reopened = retried(tmp_path, [*finished, last, failed(1, ZURICH)])
+    assert earlier == finished and reopened.batch_id == last.batch_id and reopened != last
+
+
+def test_replies_stay_that_the_app_fetches_by_itself(tmp_path: Path) -> None:
+    recorded = [pushed(1, ZURICH, waits=False), failed(1, ZURICH)]
+    assert retried(tmp_path / "open", recorded) == recorded
+    batch = pushed(1, ZURICH)
+    recorded = [batch, failed(1, ZURICH), closed(batch), entries.Pulled(outcomes=(), main=True)]
+    assert retried(tmp_path / "gone on", recorded) == recorded

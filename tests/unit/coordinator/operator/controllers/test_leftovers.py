@@ -145,3 +145,19 @@ async def test_log_and_history_of_a_run_go_when_its_object_stays(scene: Scene, c
     await scene.apply(retrainPolicy="OnChange", **change)
     assert [await stores.find(scene.store, *key) for key in keys] == [None] * 3
     assert await stores.find(scene.store, *KEY) is not None
+
+
+@pytest.mark.parametrize("scene", [{"retries": True}], indirect=True)
+async def test_the_log_of_a_retry_goes_too_although_another_training_starts_from_it(scene: Scene) -> None:
+    await scene.apply("tuned", model={"from": {"training": KEY.name}}, suspend=True)
+    scene.edges.without_aggregator = {"uid-3"}
+    spec = {"retrainPolicy": "OnChange", "ttlSecondsAfterFinished": 0}
+    await scene.apply(**spec)
+    await end(scene, FAILED)
+    await scene.apply(**spec, retry=1)
+    uid = (await scene.store.get(*KEY))["metadata"]["uid"]
+    log = stores.Key("ConfigMap", pods.log_name(aggregator_workloads.workload_name(uid)), KEY.namespace)
+    await scene.store.create(cluster_objects.manifest(log))
+    await end(scene)
+    assert (await scene.status())["phase"] == "Completed"
+    assert await stores.find(scene.store, *log) is None

@@ -12,7 +12,7 @@ import pytest
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.operator.controllers import controller
 from coordinator.operator.planning import snapshot
-from coordinator.operator.storage import finished_records
+from coordinator.operator.storage import cluster_objects, finished_records
 from coordinator.operator.trainings import exports
 from federation.kube import errors, stores
 from federation.runtime import interface as runtimes
@@ -135,9 +135,12 @@ async def test_a_training_stays_a_day_for_its_tracker(
     scene: Scene, spec: dict[str, Any], returns: bool
 ) -> None:
     await scene.apply(**spec, **TRACKED)
+    scene.edges.aggregator = snapshot.Aggregator(progress=hub_messages.Progress(round=2))
+    await scene.notify()
     await finish(scene)
-    await end_export(scene, "TrackerUnreachable")
-    assert await exists(scene)
+    for result in ("Logged", "TrackerUnreachable"):  # the first export has begun before the end
+        await end_export(scene, result)
+        assert await exists(scene)
     scene.now += 86_000
     await scene.notify()
     assert await exists(scene)
@@ -191,7 +194,7 @@ async def test_an_edit_after_the_end_is_not_recorded_as_trained(scene: Scene) ->
 @pytest.mark.parametrize(
     ("edit", "phase"),
     [
-        ({"conditions": []}, "Preparing"),
+        ({"conditions": [], "phase": "Running", "startedAt": "2026-01-01T00:00:00Z"}, "Preparing"),
         (
             {"originalUid": "of-another-team", "run": {"number": 7, "createdAt": "2026-01-01T00:00:00Z"}},
             "Completed",
@@ -207,7 +210,7 @@ async def test_an_edited_record_neither_starts_nor_names_a_run(scene: Scene, edi
     await scene.apply()
     status = await scene.status()
     assert status["phase"] == phase and not {"run", "originalUid"} & status.keys()
-    assert phase == "Completed" or "round" not in status
+    assert phase == "Completed" or "startedAt" not in status
 
 
 async def test_a_training_that_is_replaced_at_once_trains_again(scene: Scene) -> None:
@@ -272,3 +275,61 @@ async def test_a_clean_up_spares_the_last_copy_of_finished_rounds(
     await scene.notify()
     await scene.apply(ttlSecondsAfterFinished=0, **spec)
     assert await exists(scene) is stays
+
+
+async def test_a_record_does_not_end_a_training_that_has_a_status(scene: Scene) -> None:
+    """An older export shows it as running, and its edges may still work."""
+    await train(scene)
+    restarted = Scene(first_uid=100)
+    await restarted.store.create(
+        cluster_objects.manifest(RECORD) | {"data": (await scene.store.get(*RECORD))["data"]}
+    )
+    await restarted.training()
+    await restarted.store.replace_status(*KEY, {"phase": "Waiting"})
+    await restarted.fill_caches()
+    await restarted.controller.reconcile()
+    assert (await restarted.status())["phase"] == "Waiting"
+
+
+@pytest.mark.parametrize("scene", [{"finished_kept": 0}], indirect=True)
+async def test_a_training_that_is_needed_keeps_no_other(scene: Scene) -> None:
+    await scene.apply("tuned", model={"from": {"training": "needed"}}, suspend=True)
+    scene.edges.without_aggregator = {"uid-3"}
+    for name in ("needed", "unneeded"):
+        scene.now += 10
+        await scene.apply(name)
+        await finish(scene)
+    assert [await exists(scene, name) for name in ("needed", "unneeded")] == [True, False]
+
+
+async def test_the_next_run_waits_for_the_end_of_the_last_aggregator(scene: Scene) -> None:
+    """Both would store models under one name."""
+    await scene.apply(retrainPolicy="OnChange")
+    scene.runtime.keeps = runtimes.RuntimeUnavailable("its node does not answer")
+    await finish(scene)
+    await scene.apply(retrainPolicy="OnChange", clusters={"minimum": 1})
+    assert (await scene.status())["phase"] == "Completed"
+
+
+@pytest.mark.parametrize("scene", [{"finished_kept": 1}], indirect=True)
+async def test_the_limit_spares_a_training_that_is_created_again_while_it_deletes_another(
+    scene: Scene,
+) -> None:
+    async def replace_second(verb: str, *key: object) -> None:
+        if (verb, *key) == ("delete", KEY.kind, "a", KEY.namespace):
+            await scene.store.delete(KEY.kind, "b", KEY.namespace)
+            await scene.training("b", suspend=True, dataset="lung")
+            await asyncio.sleep(0.1)  # the watch reports it
+
+    async def refuse(verb: str, kind: object, *_: object) -> None:
+        if (verb, kind) == ("delete", KEY.kind):
+            raise errors.Unreachable("no answer")
+
+    scene.store.before = refuse
+    for name in ("a", "b", "c"):
+        scene.now += 10
+        await scene.apply(name)
+        await finish(scene)
+    scene.store.before = replace_second
+    await pass_time(scene, 5)
+    assert [await exists(scene, name) for name in "abc"] == [False, True, True]

@@ -51,3 +51,14 @@ def test_each_run_has_a_uid_of_its_own() -> None:
     assert runs.of_run(second) == second
     assert second["metadata"][runs.OBJECT_UID] == "5f0e"
     assert snapshot.moment(status.stored()["run"]["createdAt"]) == scene.NOW
+
+
+@pytest.mark.parametrize(
+    ("seconds", "completed_at", "expires_at"),
+    [(None, "1970-01-01T00:01:40Z", None), (5, None, None), (5, "1970-01-01T00:01:40Z", 105)],
+)
+def test_only_an_ended_training_with_a_time_to_live_expires(
+    seconds: int | None, completed_at: str | None, expires_at: float | None
+) -> None:
+    spec = {} if seconds is None else {"ttlSecondsAfterFinished": seconds}
+    assert runs.expires_at(scene.training(spec=spec, status={"completedAt": completed_at})) == expires_at
