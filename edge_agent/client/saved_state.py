@@ -403,9 +403,8 @@ class SavedState:
 
     def confirmed(self, transfer_id: str) -> None:
         """Record that the aggregator has a reply, by its transfer id. Its file is removed soon."""
-        message_id = outbox.answered_by(transfer_id)
         with self._lock:
-            saved = self._unconfirmed.pop(message_id, None) if message_id is not None else None
+            saved = self._unconfirmed.pop(outbox.answered_by(transfer_id) or "", None)
         if saved is not None:
             self._has_work.set()
 
@@ -508,7 +507,7 @@ class SavedState:
         self._has_work.set()
 
     def _valid_files(self) -> frozenset[str]:
-        names = {name_of(_COMMIT, self._number), name_of(_COMMIT, self._durable or self._number)}
+        names = {name_of(_COMMIT, self._number), name_of(_COMMIT, self._durable)}
         states = {self._state, self._before_failure[1] if self._before_failure else 0} - {0}
         names |= {name_of(_STATE, number) for number in states}
         replies = {name_of(_REPLY, saved.number) for saved in self._unconfirmed.values() if saved.written}

@@ -1,4 +1,4 @@
-"""Makes the mutants of the functions in one file. Log calls and texts for people get none."""
+"""Makes the mutants of the functions in one file. Log calls, failpoints and texts for people get none."""
 
 from __future__ import annotations
 
@@ -22,7 +22,9 @@ LONGEST_CHANGE_TOKENS = 14
 _UNUSED_OPERATORS = {"string.lower", "string.upper", "argument.removal", "assignment"}
 """The first two repeat `string.wrap`. Most mutants of the others only raise a TypeError."""
 _TOKEN = re.compile(r"\s*(?:'[^' ]*'|\w+|[<>=!]=|\S)")
-_LOG_CALL = matchers.Call(func=matchers.Attribute(value=matchers.Name(matchers.MatchRegex("_?log"))))
+_LOG_CALL = matchers.Call(
+    func=matchers.Attribute(value=matchers.Name(matchers.MatchRegex("_?log|failpoints")))
+)
 _LOG_LINE = matchers.SimpleStatementLine(body=[matchers.Expr(_LOG_CALL)])
 _ONLY_LOGS = matchers.If(body=matchers.IndentedBlock(body=[_LOG_LINE]), orelse=None)
 _EMPTY = matchers.Dict(elements=[]) | matchers.Tuple(elements=[]) | matchers.SimpleString('""')

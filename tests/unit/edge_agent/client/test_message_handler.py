@@ -44,9 +44,13 @@ class Client:
     def _app(self, received: Message, context: Context) -> Message:
         action, state = received.content["config"]["action"], context.state
         self._found = state["count"]["calls"] if "count" in state else 0
-        if action != "reads":
+        if not action.startswith("reads"):
             state["count"] = ConfigRecord({"calls": self._found + 1})
-        if action == "fails":
+        if action == "cannot be saved, fails":
+            state["count"]["calls"] = 2**70
+        if action.startswith("resets"):
+            state["count"]["calls"] = 7
+        if action.endswith("fails"):
             raise OSError(116, "Stale file handle")
         return Message(RecordDict(), reply_to=received)
 
@@ -56,8 +60,8 @@ class Client:
             self._start()
         self._handler.take(message(message_id, action))
         self._saved.confirmed(outbox.reply_id(message_id))
-        (mark,) = self._sent[-1].header.state_marks
-        return self._found, mark.before, mark.after
+        marks = {mark.part: (mark.before, mark.after) for mark in self._sent[-1].header.state_marks}
+        return self._found, *marks.get("context.state", ("no mark", "no mark"))
 
     def states(self) -> list[Path]:
         return sorted(self.directory.glob("state-*"))
@@ -118,3 +122,25 @@ def test_a_slow_client_holds_only_the_messages_that_are_needed() -> None:
     gc.collect()
     assert [reference() for reference in references if reference() is not None] == [waiting]
     assert (inbox.pop("t-28-5"), inbox.pop("t-29-5")) == (None, waiting)
+
+
+def test_a_failure_that_changed_nothing_costs_no_copy(client: Client) -> None:
+    client.answer("t-2-5")
+    client.answer("t-4-5", "reads, fails")
+    assert client.answer("t-4-5.a1", "reads") == (1, "t-2-5", "t-2-5")
+
+
+def test_no_attempt_goes_back_to_a_state_that_was_overtaken(tmp_path: Path) -> None:
+    """The state on the disk is older than that before the failure, which could not be saved."""
+    client = Client(tmp_path / "kept", restarts=False)
+    client.answer("t-2-5")
+    client.answer("t-4-5", "cannot be saved, fails")
+    client.answer("t-6-5", "resets, fails")
+    assert client.answer("t-6-5.a1")[0] == 7
+
+
+def test_only_the_last_withdrawals_are_remembered() -> None:
+    inbox = message_handler.Inbox()
+    for number in range(message_handler.REMEMBERED_WITHDRAWN + 1):
+        inbox.withdraw(f"t-{number}-5")
+    assert [inbox.pop(inbox.put(message(f"t-{number}-5"))) is None for number in (0, 1)] == [False, True]

@@ -688,3 +688,48 @@ def test_a_quick_reply_with_noise_is_saved_before_it_is_sent(directory: Path, tm
     client.keep.answered("m-1", EMPTY, reply("m-1"), send, took_seconds=0.0, has_noise=True)
     client.close()
     assert found_after(tmp_path / "at-sending") == ["m-1"]
+
+
+def test_no_older_commit_counts_while_a_state_is_marked_as_lost(
+    directory: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The client is killed before it removes a file."""
+    monkeypatch.setattr(saved_state, "SYNC_AFTER_SECONDS", 86_400)
+    disk, killed = Disk(), list[Path]()
+    first = Opened(directory, sync=disk.sync)
+    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.answered("t-2-5", counted(2), reply("t-2-5"))
+
+    def kill(*_: object) -> None:
+        if "lost" in names(directory):
+            killed.append(shutil.copytree(directory, tmp_path / f"killed-{len(killed)}"))
+
+    disk.full = True
+    with monkeypatch.context() as patch:
+        system_calls.before(patch, "unlink", kill)
+        first.keep.answered("t-3-5", counted(3), reply("t-3-5"), kill)
+    first.close()
+    for image in killed:
+        with pytest.raises(saved_state.StateLost, match="make room there"):
+            saved_state.SavedState(image, KEY).open()
+    assert killed
+
+
+def test_a_state_that_is_being_written_is_not_removed(directory: Path) -> None:
+    """The confirmation of an earlier reply makes the client remove files meanwhile."""
+    is_writing = threading.Event()
+
+    def sync(_: int) -> None:
+        if is_writing.is_set() and not in_background():
+            is_writing.clear()
+            first.keep.confirmed(outbox.reply_id("t-1-5"))
+            waiting.until(lambda: "reply" not in names(directory))
+
+    first = Opened(directory, sync=sync)
+    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    is_writing.set()
+    first.keep.answered("t-2-5", counted(2), reply("t-2-5"))
+    first.close()
+    second = Opened(directory)
+    second.close()
+    assert bits(second.state) == bits(counted(2))
