@@ -8,6 +8,7 @@ import csv
 import gzip
 import http.client
 import json
+import re
 import socket
 import ssl
 import subprocess
@@ -24,7 +25,7 @@ import pytest
 from federation.models.stored_models import StoredModel
 from federation.serving import client_certificates, predictors, protocol, server, steps
 from federation.trust import identity as identities
-from tests.fakes import certificates, stored_models
+from tests.fakes import certificates, stored_models, waiting
 
 CLIENTS = Path(__file__).resolve().parents[2] / ".venv-model-clients" / "bin" / "python"
 ZURICH = stored_models.HOSPITALS / "edges" / "zurich" / "data" / "zurich.csv"
@@ -164,6 +165,48 @@ async def test_more_work_than_the_limits_allow_is_refused() -> None:
             await asyncio.Event().wait()
 
         assert await ask(data=never_ends()) == (408, "the body did not arrive within 0.01 s")
+
+
+@pytest.mark.parametrize(
+    ("limits", "third_bytes", "headers", "is_refused"),
+    [
+        (server.Limits(body_bytes=500, bytes_in_progress=900), 300, {}, False),
+        (server.Limits(body_bytes=500, bytes_in_progress=900), 301, {}, True),
+        (server.Limits(body_bytes=500, bytes_in_progress=900), 100, {"Content-Encoding": "identity"}, True),
+        (server.Limits(body_bytes=300, in_progress=3), 300, {}, False),
+        (server.Limits(body_bytes=300, in_progress=2), 100, {}, True),
+    ],
+)
+async def test_requests_in_progress_share_the_limits_and_give_them_back(
+    limits: server.Limits, third_bytes: int, headers: dict[str, str], is_refused: bool
+) -> None:
+    """Two requests of 300 bytes wait for the rest of their bodies, and a third arrives. Twice."""
+    body = json.dumps(request(age=[63])).encode()
+    async with (
+        server.serving(of(lambda inputs: inputs), limits=limits) as url,
+        aiohttp.ClientSession() as session,
+    ):
+
+        async def ask(data: Any, sent_headers: dict[str, str]) -> int:
+            async with session.post(f"{url}/v2/models/m/infer", data=data, headers=sent_headers) as answer:
+                return answer.status
+
+        async def slowly(may_end: asyncio.Event) -> Any:
+            yield body
+            await may_end.wait()
+            yield b" " * (300 - len(body))
+
+        async def are_two_in_progress() -> bool:
+            async with session.get(f"{url}/metrics") as answer:
+                return bool(re.search(r"in_progress\S* 2\.0", await answer.text()))
+
+        for _ in range(2):
+            may_end = asyncio.Event()
+            slow = asyncio.gather(*(ask(slowly(may_end), {"Content-Length": "300"}) for _ in range(2)))
+            await waiting.until_answer(are_two_in_progress)
+            assert await ask(body.ljust(third_bytes), headers) == (503 if is_refused else 200)
+            may_end.set()
+            assert await slow == [200, 200]
 
 
 async def test_a_failing_predictor_says_nothing_about_patients(capsys: pytest.CaptureFixture[str]) -> None:

@@ -194,8 +194,7 @@ class Enrollment(pb_grpc.EnrollmentServicer):
     ) -> None:
         # The token's approval applies once. Later decisions of the operator take precedence.
         approves = used.approves and not used.is_certified
-        stored = await self._cluster_store.ensure(name, api.Acceptance.PENDING)
-        pending = stored["spec"].get("acceptance") == api.Acceptance.PENDING and not approves
+        await self._cluster_store.ensure(name, api.Acceptance.PENDING)
 
         certificate = certificates.summarise(issued.chain_pem)
 
@@ -204,7 +203,8 @@ class Enrollment(pb_grpc.EnrollmentServicer):
             # name.
             status["joinedAt"] = snapshot.timestamp(certificates.issued_at(certificate))
             status["agentLabels"] = labels
-            self._cluster_store.set_joined(status, name, is_pending=pending)
+            # `update` corrects this if the operator has already decided.
+            self._cluster_store.set_joined(status, name, is_pending=not approves)
             self._record(status, issued, None)
 
         await self._cluster_store.update(name, joined)

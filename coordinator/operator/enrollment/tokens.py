@@ -139,14 +139,14 @@ def certify(stored: TokenRecord | None, used: TokenRecord) -> TokenRecord | deni
     """
     if stored is None:
         return denials.denial(denials.Reason.TOKEN_UNKNOWN)
-    if stored.used_at is None or not stored.is_use_of(used):
+    if not stored.is_use_of(used):
         return denials.denial(denials.Reason.TOKEN_USED, token_id=stored.token_id)
     return replace(stored, is_certified=True)
 
 
 def release(stored: TokenRecord | None, used: TokenRecord) -> TokenRecord | None:
     """Make a token valid again after its join was denied. Return None if the record does not change."""
-    if stored is None or stored.used_at is None or not stored.is_use_of(used) or stored.is_certified:
+    if stored is None or not stored.is_use_of(used) or stored.is_certified:
         return None
     return replace(stored, used_by="", used_at=None, used_key_sha256="")
 

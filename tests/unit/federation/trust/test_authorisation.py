@@ -118,3 +118,19 @@ def test_a_scope_names_a_training_exactly_if_it_is_an_aggregators() -> None:
         Scope(Listener.EXCHANGE, TD)
     with pytest.raises(ValueError, match="names a training"):
         Scope(Listener.CONTROL, TD, "cardiology", "hospitals")
+
+
+@pytest.mark.parametrize("names", [("cardiology", ""), ("", "hospitals")])
+def test_half_of_a_trainings_name_is_none(names: tuple[str, str]) -> None:
+    with pytest.raises(ValueError, match="names a training"):
+        Scope(Listener.EXCHANGE, TD, *names)
+
+
+@pytest.mark.parametrize(("issued_at", "want"), [(99.0, Reason.REVOKED), (100.0, None)])
+def test_a_certificate_from_before_the_last_join_is_denied(issued_at: float, want: Reason | None) -> None:
+    revocations = Revocations(joined_at={"zurich": 100.0, "basel": 200.0})
+    assert reason(authorisation.authorise(EXCHANGE_SESSION, CLIENT, revocations, EXCHANGE, issued_at)) is want
+
+
+def test_the_denial_of_an_unknown_method_names_the_caller() -> None:
+    assert ZURICH.uri in authorisation.authorise("/other/Method", ZURICH, Revocations(), CONTROL).message

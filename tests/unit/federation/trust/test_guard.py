@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import datetime as dt
 from typing import Any
 
 import pytest
 
-from federation.trust import authorisation, interceptors
+from federation.trust import authorisation, certificates, interceptors
 from federation.trust.identity import ClusterIdentity
 from federation.wire.denials import Denied, Reason
 from tests.fakes import certificates as fakes
@@ -57,3 +58,21 @@ def test_a_certificate_that_names_nobody_is_denied(properties: dict[str, list[by
     with pytest.raises(Denied) as raised:
         interceptors.peer_identity(Context(**properties))
     assert raised.value.reason is Reason.UNKNOWN_IDENTITY
+
+
+def test_a_certificate_is_valid_from_the_last_join_until_it_expires() -> None:
+    issued = AUTHORITY.client(ZURICH)
+    summary, context = certificates.summarise(issued.chain_pem), Context(x509_pem_cert=[issued.chain_pem])
+    now = summary.not_after - dt.timedelta(seconds=1)
+    guard = interceptors.Guard(authorisation.control_scope(fakes.TRUST_DOMAIN), now=lambda: now)
+    guard.revoke(authorisation.Revocations(joined_at={"zurich": certificates.issued_at(summary)}))
+    assert guard.admit("/hanse.v1.Control/Session", context) == summary
+    now = summary.not_after
+    with pytest.raises(Denied, match=f"{ZURICH.uri} expired at {now.year}") as caught:
+        guard.admit("/hanse.v1.Control/Session", context)
+    assert caught.value.reason is Reason.CERTIFICATE_EXPIRED
+
+
+def test_a_join_needs_no_certificate() -> None:
+    guard = interceptors.Guard(authorisation.enrollment_scope(fakes.TRUST_DOMAIN))
+    assert guard.admit("/hanse.v1.Enrollment/Join", Context()) is None

@@ -318,3 +318,24 @@ def test_a_header_with_thousands_of_metrics_and_many_numbers_is_read() -> None:
     """Limits on counts are far from what apps send."""
     header = valued(pb.Value(list=pb.ValueList(reals=[0.5] * 100, integers=[2**40] * 100)), names=1000)
     assert consume(codec.MessageDecoder(), [framed(header)])[-1] == codec.MessageReceived(header)
+
+
+def test_a_decoder_knows_from_the_header_how_many_bytes_will_come() -> None:
+    message, held = outgoing([b"abc", b"defg"]), {digest(b"abc")}
+    data, decoder = stream(message, held), codec.MessageDecoder(cached=held)
+    decoder.feed(data[:-1])
+    assert decoder.expected_bytes == len(data)
+
+
+def test_an_error_needs_no_content_and_an_array_is_omitted_once() -> None:
+    decoder = codec.MessageDecoder()
+    decoder.feed(framed(pb.MessageHeader(error=pb.MessageError(code=1))))
+    assert decoder.done
+    held = digest(b"abc")
+    with pytest.raises(codec.HeaderInvalid):
+        codec.MessageDecoder(cached={held}).feed(framed(header_with(entry(), omitted=[held, held])))
+
+
+def test_a_message_with_too_many_arrays_is_named() -> None:
+    with pytest.raises(codec.TooLarge, match=r"^message of 2 arrays"):
+        codec.MessageDecoder(limits.MessageLimits(arrays=1)).feed(stream(outgoing([b"a", b"b"])))

@@ -39,3 +39,26 @@ def test_a_token_gives_the_cookie_once() -> None:
 )
 def test_other_sites_are_refused(headers: dict[str, str], is_answered: bool) -> None:
     assert (guard.refusal(headers) == "") == is_answered
+
+
+@pytest.mark.parametrize(
+    ("origin", "content_type", "may_change"),
+    [
+        ("http://127.0.0.1:8080", "application/json", True),
+        ("http://127.0.0.1:8080", "application/json; charset=utf-8", True),
+        ("http://127.0.0.1:8080", "text/plain; application/json", False),  # a form can send this
+        ("http://127.0.0.1:8080", None, False),
+        ("http://127.0.0.1:9090", "application/json", False),
+        (None, "application/json", False),
+    ],
+)
+def test_only_a_script_of_the_page_changes_something(origin, content_type, may_change: bool) -> None:
+    headers = {
+        name: value for name, value in {"Origin": origin, "Content-Type": content_type}.items() if value
+    }
+    assert (guard.refusal_to_change(HERE | headers) == "") == may_change
+
+
+def test_a_cookie_that_is_no_utf_8_is_refused_like_any_other() -> None:
+    access = guard.Guard()
+    assert not access.accepts("\udcff", access.page_pass)

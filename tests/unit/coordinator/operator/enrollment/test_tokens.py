@@ -180,3 +180,20 @@ def test_a_token_needs_all_its_randomness() -> None:
     """Too few bytes are an error, not a weak token."""
     with pytest.raises(ValueError, match="random bytes"):
         make(b"short")
+
+
+def test_a_secret_opens_only_the_record_with_its_id() -> None:
+    token, record = make()
+    assert reason(redeem(record, dataclasses.replace(token, token_id="abcdefgh"))) is Reason.TOKEN_UNKNOWN
+    assert reason(redeem(None, dataclasses.replace(token, secret=""))) is Reason.TOKEN_UNKNOWN
+
+
+def test_only_the_join_that_holds_a_token_confirms_it_or_gives_it_back() -> None:
+    token, unused = make()
+    mine, theirs = redeem(unused, token), redeem(unused, token, cluster="basel")
+    certified = tokens.certify(mine, mine)
+    assert certified.is_certified
+    assert reason(tokens.certify(None, mine)) is Reason.TOKEN_UNKNOWN
+    assert {reason(tokens.certify(stored, mine)) for stored in (unused, theirs)} == {Reason.TOKEN_USED}
+    assert tokens.release(mine, mine) == unused
+    assert [tokens.release(stored, mine) for stored in (None, unused, theirs, certified)] == [None] * 4

@@ -71,3 +71,14 @@ async def test_agents_that_gave_up_during_an_outage_of_the_store_leave_no_places
     async with hub.store:
         await asyncio.gather(*(hub.connect(f"edge-{number}") for number in range(70)), return_exceptions=True)
     assert await hub.seconds_to_connect(70) < 3
+
+
+async def test_an_agent_that_would_wait_too_long_is_deferred_at_once() -> None:
+    hub = SlowGreeter(0.01)
+    async with hub.store:
+        calls = [asyncio.create_task(hub.connect(f"edge-{number}")) for number in range(500)]
+        await asyncio.sleep(0.001)
+        assert hub.delays
+        for call in calls:
+            call.cancel()
+        await asyncio.wait(calls)

@@ -46,3 +46,18 @@ def test_a_known_duplicate_takes_over_only_after_the_grace_period() -> None:
     assert duplicates.without_holder(copy, 299, 300) is Verdict.DUPLICATE
     assert duplicates.without_holder(Caller("restarted"), 1, 300) is Verdict.ADMIT
     assert duplicates.without_holder(copy, 300, 300) is Verdict.ADMIT
+
+
+def test_a_holder_is_contested_from_a_call_until_the_caller_is_forgotten() -> None:
+    holder = Holder("first", 0, heard_at=0)
+    assert not holder.is_contested(0)
+    holder.judge(Caller("second"), 0, 10)
+    assert holder.is_contested(duplicates.FORGET_SECONDS - 1)
+    assert not holder.is_contested(duplicates.FORGET_SECONDS)
+
+
+def test_a_predecessor_may_use_all_of_the_overlap() -> None:
+    holder = Holder("first", 0, heard_at=0)
+    holder.judge(Caller("second"), 0, 10)
+    holder.heard_at = duplicates.OVERLAP_SECONDS
+    assert holder.judge(Caller("second"), duplicates.OVERLAP_SECONDS, 10) is Verdict.WAIT
