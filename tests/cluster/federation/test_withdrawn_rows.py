@@ -93,9 +93,7 @@ def test_the_next_round_lacks_the_removed_rows(clusters: Clusters, site: sites.S
 
     assert status["phase"] == "Completed", (status, site.diagnostics())
     owner(HUB, "models", f"{NAMESPACE}/withdrawn", "--to", tmp_path / "model")
-    rounds = [
-        json.loads(line) for line in next(tmp_path.glob("model/**/rounds.jsonl")).read_text().splitlines()
-    ]
+    rounds = json.loads(owner(HUB, "trainings", "rounds", f"{NAMESPACE}/withdrawn", "-o", "json"))
     replies = {record["round"]: record["phases"]["Train"]["clusters"] for record in rounds if record["round"]}
     for number, count in ((2, 100), (4, 60), (5, 60)):
         assert {edge: reply["metrics"]["rows"] for edge, reply in replies[number].items()} == dict.fromkeys(

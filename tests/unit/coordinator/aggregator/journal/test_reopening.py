@@ -118,7 +118,11 @@ def test_a_restart_without_a_new_retry_changes_nothing(tmp_path: Path) -> None:
 def test_each_thread_that_has_failed_is_asked_again(tmp_path: Path) -> None:
     basel, zurich = pushed(1, BASEL, main=False), pushed(1, ZURICH, main=False)
     restart = entries.Resumed(at_unix=1)
-    assert retried(tmp_path, [basel, zurich, closed(basel), closed(zurich), restart]) == [basel, zurich, restart]
+    assert retried(tmp_path, [basel, zurich, closed(basel), closed(zurich), restart]) == [
+        basel,
+        zurich,
+        restart,
+    ]
 
 
 def test_of_an_own_loop_only_the_last_call_is_repeated(tmp_path: Path) -> None:
