@@ -240,6 +240,8 @@ class Aggregator:
     def _read_first_model(self) -> None:
         if (first := self.settings.first_model) is not None:
             directory = self.volume.directory / first.url.removeprefix(f"file://{prerequisites.MOUNT}/")
+            if directory / "model.safetensors" in self.world.memory.lost_models:
+                self.world.memory.suffered[self.settings.uid].add("first model lost")
             if not (directory / "model.safetensors").is_file():
                 raise driver.TrainingOver("FirstModelUnusable", f"{first.url} is gone.")
 

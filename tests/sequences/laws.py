@@ -13,7 +13,7 @@ MINUTE = 60
 EXCUSES = {
     "ActiveDeadlineExceeded": {"activeDeadlineSeconds"},
     "PreRunningDeadlineExceeded": {"preRunningDeadlineSeconds"},
-    "FirstModelUnusable": {"claim deleted", "older export"},
+    "FirstModelUnusable": {"first model lost"},
     "ClientAppFailed": {"client fails"},
     "DeadlineExceeded": {"client hangs", "client out of memory", "pod not admitted"},
     "QuorumLost": {"client fails", "client hangs", "client out of memory", "pod not admitted"},
@@ -158,7 +158,11 @@ def _hub_obstacles(world: World, training: Training) -> set[str]:
 
 async def standstill_is_shown(world: World) -> None:
     """Law 5. Whatever cannot go on shows that in its phase within a minute."""
-    if world.quiet_seconds < MINUTE:
+    ends = [
+        training.status.completed_at.timestamp() for training in await world.trainings() if training.has_ended
+    ]
+    # The end of one training can let another begin, with its slot or its model.
+    if world.quiet_seconds < MINUTE or any(world.now() - end < MINUTE for end in ends):
         return
     for training in await world.trainings():
         if training.phase not in ("Preparing", "Running") or _spec(training).stop:

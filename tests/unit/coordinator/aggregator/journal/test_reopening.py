@@ -139,3 +139,7 @@ def test_replies_stay_that_the_app_fetches_by_itself(tmp_path: Path) -> None:
     batch = pushed(1, ZURICH)
     recorded = [batch, failed(1, ZURICH), closed(batch), entries.Pulled(outcomes=(), main=True)]
     assert retried(tmp_path / "gone on", recorded) == recorded
+
+
+def test_an_app_that_has_failed_while_it_waited_for_clusters_asks_again(tmp_path: Path) -> None:
+    assert retried(tmp_path, [ASKS, POLLS]) == []
