@@ -141,7 +141,7 @@ class ClientLedger:
                 misfits.append((part, kind))
                 record.reported = record.reported | {part: found or answered}
             is_newest = kind is not None or not self._is_after(expected, answered)
-            if is_newest and after != expected:
+            if is_newest and (after or expected):
                 record.states = record.states | {part: after}
         if misfits or record.states != states_before:
             self._save(node)

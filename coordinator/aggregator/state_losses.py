@@ -44,7 +44,7 @@ def compare(found: str, expected: str, answered: str, is_recorded: Callable[[str
     """
     if found and (not is_recorded(found) or outbox.is_same_message(found, answered)):
         return Kind.LATER
-    if not expected or not is_recorded(expected):
+    if not is_recorded(expected):  # it is empty, or was discarded
         return None
     if outbox.number_of(expected) >= outbox.number_of(answered):
         return None  # the reply is sent again, after a later one was seen

@@ -25,6 +25,7 @@ from typing import Generic, TypeVar
 from coordinator.aggregator.journal import entries
 from coordinator.aggregator.rounds import events
 
+_CALLS = (entries.NodesGiven, entries.Pushed, entries.Pulled)
 _Call = TypeVar("_Call", bound=entries.Entry)
 
 _MAXIMUM_REPEATS = 3
@@ -106,8 +107,6 @@ class Replay:
         self._position = -1
         self._omitted_repeats = 0
         self._repeats = 0
-        self.threads = self.unwaited = False
-        """Whether there were calls of other threads, and calls that do not wait."""
         self.messages = 0
         """No id of a message or a batch has a higher number."""
         self.round = 0
@@ -115,13 +114,16 @@ class Replay:
         self.calls = 0
         """How many calls were answered."""
         recorded = list(journal_entries)
-        threads_send = any(isinstance(entry, entries.Pushed) and not entry.main for entry in recorded)
+        of_threads = [entry for entry in recorded if isinstance(entry, _CALLS) and not entry.main]
+        self.threads, self.unwaited = bool(of_threads), any(map(_does_not_wait, recorded))
+        """Whether there were calls of other threads, and calls that do not wait."""
+        threads_send = any(isinstance(entry, entries.Pushed) for entry in of_threads)
         self._maximum_repeats = _MAXIMUM_REPEATS_WITH_THREADS if threads_send else _MAXIMUM_REPEATS
         for position, entry in enumerate(recorded):
             self._add(position, entry)
         self.clusters = {node.node: node.cluster for at in self._nodes for node in at.entry.nodes}
         """The cluster of each node in any list, also of one that has left since."""
-        self.empty = not (self._main or self._pushed or self._pulled or self._snapshots)
+        self.empty = self.over and not self._snapshots
         """Whether there was no call, so that the training starts from the beginning."""
 
     def _add(self, position: int, entry: entries.Any) -> None:
@@ -134,13 +136,11 @@ class Replay:
                 self.calls += entry.calls
                 self.late += entry.late
                 if entry.under_way:
-                    self.unwaited = True
                     self._main.append(
                         _Recorded(position, _sent_again(entry, entry.under_way), follows_snapshot=True)
                     )
             case entries.NodesGiven():
                 self._nodes.append(_Recorded(position, entry))
-                self.threads = self.threads or not entry.main
                 if entry.main:
                     self._add_nodes_call(position, entry)
             case entries.Pushed():
@@ -149,13 +149,11 @@ class Replay:
                 number = _batch_number(entry) or self.messages + 1
                 self.messages = max(self.messages, number + len(entry.messages))
                 self._repeats = 0
-                self.threads, self.unwaited = self.threads or not entry.main, self.unwaited or not entry.waits
                 if entry.main:
                     self._main.append(_Recorded(position, entry))
                 else:
                     self._pushed.append(_Recorded(position, entry))
             case entries.Pulled():
-                self.threads, self.unwaited = self.threads or not entry.main, True
                 self._fetched.update(outcome.message_id for outcome in entry.outcomes)
                 if entry.main:
                     self._main.append(_Recorded(position, entry))
@@ -170,17 +168,16 @@ class Replay:
 
     def _add_nodes_call(self, position: int, entry: entries.NodesGiven) -> None:
         last = self._main[-1] if self._main else None
-        alike = last is not None and isinstance(last.entry, entries.NodesGiven) and last.entry == entry
-        self._repeats = self._repeats + 1 if alike else 1
-        if last is not None and self._repeats > self._maximum_repeats:
-            self._main[-1] = dataclasses.replace(last, repeats=last.repeats + 1)
+        self._repeats = self._repeats + 1 if last is not None and last.entry == entry else 1
+        if self._repeats > self._maximum_repeats:
+            self._main[-1] = dataclasses.replace(self._main[-1], repeats=self._main[-1].repeats + 1)
         else:
             self._main.append(_Recorded(position, entry))
 
     def remember(self, nodes: tuple[entries.Node, ...], number: int) -> None:
         """Take over the nodes and the round of an earlier replay, whose other entries are discarded."""
         self._nodes.append(_Recorded(0, entries.NodesGiven(nodes=nodes, main=False)))
-        self.clusters |= {node.node: node.cluster for node in nodes}
+        self.clusters = {node.node: node.cluster for node in nodes}
         self.round = number
 
     @property
@@ -374,6 +371,12 @@ _PAST_ACTIONS: Mapping[type[entries.Entry], str] = {
     entries.Pushed: "sent messages",
     entries.Pulled: "fetched replies",
 }
+
+
+def _does_not_wait(entry: entries.Any) -> bool:
+    if isinstance(entry, entries.Snapshot):
+        return bool(entry.under_way)
+    return isinstance(entry, entries.Pulled) or (isinstance(entry, entries.Pushed) and not entry.waits)
 
 
 def _asks(entry: entries.Entry) -> bool:

@@ -34,15 +34,13 @@ def is_due(
         return False
     batch = message.batch
     if batch.checked:
-        recipients, failed = batch.recipients, {*batch.failed, node.node}
+        recipients, failed, is_tolerant = batch.recipients, {*batch.failed, node.node}, batch.tolerant
     elif batch.is_of_older_api and batch.kind is events.Kind.TRAIN:
         recipients = max(len(training_round.asked), training_round.asked_before)
-        failed = {*training_round.failed, node.node}
+        failed, is_tolerant = {*training_round.failed, node.node}, False
     else:
         return False
-    at_best = round_rules.Tally(
-        recipients, recipients - len(failed), tolerant=batch.tolerant and batch.checked
-    )
+    at_best = round_rules.Tally(recipients, recipients - len(failed), tolerant=is_tolerant)
     return round_rules.check(at_best, batch.rules, rules) is not None
 
 

@@ -13,8 +13,9 @@ from coordinator.aggregator.journal import database, entries, message_ids, repla
 from coordinator.aggregator.rounds import events
 from federation.wire import hanse_pb2 as pb
 from federation.wire import outbox, state_marks
+from tests.unit.coordinator.aggregator.journal.test_retention import snapshot
 
-NODE = 7
+NODE = 0x1F
 
 
 class Aggregators:
@@ -212,3 +213,90 @@ def test_the_status_names_cluster_part_and_round() -> None:
     )
     many = state_losses.describe(state_losses.Loss(number, state, kind.LATER, "bern") for number in range(6))
     assert (many.count("In round"), "card lists more" in many) == (5, True)
+
+
+def test_the_ids_of_a_lost_course_stay_unknown_through_restarts(hub: Aggregators) -> None:
+    """A snapshot of rounds replaces their entries, so only a fact has the prefixes."""
+    hub.train("")
+    hub.restart()
+    kept = hub.send()
+    hub.restart()
+    hub.journal.compact(snapshot(1, 0, hub.journal.position(), hub.ids.last_number), b"", {})
+    hub.restart()
+    beyond = kept.replace("-4-", "-6-")
+    hub.send()
+    hub.restart()
+    assert (hub.ids.is_recorded(kept), hub.ids.is_recorded(beyond)) == (True, False)
+    assert not hub.ids.is_recorded("")
+
+
+def test_a_journal_of_an_older_release_knows_its_prefix(hub: Aggregators) -> None:
+    message_id = hub.send()
+    hub.journal.compact(snapshot(1, 0, hub.journal.position(), hub.ids.last_number), b"", {})
+    hub.restart()
+    assert hub.ids.is_recorded(message_id)
+
+
+@pytest.mark.parametrize("kept", [0, 1])
+def test_a_cut_is_no_damage(hub: Aggregators, kept: int) -> None:
+    """The numbers of entries that a snapshot had replaced stay missing."""
+    hub.send()
+    hub.send()
+    hub.journal.compact(snapshot(1, 1, hub.journal.position(), 4), b"", {})
+    hub.restart()
+    course = hub.ids.course
+    hub.ids.discard_after(2 * kept)
+    hub.journal.cut(kept)
+    assert hub.ids.course != course
+    hub.restart()
+    assert "." in hub.journal.facts[schema.PREFIX] or not kept
+
+
+def test_a_journal_without_messages_begins_another_history(hub: Aggregators) -> None:
+    """It may be a snapshot from before the first round."""
+    hub.restart(takes_snapshot=True)
+    lost = hub.send()
+    hub.restart(from_snapshot=True)
+    assert not hub.ids.is_of_history(lost)
+    assert outbox.history_of(hub.send()) == hub.journal.fact(schema.PREFIX, str)
+
+
+def test_each_record_outlasts_a_restart(hub: Aggregators) -> None:
+    first, second = hub.send(), hub.send()
+    assert hub.ledger.wire_id(first, NODE) == hub.ledger.message_of(first, NODE) == first
+    loss = state_losses.Loss(2, state_marks.STATE, state_losses.Kind.LOST, "bern")
+    hub.journal.append_fact(f"{schema.CLIENT}1", "{damaged")
+    for message_id in (first, second):
+        hub.ledger.give_up(message_id, NODE, (5, "gone"))
+        hub.ledger.note_loss(NODE, loss)
+    hub.restart()
+    assert (hub.ledger.losses(), hub.ledger.given_up(first, NODE)) == ([loss], (5, "gone"))
+    hub.train("")
+    hub.restart()
+    assert hub.reply(hub.send(), "", "") == ["Lost"]
+
+
+def test_a_state_that_is_lost_twice_is_found_twice(hub: Aggregators) -> None:
+    hub.train("")
+    for _ in range(2):
+        message_id = hub.send()
+        assert hub.reply(message_id, "", message_id) == ["Lost"]
+
+
+def test_a_reported_state_is_not_reported_by_the_next_process(hub: Aggregators) -> None:
+    discarded = hub.train("")
+    hub.restart()
+    hub.ids.discard_after(1)
+    assert hub.reply(discarded, discarded, discarded) == [], "it answers no message of the journal"
+    assert hub.reply(hub.send(), discarded, discarded) == ["Later"]
+    hub.restart()
+    assert hub.reply(hub.send(), discarded, discarded) == []
+
+
+def test_a_state_is_followed_again_after_one_of_a_lost_course(hub: Aggregators) -> None:
+    hub.train("")
+    beyond = hub.send().replace("-4-", ".lost-400-")
+    assert hub.reply(hub.send(), beyond, beyond) == ["Later"]
+    changed = hub.send()
+    assert hub.reply(changed, beyond, changed) == []
+    assert hub.reply(hub.send(), "", "") == ["Lost"]

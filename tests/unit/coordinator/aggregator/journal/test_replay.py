@@ -230,3 +230,112 @@ def test_only_the_last_phase_may_lack_a_message() -> None:
     assert send(replay.Replay(phase(1, ZURICH, asks=0)), 1, BASEL) is None
     with pytest.raises(replay.Diverged, match="sends to basel"):
         send(replay.Replay([*phase(1, ZURICH, asks=0), nodes()]), 1, BASEL)
+
+
+WAITED, UNWAITED, OF_A_THREAD = (
+    pushed("b1", "a"),
+    pushed("b2", "a", waits=False),
+    pushed("b3", "a", main=False),
+)
+SNAPSHOT = entries.Snapshot(
+    start=1,
+    round=2,
+    rounds=3,
+    after=0,
+    until=9,
+    calls=4,
+    messages=6,
+    nodes=(ZURICH,),
+    state_bytes=0,
+    arrays=(),
+)
+
+
+def pulled(*, main: bool = True) -> entries.Pulled:
+    return entries.Pulled(outcomes=outcomes(UNWAITED), main=main)
+
+
+@pytest.mark.parametrize(
+    ("entry", "threads", "unwaited", "over"),
+    [
+        (nodes(), False, False, False),
+        (WAITED, False, False, False),
+        (UNWAITED, False, True, False),
+        (OF_A_THREAD, True, False, False),
+        (pulled(), False, True, False),
+        (pulled(main=False), True, True, False),
+        (SNAPSHOT, False, False, True),
+        (SNAPSHOT.model_copy(update={"under_way": UNWAITED.messages}), False, True, False),
+    ],
+)
+def test_one_entry_is_resumed_from_and_says_whether_snapshots_are_safe(
+    entry: entries.Any, threads: bool, unwaited: bool, over: bool
+) -> None:
+    past = replay.Replay([entry])
+    assert (past.empty, past.threads, past.unwaited, past.over) == (False, threads, unwaited, over)
+
+
+def test_before_the_first_call_there_is_no_round_and_no_node() -> None:
+    past = replay.Replay([OF_A_THREAD.model_copy(update={"round": None})])
+    assert (past.round, past.position, past.known_nodes, past.nodes(main=False)) == (0, -1, (), ())
+    with pytest.raises(replay.Diverged, match=r"^the ServerApp returns where it sent Train before$"):
+        past.finish()
+    assert replay.Replay([WAITED, OF_A_THREAD.model_copy(update={"round": None})]).round == 1
+
+
+def test_snapshots_of_several_starts_add_up() -> None:
+    kept = entries.KeptReply(message_id="m", node=7, round=1, message_type="train", group_id="")
+    first = SNAPSHOT.model_copy(update={"late": (kept,)})
+    past = replay.Replay([first, SNAPSHOT.model_copy(update={"start": 2, "under_way": UNWAITED.messages})])
+    past.snapshot(2, 3)
+    assert (past.calls, past.late, past.position) == (8, (kept,), 1)
+    again = past.push(calls("a"), main=True)
+    assert again is not None
+    assert (again.pushed.waits, again.pushed.main) == (False, True)
+
+
+def test_a_replay_after_a_cut_knows_the_nodes_and_the_round() -> None:
+    past = replay.Replay([])
+    past.remember((BASEL,), 4)
+    assert (past.known_nodes, past.clusters, past.round) == ((BASEL,), {9: "basel"}, 4)
+
+
+@pytest.mark.parametrize("batch", [WAITED, OF_A_THREAD])
+def test_a_client_waits_only_for_an_open_message_without_its_reply(batch: entries.Pushed) -> None:
+    past = replay.Replay([batch, received(batch.messages[0].message_id)])
+    assert [past.will_resend(node) for node in (ZURICH.node, BASEL.node, 8)] == [False, True, False]
+    assert not replay.Replay([batch, closed(batch)]).will_resend(BASEL.node)
+
+
+def test_other_threads_send_and_fetch_in_any_order() -> None:
+    later = pushed("b4", "b", main=False, number=2)
+    past = replay.Replay([OF_A_THREAD, later, pulled(main=False), nodes(ZURICH), nodes()])
+    assert past.nodes(main=True) == (ZURICH,)
+    assert past.push(calls("b"), main=False) == replay.Batch(later)
+    assert past.pull(["b2-7"], main=False) is None
+    assert past.pull(["b2-7", "b2-9"], main=False) == outcomes(UNWAITED)
+    assert past.pull(["b2-7", "b2-9"], main=False) is None
+    assert past.calls == 3
+
+
+@pytest.mark.parametrize("call", [WAITED, pulled()])
+def test_questions_that_were_left_out_do_not_count_later(call: entries.Any) -> None:
+    past = replay.Replay([*[nodes(ZURICH)] * 6, nodes(BASEL, main=False), call, pushed("b9", "z")])
+    assert {past.nodes(main=True) for _ in range(4)} == {(ZURICH,)}
+    assert past.push(calls("a"), main=True) if call is WAITED else past.pull(["b2-7", "b2-9"], main=True)
+    with pytest.raises(replay.Diverged):
+        past.nodes(main=True)
+
+
+def test_a_long_wait_of_the_older_api_is_shortened_in_each_round() -> None:
+    waited = [*[nodes(ZURICH)] * 100, *phase(2, ZURICH, BASEL)]
+    past = replay.Replay([*phase(1, ZURICH, asks=10), *waited])
+    send(past, 1, ZURICH)
+    answers = [past.nodes(main=True, in_phases=True) for _ in range(17)]
+    assert answers == [*[(ZURICH,)] * 16, (ZURICH, BASEL)]
+
+
+def test_the_older_api_must_repeat_a_message_of_its_first_thread() -> None:
+    past = replay.Replay([WAITED, *phase(1, ZURICH, asks=0)])
+    send(past, 1, ZURICH)
+    assert not past.over

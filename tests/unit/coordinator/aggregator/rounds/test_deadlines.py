@@ -105,3 +105,52 @@ def test_auto_is_off_on_loopback(encoding, address, advertised, used):
         service.traffic_settings(training.Communication(encoding=encoding), address, advertised).encoding
         == used
     )
+
+
+SENT = dataclasses.replace(RULES, quorum=1)
+UNMEASURED = events.TransferAdvanced("b", 2, events.Transfer(UP, MB, 2 * MB, 0), 1050)
+
+
+@pytest.mark.parametrize(
+    ("rules", "options", "facts", "end", "why"),
+    [
+        (SENT, {"timeout": 500}, [], 1100, "100 s"),
+        (SENT, {}, [moved(DOWN, 200, 1010)], 1100, "100 s, of which its download took 10 s"),
+        (SENT, {}, [moved(DOWN, 200, 1009.5)], 1100, "100 s"),
+        (SENT, {"timeout": 5}, [moved(DOWN, 200, 1002)], 1005, "5 s, of which its download took 2 s"),
+        (SENT, {}, [moved(UP, 200, 1080)], 1100, "100 s"),
+        (SENT, {}, [UNMEASURED], 1100, "100 s, it had uploaded 1.0 MB of 2.0 MB"),
+        (SENT, {}, [moved(UP, 180, 1090)], 1100, "deadlineSeconds of 111 would have sufficed"),
+        (
+            SENT,
+            {"kind": events.Kind.EVALUATE},
+            [moved(DOWN, 190, 1099)],
+            1100,
+            "deadlineSeconds of 115 plus the app's time would have sufficed",
+        ),
+        (
+            AFTER_DOWNLOAD,
+            {},
+            [moved(DOWN, 200, 1040), moved(UP, 150, 1139)],
+            1140,
+            "of 137 would have sufficed",
+        ),
+        (AFTER_DOWNLOAD, {}, [moved(DOWN, 0, 1040)], 1100, "and nothing in the last 60 s"),
+        (
+            AFTER_DOWNLOAD,
+            {"timeout": 120},
+            [moved(DOWN, 200, 1040), moved(UP, 150, 1119)],
+            1120,
+            "120 s, it had uploaded 150.0 MB of 200.0 MB; a timeout in the app of 159 would have sufficed",
+        ),
+        (AFTER_DOWNLOAD, {}, [moved(DOWN, 90, 1040), moved(DOWN, 200, 1060, "later")], 1140, "last 100 s"),
+        (AFTER_DOWNLOAD, {}, [moved(DOWN, 0, 1060, "earlier")], 1160, "100 s"),
+    ],
+)
+def test_the_message_names_the_limit_that_was_missed(rules, options, facts, end, why):
+    machine = machine_of(2, rules)
+    machine.handle(push("r", ("a", 1), ("b", 2), now=1000, **options), reply("a", 1))
+    for fact in facts:
+        machine.handle(events.TimePassed(fact.at), fact)
+    (report,) = only(machine.handle(events.TimePassed(end)), instructions.ReportCluster)
+    assert report.message.endswith(f"{why}; it is not waited for")

@@ -156,3 +156,14 @@ def test_a_late_reply_counts_only_for_its_action_and_start(
 
     assert (instructions.SettleMessage("r2n3", instructions.Reply("r1n3", 10)) in output) == counts
     assert counts or only(output, instructions.DropKeptReply | instructions.DiscardReply)
+
+
+def test_the_only_cluster_of_the_older_api_is_asked_again() -> None:
+    older = {"checked": False, "sender": events.Sender.OLDER_API, "round": 2}
+    machine = in_round_2(1, dataclasses.replace(RETRYING, quorum=1), **older)
+    assert instructions.RenewMessage("m1", 1) in machine.handle(reply("m1", 1, RAISED))
+
+
+def test_the_only_cluster_of_a_strategy_is_asked_again() -> None:
+    machine = in_round_2(1, dataclasses.replace(RETRYING, quorum=1))
+    assert instructions.RenewMessage("m1", 1) in machine.handle(reply("m1", 1, RAISED))
