@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import random
+import subprocess
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -178,3 +180,26 @@ def test_noise_of_pytorch_depends_on_the_secret() -> None:
         return torch.randn(4).tolist()
 
     assert noise(SECRETS[0]) == noise(SECRETS[0]) != noise(SECRETS[1])
+
+
+IMPORTS_TORCH = """
+import sys
+from federation.flower import randomness
+
+generators = randomness.Randomness(sys.argv[1].encode(), is_promised=sys.argv[2] == "promised")
+with generators.installed():
+    generators.seed_import(11, None)
+    assert "torch" not in sys.modules
+    import torch
+    print(torch.nn.Linear(2, 1).weight.tolist())
+"""
+
+
+@pytest.mark.torch
+def test_a_network_that_an_import_creates_is_the_same_after_a_restart() -> None:
+    def weights(*arguments: str) -> bytes:
+        return subprocess.check_output([sys.executable, "-c", IMPORTS_TORCH, *arguments])
+
+    public = weights("first", "plain")
+    assert public == weights("second", "plain")
+    assert weights("first", "promised") == weights("first", "promised") != public

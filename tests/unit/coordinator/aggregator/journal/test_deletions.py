@@ -62,14 +62,15 @@ def without_space(monkeypatch: pytest.MonkeyPatch, directory: Path) -> Iterator[
 
 
 def test_a_snapshot_frees_the_replies_that_it_replaces(journal: database.Journal) -> None:
-    """The next reply begins a file of its own, which goes with the next snapshot."""
     journal.compact(snapshot_in_segment_2(journal), b"", {})
     assert journal.segments.numbers() == [2]
-    assert with_array(journal, "b2-7", DATA).arrays[0].segment == 3
 
 
 def test_a_snapshot_lists_the_late_replies_that_may_come(journal: database.Journal, tmp_path: Path) -> None:
+    """Its reply stays. The next one begins a file of its own, which does not keep this one alive."""
     journal.compact(snapshot_in_segment_2(journal), b"", {"b1-7": ("train.tune", "1")})
+    assert journal.segments.numbers() == [1, 2]
+    assert with_array(journal, "b2-7", DATA).arrays[0].segment == 3
     journal.close()
     (late,) = (
         reply for entry in again(tmp_path) if isinstance(entry, entries.Snapshot) for reply in entry.late
@@ -237,7 +238,7 @@ def test_arrays_go_from_a_full_disk_and_then_the_reason_has_space(
         def execute(self, statement: str, *parameters: Any) -> sqlite3.Cursor:
             if "into facts" in statement and any((tmp_path / schema.ARRAYS).iterdir()):
                 error = sqlite3.OperationalError("database or disk is full")
-                error.sqlite_errorcode = sqlite3.SQLITE_FULL
+                error.sqlite_errorname = "SQLITE_FULL"
                 raise error
             return super().execute(statement, *parameters)
 
