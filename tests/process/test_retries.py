@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.process import counting, federations, hubs, running
+from tests.process import counting, federations, hubs, masked, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -60,20 +60,25 @@ app = ServerApp(server_fn=server_fn)
 """
 
 
-def scenario(place: Path, server_app: str, client_app: str) -> Path:
+def scenario(place: Path, server_app: str, client_app: str, *, masks: bool = False) -> Path:
     (place / "signals").mkdir(parents=True)
     config = {"rounds": counting.ROUNDS, "signals": str(place / "signals")}
+    edges = federations.honest(3 if masks else 2)
     spec = {
         "app": {"source": {"path": "app"}, "runConfig": config},
-        "clusters": {"minimum": 2},
+        "clusters": {"minimum": len(edges)},
         "client": {"maximumRestarts": 0},
     }
-    files = federations.SimulationFiles(federations.honest(2), spec, server_app, client_app)
+    if masks:
+        spec["privacy"] = masked.PRIVACY
+    files = federations.SimulationFiles(edges, spec, server_app, client_app)
     return files.write(place / "scenario")
 
 
-async def fail_and_retry(place: Path, server_app: str, client_app: str, *, failures: int) -> dict[str, Any]:
-    directory, broken = scenario(place, server_app, client_app), place / "signals/edge-1.broken"
+async def fail_and_retry(
+    place: Path, server_app: str, client_app: str, *, failures: int, masks: bool = False
+) -> dict[str, Any]:
+    directory, broken = scenario(place, server_app, client_app, masks=masks), place / "signals/edge-1.broken"
     broken.touch()
     async with hubs.of_scenario(place, directory, retries_failed_trainings=True) as federation:
         for number in range(1, failures + 1):
@@ -106,5 +111,18 @@ async def test_the_older_api_continues_also_after_a_retry_that_came_too_early(tm
     assert reference.process.returncode == 0, reference.diagnostics()
 
     status = await fail_and_retry(tmp_path / "failing", OLDER_SERVER_APP, OLDER_CLIENT_APP, failures=2)
+
+    assert status["model"]["sha256"] == reference.report["model"]["sha256"]
+
+
+@pytest.mark.full
+async def test_a_training_with_masks_continues(tmp_path: Path) -> None:
+    whole = scenario(tmp_path / "whole", federations.SERVER_APP, CLIENT_APP, masks=True)
+    reference = running.simulate(tmp_path, whole)
+    assert reference.process.returncode == 0, reference.diagnostics()
+
+    status = await fail_and_retry(
+        tmp_path / "failing", federations.SERVER_APP, CLIENT_APP, failures=1, masks=True
+    )
 
     assert status["model"]["sha256"] == reference.report["model"]["sha256"]
