@@ -89,7 +89,7 @@ def place(versions: Collection[Version], card: Mapping[str, Any]) -> tuple[str, 
 def surplus(
     versions: Collection[Version], keep_rounds: int, in_use: Collection[str], up_to_round: int | None
 ) -> list[Version]:
-    """Return the models beyond the newest `keep_rounds` that nobody uses. The newest always stays.
+    """Return the models beyond the newest `keep_rounds` that are not in use. The newest always stays.
 
     up_to_round: models of later rounds stay, and do not count; None if the round does not matter.
     """

@@ -163,7 +163,7 @@ class Judge:
         return self._in_fork(run_tests)[-1]
 
     def _in_fork(self, work: Callable[[Callable[[object], None]], None]) -> list:
-        """Run `work` in a fork, and return what it has sent. Processes that it leaves behind are killed."""
+        """Run `work` in a fork, and return its messages. Processes that it leaves behind are killed."""
         mailbox = self._scratch / "messages"
         mailbox.write_bytes(b"")
         sys.stdout.flush()

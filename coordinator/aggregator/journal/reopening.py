@@ -19,7 +19,7 @@ Changes = dict[int, entries.Pushed | None]
 
 
 def changes(recorded: Numbered, prefix: str, unsent_batch: str) -> Changes:
-    """Return the changes with which the training goes on.
+    """Return the changes with which the training continues.
 
     prefix: for new message ids; no message has it yet.
     unsent_batch: a batch that had too few clusters, so that the training failed before it sent a message.

@@ -84,7 +84,7 @@ def has_worked(entry: training_api.ClusterStatus) -> bool:
 
 
 def next_status(training: snapshot.Training, now: float) -> training_api.FederatedTrainingStatus:
-    """Return the status with which a failed training goes on: that of a pause, so that it waits for its
+    """Return the status with which a failed training continues: that of a pause, so that it waits for its
     clusters and slots. Without the condition Suspended, its deadlines begin again.
     """
     status = training.status
