@@ -304,7 +304,8 @@ IDS_AS_CLASSES = {
     "classes": ",".join(map(str, [*range(1000, 1008), *range(2000, 2008)])),
 }
 KNOWN_FAULTS = {
-    "a name with nine visits": ("sklearn", Cohort(visits=9), BY_PERSON, "text"),
+    # Without `categories`, the column would be left out for its name, before the threshold applies.
+    "a name with nine visits": ("sklearn", Cohort(visits=9), BY_PERSON | {"categories": "name"}, "text"),
     "a class of one person": ("sklearn", with_traits("own outcome"), BY_PERSON, "text"),
     "a category that others have": ("sklearn", with_traits("ward of others", marked=3), BY_PERSON, "sum"),
     "three gaps": ("sklearn", with_traits("no age", marked=3), BY_PERSON, "sum"),
