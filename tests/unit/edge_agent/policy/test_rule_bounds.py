@@ -204,8 +204,8 @@ def test_masks_hide_updates_and_not_an_evaluation() -> None:
     )
     assert decide({}, **promised, strategy="Evaluation").masks is None
     keys = {gate_terms.KNOWN_MEMBERS: {"east": DIGEST, "west": OTHER_DIGEST}}
-    demanding = {"privacy": {"secureAggregation": {"knownMembers": 3}}}
-    assert decide(demanding, **promised, config_maps=keys).masks.known_members == 3
+    demanding = {"privacy": {"secureAggregation": {"knownMembers": 2}}}
+    assert decide(demanding, **promised, config_maps=keys).masks.known_members == 2
 
 
 def test_of_two_rules_that_come_equally_close_the_first_is_named() -> None:
@@ -232,6 +232,14 @@ def test_a_window_beyond_the_clock_is_refused(text: str) -> None:
 
 def test_the_next_opening_is_after_now() -> None:
     assert rules.find_next_opening([rules.parse("Tue 12:00-13:00")], NOW) == NOW + dt.timedelta(days=7)
+    assert rules.find_next_opening([], NOW) is None
+    skipped_on_29_march = rules.parse("Sun 02:00-03:00 Europe/Zurich")
+    assert rules.find_next_opening([skipped_on_29_march], NOW.replace(day=28)).date() == dt.date(2026, 4, 5)
+
+
+def test_a_denial_at_night_makes_no_app_a_trainer() -> None:
+    trainer = {"apps": {"digests": [DIGEST]}, "privacy": {"trainer": "Reviewed"}}
+    assert decide({}, DENY | trainer | {"schedule": {"windows": ["Tue 22:00-23:00"]}}).rule == "rule-0"
 
 
 @pytest.mark.parametrize(
