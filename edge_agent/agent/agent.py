@@ -395,7 +395,7 @@ class Agent:
         if self._backend.is_simulated:  # a resumed simulation has the same data in another place
             return dataclasses.replace(decided, setup=setup)
         revision = self._backend.gate.revisions.follow(assignment, offer)
-        setup = {**setup, **setups.of_revision(revision)}
+        setup = {**setup, **setups.of_revision(revision.number, revision.digest)}
         return dataclasses.replace(decided, setup=setup, data_revision=revision.number)
 
     def _request(self, assignment: assignments.Checked, offer: offers.Offer) -> decision.Request:

@@ -23,9 +23,9 @@ import inspect
 import math
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from typing import Any, Final, Protocol, SupportsFloat
+from typing import Any, Final, Protocol, SupportsFloat, cast
 
-from flwr.app import Array, ArrayRecord, Message
+from flwr.app import Array, ArrayRecord, Message, MetricRecord
 from flwr.common import Parameters
 from flwr.compat.common.recorddict_compat import EMPTY_TENSOR_KEY
 from flwr.server.strategy import Strategy as LegacyStrategy
@@ -313,7 +313,7 @@ class Watch:
             self._observer.train_aggregated(server_round, arrays, metrics)
         elif not trains and isinstance(result, Mapping | None):
             if result is not None:
-                self._result.evaluate_metrics_clientapp[server_round] = result
+                self._result.evaluate_metrics_clientapp[server_round] = cast(MetricRecord, result)
             self._observer.evaluate_aggregated(server_round, result)
         return result
 
@@ -411,7 +411,7 @@ class Watch:
             if server_round is None or not isinstance(result, Mapping | None):
                 return result
             if result is not None:
-                self._result.evaluate_metrics_serverapp[server_round] = result
+                self._result.evaluate_metrics_serverapp[server_round] = cast(MetricRecord, result)
             self._observer.server_evaluated(server_round, result)
             return result
 

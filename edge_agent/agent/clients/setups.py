@@ -17,7 +17,7 @@ from typing import Any
 import pydantic_core
 
 from edge_agent.agent.clients import client_workloads
-from edge_agent.agent.datasets import offers, revisions, volumes
+from edge_agent.agent.datasets import offers, volumes
 from edge_agent.policy import decision
 from federation.api import meta
 from federation.runtime import interface, pod_states
@@ -67,9 +67,9 @@ def of_offer(offer: offers.Offer) -> Setup:
     return {DATASET: _digest(changed)}
 
 
-def of_revision(revision: revisions.Revision) -> Setup:
+def of_revision(number: int, digest: str) -> Setup:
     """Return the parts for the data. A pod keeps the digest even if the agent loses the number."""
-    return {REVISION: str(revision.number), DATA: revision.digest}
+    return {REVISION: str(number), DATA: digest}
 
 
 def of_pod(settings: client_workloads.ClientSettings, allowed: decision.Allowed) -> Setup:

@@ -203,9 +203,9 @@ def test_masks_hide_updates_and_not_an_evaluation() -> None:
         == decide(RELEASE).release
     )
     assert decide({}, **promised, strategy="Evaluation").masks is None
-    keys = {gate_terms.KNOWN_MEMBERS: {"east": DIGEST, "west": OTHER_DIGEST}}
-    demanding = {"privacy": {"secureAggregation": {"knownMembers": 2}}}
-    assert decide(demanding, **promised, config_maps=keys).masks.known_members == 2
+    keys = {gate_terms.KNOWN_MEMBERS: {"east": DIGEST, "west": OTHER_DIGEST, "south": f"sha256:{'11' * 32}"}}
+    demanding = {"privacy": {"secureAggregation": {"knownMembers": 4}}}
+    assert decide(demanding, **promised, config_maps=keys).masks.known_members == 4
 
 
 def test_of_two_rules_that_come_equally_close_the_first_is_named() -> None:
