@@ -203,7 +203,9 @@ def test_the_roster_names_a_lost_agent() -> None:
 
 def test_the_rules_come_from_the_spec() -> None:
     """Round rules carry the spec's numbers."""
-    assert desired.plan(scene.snap()).rules == round_rules.RoundRules(2, Fraction("0.75"), 60)
+    assert desired.plan(scene.snap()).rules == round_rules.RoundRules(
+        2, Fraction("0.75"), 60, maximum_retries=3
+    )
 
 
 def test_rounds_of_a_declared_strategy_are_among_the_rules() -> None:
