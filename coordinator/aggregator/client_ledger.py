@@ -137,11 +137,11 @@ class ClientLedger:
             found, after = (text[: limits.MAX_ID_CHARACTERS] for text in (mark.before, mark.after))
             expected = record.states.get(part, "")
             kind = state_losses.compare(found, expected, answered, self._ids.is_recorded)
-            if kind is not None and record.reported.get(part) != (found or answered):
+            if kind is not None and record.reported.get(part) != found:
                 misfits.append((part, kind))
-                record.reported = record.reported | {part: found or answered}
-            is_newest = kind is not None or not self._is_after(expected, answered)
-            if is_newest and (after or expected):
+            if kind is state_losses.Kind.LATER:  # each further reply has this mark, until the state changes
+                record.reported = record.reported | {part: found}
+            if (after or expected) and not self._is_after(expected, answered):
                 record.states = record.states | {part: after}
         if misfits or record.states != states_before:
             self._save(node)

@@ -63,7 +63,7 @@ class RoundRules:
 
         Source: over-selection of devices, Bonawitz et al. 2019, arXiv:1902.01046, section 2.2.
         """
-        if not self.over_provision_fraction:
+        if not self.over_provision_fraction:  # this runs for each reply, and fractions are slow
             return recipients
         return max(math.ceil(recipients / (1 + self.over_provision_fraction)), self.needed(recipients))
 

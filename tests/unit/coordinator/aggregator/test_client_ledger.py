@@ -247,9 +247,9 @@ def test_a_cut_is_no_damage(hub: Aggregators, kept: int) -> None:
     course = hub.ids.course
     hub.ids.discard_after(2 * kept)
     hub.journal.cut(kept)
-    assert hub.ids.course != course
+    assert hub.ids.course not in (course, outbox.history_of(hub.ids.course)), "it shows that entries are gone"
     hub.restart()
-    assert "." in hub.journal.facts[schema.PREFIX] or not kept
+    assert len(hub.journal.recovered) == kept
 
 
 def test_a_journal_without_messages_begins_another_history(hub: Aggregators) -> None:
@@ -300,3 +300,17 @@ def test_a_state_is_followed_again_after_one_of_a_lost_course(hub: Aggregators) 
     changed = hub.send()
     assert hub.reply(changed, beyond, changed) == []
     assert hub.reply(hub.send(), "", "") == ["Lost"]
+
+
+def test_a_loss_alone_is_saved(hub: Aggregators) -> None:
+    loss = state_losses.Loss(2, state_losses.JOURNAL, state_losses.Kind.OLDER, "bern")
+    hub.ledger.note_loss(NODE, loss)
+    assert hub.ledger.given_up("ab12-2-1", NODE + 1) is None
+    hub.restart()
+    assert hub.ledger.losses() == [loss]
+
+
+def test_a_client_without_state_needs_no_record(hub: Aggregators) -> None:
+    hub.reply(hub.send(), "", "")
+    hub.restart()
+    assert not [name for name in hub.journal.facts if name.startswith(schema.CLIENT)]

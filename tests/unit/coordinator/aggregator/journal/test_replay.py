@@ -339,3 +339,18 @@ def test_the_older_api_must_repeat_a_message_of_its_first_thread() -> None:
     past = replay.Replay([WAITED, *phase(1, ZURICH, asks=0)])
     send(past, 1, ZURICH)
     assert not past.over
+
+
+def test_a_question_that_was_left_out_has_the_answer_of_its_time() -> None:
+    past = replay.Replay([nodes(), nodes(BASEL), *[nodes(ZURICH)] * 5, WAITED])
+    assert [past.nodes(main=True) for _ in range(7)] == [(ZURICH, BASEL), (BASEL,), *[(ZURICH,)] * 5]
+    with pytest.raises(replay.Diverged):
+        past.nodes(main=True)
+    later_list = replay.Replay([*[nodes(ZURICH)] * 4, nodes(BASEL), nodes(main=False), WAITED])
+    assert [later_list.nodes(main=True) for _ in range(5)][-1] == (BASEL,)
+
+
+def test_the_older_api_is_live_when_its_journal_ends() -> None:
+    past = replay.Replay(phase(1, ZURICH))
+    send(past, 1, ZURICH)
+    assert past.nodes(main=True, in_phases=True) is None
