@@ -314,3 +314,14 @@ def test_a_client_without_state_needs_no_record(hub: Aggregators) -> None:
     hub.reply(hub.send(), "", "")
     hub.restart()
     assert not [name for name in hub.journal.facts if name.startswith(schema.CLIENT)]
+
+
+def test_a_retry_before_the_first_message_leaves_no_damage(hub: Aggregators) -> None:
+    """It removes the list of nodes, whose number stays missing."""
+    hub.journal.append(entries.NodesGiven(nodes=(), main=True))
+    hub.journal.append(entries.Resumed(at_unix=0))
+    hub.restart()
+    hub.journal.reopen(1)
+    hub.restart()
+    hub.restart()
+    assert hub.journal.recovered == [(entries.Resumed(at_unix=0), 2)]
