@@ -60,6 +60,8 @@ def test_a_training_is_applied_suspended_resumed_and_deleted(control_plane, requ
         )
     with pytest.raises(hanse.Refused, match="is Pending and its aggregator has no pod"):
         hub.logs("hospitals")
+    with pytest.raises(hanse.Refused, match="from-python/hospitals is Pending, and only a failed training"):
+        hub.retry("hospitals")
     with pytest.raises(hanse.Refused, match="there is no training from-python/other"):
         hub.delete("hospitals", "other")
     assert len(hub.runs()) == 1  # a wrong name deletes nothing
