@@ -60,6 +60,8 @@ class _Cluster:
     state: str = ""
     reason: str = ""
     message: str = ""
+    next_step: str = ""
+    """What the aggregator does about the error in `message`."""
     round: int = 0
     examples: int | None = None
     last_update_at: float = 0.0
@@ -75,7 +77,7 @@ class _Cluster:
     traceback: tuple[str, ...] = ()
     """Belongs to the next error reply, because a client sends it just before that reply."""
 
-    def update(self, state: str, reason: str, message: str, phase: str) -> None:
+    def update(self, state: str, reason: str, message: str, phase: str, next_step: str) -> None:
         """Set the state from the round machine, but keep a lasting reason that no later reply has
         made good.
         """
@@ -90,6 +92,15 @@ class _Cluster:
             return
         self.reason, self.message = reason, failures.fitted(message, MAXIMUM_TEXT_CHARACTERS)
         self.reason_phase = phase if reason in _LASTING else ""
+        self.next_step = next_step
+
+    @property
+    def message_with_next_step(self) -> str:
+        if not self.next_step:
+            return self.message
+        error, separator, traceback = self.message.partition("\n")
+        text = f"{error.rstrip('.')}; {self.next_step}{separator}{traceback}"
+        return failures.fitted(text, MAXIMUM_TEXT_CHARACTERS)
 
 
 class Collector:
@@ -142,13 +153,10 @@ class Collector:
         if report.reason == reasons.ClusterReason.CLIENT_APP_FAILED:
             message = failures.message(message[:MAXIMUM_TEXT_CHARACTERS], self._pop_traceback(report.cluster))
             report = dataclasses.replace(report, message=message.partition("\n")[0])
-        if report.next_step:
-            error, separator, traceback = message.partition("\n")
-            message = f"{error.rstrip('.')}; {report.next_step}{separator}{traceback}"
         self.recorder.reported(report)
         with self._lock:
             entry = self._clusters.setdefault(report.cluster, _Cluster())
-            entry.update(report.state, report.reason, message, self._reply_phase)
+            entry.update(report.state, report.reason, message, self._reply_phase, report.next_step)
             entry.round = report.round or entry.round
             reported, trains = report.state is reasons.ClusterState.REPORTED, self._reply_phase == _TRAIN
             is_replayed = reported and not self._reply_phase
@@ -181,10 +189,12 @@ class Collector:
 
     def app_ended(self) -> None:
         """The last evaluation is over. Within a round, a failed reply may still be followed by a valid
-        one.
+        one. No message is sent again from now on.
         """
         with self._lock:
             self._unevaluated_round = self.participation.unevaluated_round
+            for entry in self._clusters.values():
+                entry.next_step = ""
 
     def _needs(self) -> hub_messages.Needs:
         if (report := self._quorum_round) is None:
@@ -400,7 +410,7 @@ class Collector:
                     name: hub_messages.ClusterProgress(
                         entry.state,
                         entry.reason,
-                        entry.message,
+                        entry.message_with_next_step,
                         entry.round,
                         entry.examples,
                         entry.last_update_at,

@@ -41,7 +41,8 @@ def find(place: Path | None) -> tuple[Path, checkpoints.Checkpoint]:
     if not unfinished:
         whose = "in this directory" if place is None else f"of {place}"
         raise SimulationError(
-            f"there is no unfinished run {whose}; name the directory of its results, or leave out --resume"
+            f"there is no unfinished run {whose}, and one that has failed cannot be resumed; name the "
+            "directory of its results, or leave out --resume"
         )
     return max(unfinished, key=lambda pair: pair[1].directory.stat().st_mtime)
 
@@ -63,7 +64,7 @@ def _why_not(run: Path) -> str:
         cause = f"it has {phase.lower()}"
     if not (run / outcomes.MODEL_FILE).is_file():
         return f"{cause}; start a new run without --resume"
-    return f"{cause}; to start a new run from its model, use --set {shlex.quote(_first_model(run))}"
+    return f"{cause}; to start a new run from its model, use --set {shlex.quote(first_model_setting(run))}"
 
 
 def repeated(
@@ -147,11 +148,11 @@ def _from_its_model(run: Path, request: checkpoints.Request) -> str:
     if not (run / outcomes.MODEL_FILE).is_file():
         return ""
     words = [request.directory, *(("--edges", str(request.edges)) if request.edges else ())]
-    for setting in (*request.settings, _first_model(run)):
+    for setting in (*request.settings, first_model_setting(run)):
         words += ["--set", setting]
     return suggestions.command("simulate", shlex.join(words))
 
 
-def _first_model(run: Path) -> str:
+def first_model_setting(run: Path) -> str:
     """Return the setting that replaces all of spec.model.from."""
     return f'spec.model.from={{url: "{(run.resolve() / outcomes.MODEL_FILE).as_uri()}"}}'

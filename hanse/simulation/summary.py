@@ -18,6 +18,7 @@ from federation.models import app_metrics, data_use, divergence, round_history, 
 from federation.models.training_view import Training
 from hanse.display import curve, failure_report
 from hanse.results import live_status, outcomes
+from hanse.simulation import resuming
 from hanse.simulation.local import gate_findings, scenario
 
 _LABEL_WIDTH = 13
@@ -244,8 +245,15 @@ def _next(
     outcome: outcomes.Outcome, directory: Path, drilled: bool, edges: int | None, settings: Sequence[str]
 ) -> Iterator[tuple[str, str]]:
     run = shlex.quote(outcome.results)
+    options = [f"--set {shlex.quote(setting)}" for setting in settings]
+    options += ["--private"] if outcome.privacy else []
+    again = " ".join([_tool("hanse"), "simulate", shlex.quote(str(directory)), *options])
+    as_many = "" if edges is None else f" --edges {edges}"
     if not outcome.succeeded:
         yield "logs" if outcome.is_unfinished else "next", f"{_tool('hanse')} logs {run} --tail 20"
+        if outcome.model and not outcome.is_unfinished:
+            first_model = shlex.quote(resuming.first_model_setting(Path(outcome.results)))
+            yield "then", f"{again}{as_many} --set {first_model}    # a new run from the kept model"
         return
     commands = [f"{_tool('hanse')} ui {run}    # see each round in a browser"]
     if (directory / "report.py").exists():
@@ -255,11 +263,7 @@ def _next(
         commands.append(f"{_tool('hanse')} report {run}    # one file to hand on")
     if _can_be_served(Path(outcome.results)):
         commands.append(f"{_tool('hanse')} serve {run}    # ask the model")
-    options = [f"--set {shlex.quote(setting)}" for setting in settings]
-    options += ["--private"] if outcome.privacy else []
-    again = " ".join([_tool("hanse"), "simulate", shlex.quote(str(directory)), *options])
     if outcome.clusters and not drilled:
-        as_many = "" if edges is None else f" --edges {edges}"
         target, effect = outcome.clusters[-1]["name"], "kill an edge"
         if _needs_every_edge(outcome):
             target, effect = "aggregator", "kill the aggregator, which restarts"

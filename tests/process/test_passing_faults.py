@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
+import re
+import shlex
+import shutil
 from pathlib import Path
 
 import pytest
@@ -43,6 +48,28 @@ def test_a_gate_counts_each_attempt(tmp_path: Path, replies: int, state: str) ->
 
     assert (run.report["state"], run.report["rounds"]) == (state, 3), run.diagnostics()
     assert state == "Completed" or "maximumReplies allows 3 replies" in run.cluster("edge-1")["message"]
+
+
+def test_a_failed_simulation_announces_no_retry_and_its_advice_keeps_the_model(tmp_path: Path) -> None:
+    """Both edges fail for good. So one of them waits for its retry when the other ends the training."""
+    faulty = {"behaviour": "raises", "from-round": 2}
+    spec = ROUNDS | {"clusters": {"minimum": 2}, "client": {"maximumRestarts": 1}}
+    scenario = tmp_path / "scenario"
+    federations.SimulationFiles({"edge-1": faulty, "edge-2": faulty}, spec).write(scenario)
+
+    failed = running.complete(tmp_path, "simulate", scenario)
+
+    summary = failed.stdout.partition("lab/tiny: Failed")[2]
+    assert "The model of round 1 is kept" in summary and "retry 1 of 1" not in summary, failed.diagnostics()
+    (advice,) = re.findall(r"^then +\S*hanse (.*) +# a new run from the kept model", summary, re.MULTILINE)
+    shutil.rmtree(scenario)
+    federations.SimulationFiles(federations.honest(2), spec).write(scenario)
+    (tmp_path / "again").mkdir()
+    again = running.complete(tmp_path / "again", *shlex.split(advice), "-o", "json")
+    assert again.report["state"] == "Completed", again.diagnostics()
+    kept = Path(re.findall(r"file://([^\"]+)", advice)[0])
+    card = json.loads((Path(again.report["results"]) / "card.json").read_text())
+    assert hashlib.sha256(kept.read_bytes()).hexdigest() in json.dumps(card), "the card names the first model"
 
 
 @pytest.mark.full
