@@ -55,7 +55,7 @@ def divide(order: division_files.PartitionRequest) -> division_files.Summary:
     if order.numbered_digest not in (None, numbered.digest()):
         raise persons.NotDivisible(
             "a table without a key has changed during the training, or an upgrade divides it in another way; "
-            "restore it, or start another training"
+            "the training must start again, unless you can undo the change"
         )
     if lines is not None:
         for target in order.targets.values():

@@ -70,6 +70,7 @@ def build_approval_request(
 
     protection, available: of a private data set, and what is left of its budget.
     """
+    warnings = []
     eventual, lacks_keys = decide_with_keys(request, policies, now)
     if isinstance(eventual, decision.Allowed):
         eventual = private_data.restrict(request, eventual, protection, available)
@@ -77,10 +78,11 @@ def build_approval_request(
         answer = answers.summarise(eventual, dataset_bytes=dataset_bytes, examples=request.declared_examples)
         leaves = describe_replies(eventual, states_rounds=request.rounds > 0)
     else:
-        answer, leaves = [], [f"Nothing for now, even with an approval: {eventual.message}."]
+        answer, leaves = [], ["Nothing for now, even with an approval."]
+        warnings.append(f"An approval alone does not start it: {eventual.message}.")
     all_rules = [candidate for policy in policies for candidate in rules.read(policy)]
     if (rejection := decision.find_rejection_of_code(request, all_rules)) is not None:
-        answer.insert(0, f"You have rejected this code in {rejection.terms.training}: {rejection.reason}")
+        warnings.insert(0, f"You have rejected this code in {rejection.terms.training}: {rejection.reason}")
     keys = request.config_maps.get(api.SIGNING_KEYS, {})
     verified = signatures.verify(request.app_digest, request.signatures or (), keys)
     rejections_first = sorted(verified, key=lambda signature: signature.approves)
@@ -91,6 +93,7 @@ def build_approval_request(
         terms=terms,
         whole_run_config=run_config if has_room and approvals.is_cut(terms.run_config) else None,
         rule=rule,
+        warnings=_shorten(warnings) or None,
         answer=_shorten(answer),
         mirror=mirror,
         installed=installed,

@@ -134,6 +134,10 @@ class ApprovalRequest(ApiModel):
 
     terms: Annotated[Terms, Doc("are what an approval would cover.", _AGENT)]
     rule: Annotated[_Text, Doc("is the rule that asks for the approval.", _AGENT)]
+    warnings: Annotated[
+        _Sentences | None,
+        meta.atomic("name an earlier rejection of the code, and what stops it also when approved.", _AGENT),
+    ] = None
     answer: Annotated[
         _Sentences, meta.atomic("says whether rows of persons can leave, and what the owner trusts.", _AGENT)
     ] = ()

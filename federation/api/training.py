@@ -386,7 +386,8 @@ class Client(ApiModel):
         int,
         Field(ge=0, le=1000),
         Doc(
-            "is how often a client that has ended unexpectedly is restarted before its cluster fails.",
+            "is how often a client that has ended unexpectedly is restarted before its cluster fails. It "
+            "also limits how often a train message that has raised an exception is sent again.",
             Change.NEXT_START,
         ),
     ] = DEFAULT_MAXIMUM_RESTARTS

@@ -98,6 +98,12 @@ _EARLIER_LEAKS: Final = {
 }
 
 
+_ON_TABLES = ("sklearn", "xgboost", "torch")
+_PERSONAL_STAY_OUT = (
+    "Columns that seem to have names, addresses or numbers of persons, such as first_name, stay out."
+)
+
+
 class Answer(NamedTuple):
     """The sentences with which a review begins.
 
@@ -147,6 +153,8 @@ def describe(template: str, files: Mapping[str, bytes], request: approvals.Appro
     else:
         use = _describe_columns(template, settings, plan)
     marks = _mark_personal(_list_named_columns(template, settings, plan, files))
+    if not marks and template in _ON_TABLES and check.filtered is not None:  # an older agent lacks the rule
+        marks = [_PERSONAL_STAY_OUT]
     task = [*_describe_task(template, settings, plan), *_describe_rewriting(run_config)]
     if check.private:  # the edge's sentences on its noise follow, and belong to the summary
         summary, details = [use, *marks, _describe_private_data(template), *task], []
@@ -205,7 +213,7 @@ def _list_named_columns(
     """Return the columns that the training or the owner names, and that the template may use."""
     if plan is not None:
         return set(filter(settings.limits.permits, plan.columns))
-    if template not in ("sklearn", "xgboost", "torch"):
+    if template not in _ON_TABLES:
         return set()
     named = {settings.label, *settings.categories, *settings.numbers, *(settings.limits.allowed or ())}
     with contextlib.suppress(KeyError, ValueError, errors.NoResult):  # no file, or one that cannot run

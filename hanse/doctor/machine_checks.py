@@ -126,6 +126,8 @@ def _manifests(edge: _Edge) -> Iterator[Finding]:
         for rule in rules.read(item):
             if rule.unusable:
                 yield failed(f"rule {rule.name} of EdgePolicy {item.name}: {rule.unusable}", "correct it")
+            elif rule.halts:
+                yield warning("the edge is halted, so nothing runs", "run `hanse policy stop --all --undo`")
             elif rule.queue is not None:
                 yield failed(f"rule {rule.name} has a queue, and a machine has none", "remove its queue")
     for spec in datasets:

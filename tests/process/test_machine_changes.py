@@ -57,6 +57,8 @@ def test_the_next_round_lacks_removed_rows(
             assert site.document("policy", "stop", "--all")["trainings"] == [sites.TRAINING]
             assert not site.sandboxes()
             site.until(lambda: (hub.status()["phase"], hub.entry().get("reason")) == ("Waiting", "Halted"))
+            assert "the edge is halted" in site.hanse("doctor")
+            assert "--all --undo" in site.hanse("policy", "stop", sites.TRAINING, "--undo", status=2)
             site.hanse("policy", "stop", "--all", "--undo")
             assert "is not halted" in site.hanse("policy", "stop", "--all", "--undo", status=2)
         (state / "go").touch()

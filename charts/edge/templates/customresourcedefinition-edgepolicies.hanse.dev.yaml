@@ -910,6 +910,15 @@ spec:
                         edge agent.
                       maxLength: 400
                       type: string
+                    warnings:
+                      description: warnings name an earlier rejection of the code, and what stops it also when approved.
+                        At most 16 items. Set by the edge agent.
+                      items:
+                        maxLength: 400
+                        type: string
+                      maxItems: 16
+                      type: array
+                      x-kubernetes-list-type: atomic
                     answer:
                       description: answer says whether rows of persons can leave, and what the owner trusts. At
                         most 16 items. Set by the edge agent.

@@ -407,7 +407,7 @@ def _crash(
     """
     if report is None or report.state not in AGREED or progress.state == State.FAILED:
         return None
-    if report.reason in _CRASHES:
+    if report.reason in _CRASHES or report.reason == Reason.DATASET_UNAVAILABLE:
         return snapshot.Problem(report.reason, report.message)
     if progress.state == State.LOST and previous.reason in _CRASHES:  # the next one has not connected yet
         return snapshot.Problem(previous.reason, previous.message or "")

@@ -28,6 +28,6 @@ def reload(
     result = access.run(options.session(), namespace, reloads.reload, dataset)
     outcome = f"No client has the earlier data of {dataset} open."
     if result.trainings:
-        outcome += f" New clients continue {sentences.listed(result.trainings)}."
+        outcome += f" The agent starts new clients for {sentences.listed(result.trainings)}."
     document = {"dataset": dataset, "trainings": result.trainings, "cautions": result.cautions}
     output.result(form, "\n".join([outcome, *result.cautions]), document)

@@ -57,6 +57,6 @@ def _list_cautions(spec: client.Object) -> list[str]:
     if spec.get("privacy"):
         cautions.append(
             "The spent budget stays spent. If a table without spec.privacy.recordKey has changed, this edge "
-            "takes no further part in the running trainings."
+            "takes no further part in the running trainings, and one that needs it fails."
         )
     return cautions

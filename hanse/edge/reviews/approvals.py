@@ -74,6 +74,7 @@ class Review:
         if self.request is None:
             return template_promises.Answer([])
         summary = [f"Warning: {_HIDDEN_SETTINGS}."] if self.hides_settings else []
+        summary += self.request.warnings or ()
         of_template = template_promises.Answer([])
         if self.template is not None and self.app is not None:
             has_other_code = bool(self.request.terms.image or self.app.packages())

@@ -11,6 +11,7 @@ import hashlib
 from federation.api import meta
 from federation.kube import client
 from hanse.edge import access
+from hanse.edge.reviews import halts
 from hanse.session import kube_api
 from hanse.session.errors import Refused
 
@@ -54,7 +55,12 @@ async def stop(edge: access.Edge, training: str) -> str:
 async def lift(edge: access.Edge, training: str) -> str:
     """Remove a stop, so that the other rules decide again. Return the policy's name. Raises: Refused."""
     kube_api.namespaced(training)
-    if training not in map(stopped_by, await edge.objects(access.POLICY)):
-        raise Refused(f"{training} is not stopped in namespace {edge.namespace}")
+    policies = await edge.objects(access.POLICY)
+    if training not in map(stopped_by, policies):
+        halt = "; the whole edge is halted, and `hanse policy stop --all --undo` ends that"
+        raise Refused(
+            f"{training} is not stopped in namespace {edge.namespace}"
+            + (halt if any(map(halts.is_halt, policies)) else "")
+        )
     await edge.remove_policy(policy_name(training))
     return policy_name(training)

@@ -168,6 +168,18 @@ def test_a_crash_hides_no_failure_that_the_client_has_reported(
     assert (member.state, member.reason) == want
 
 
+def test_a_client_that_cannot_read_its_data_is_no_lost_link() -> None:
+    progress = Progress(clusters={"zurich": ClusterProgress("Lost", "LinkLost")})
+    (member,) = selection.select(
+        scene.snap(
+            scene.cluster("zurich"),
+            reports={"zurich": snapshot.Report("PREPARING", "DatasetUnavailable", "It cannot be divided.")},
+            aggregator=snapshot.Aggregator(started=True, progress=progress),
+        )
+    )
+    assert (member.reason, member.message) == ("DatasetUnavailable", "It cannot be divided.")
+
+
 def test_a_client_that_lost_its_node_in_a_round_waits() -> None:
     """What the edge waits for says more than the link that the aggregator misses; it may come back."""
     lost = ClusterProgress("Lost", "LinkLost", "zurich: its link is gone", round=7)

@@ -267,6 +267,19 @@ def test_the_review_says_that_names_leave_only_if_the_gate_lets_them(tmp_path: P
     assert "Unless your rule has" in review(files, run_config, {}), "an agent of 0.6.0 does not say"
 
 
+def test_the_summary_says_whether_columns_of_names_are_used(tmp_path: Path) -> None:
+    files = new_app(tmp_path, "sklearn")
+    assert "such as first_name, stay out" in " ".join(review_under({}, files, {}).answer().summary)
+    taken_back = " ".join(review_under({}, files, {"categories": "first_name"}).answer().summary)
+    assert "it may use first_name" in taken_back and "stay out" not in taken_back
+    assert "stay out" not in review(files, {}, {}), "an agent of 0.6.0 sends them"
+
+
+def test_a_summary_begins_with_what_an_approval_cannot_lift(tmp_path: Path) -> None:
+    asked = review_under({"limits": {"rounds": 1}}, new_app(tmp_path, "sklearn"), {}, rounds=2)
+    assert asked.answer().summary[0].startswith("An approval alone does not start it")
+
+
 def test_the_review_of_trees_advises_no_release(tmp_path: Path) -> None:
     files = new_app(tmp_path, "xgboost")
     assert "in the rule" not in whole_text(review_under({}, files, {}))
