@@ -134,6 +134,7 @@ async def test_a_model_server_gets_the_environment_of_its_evaluation_while_the_o
     )  # fmt: skip
     evaluation = copy.deepcopy(assignment)
     evaluation.uid, evaluation.name = "u-20", "heart-20"
+    evaluation.strategy, evaluation.rounds = "Evaluation", 1
     evaluation.evaluates.CopyFrom(
         hanse_pb2.EvaluatedModel(service="heart", training="hospitals", version="20")
     )

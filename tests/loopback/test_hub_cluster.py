@@ -497,7 +497,7 @@ async def test_what_may_change_reaches_a_running_training(scene: Scene) -> None:
         await until(scene.jobs)
         async with aggregator(scene, leader) as next_directive:
             rules = hub_messages.rules_from_wire((await next_directive("rules")).rules)
-            assert rules == round_rules.RoundRules(quorum=1, deadline_seconds=600)
+            assert rules == round_rules.RoundRules(quorum=1, deadline_seconds=600, maximum_retries=3)
             await phase(scene, "Running")
             await change(
                 scene,
@@ -514,6 +514,7 @@ async def test_what_may_change_reaches_a_running_training(scene: Scene) -> None:
             assert hub_messages.rules_from_wire(
                 (await next_directive("rules")).rules
             ) == round_rules.RoundRules(
+                maximum_retries=3,
                 quorum=1,
                 minimum_fraction=Fraction(1, 2),
                 deadline_seconds=30,
