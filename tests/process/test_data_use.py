@@ -19,7 +19,7 @@ pytestmark = pytest.mark.process
 
 def test_a_regression_names_its_inputs_except_those_behind_a_release(tmp_path: Path) -> None:
     rows = "".join(f"person-{row},{50 + row / 2} kg,{1000 + 7 * row}\n" for row in range(100))
-    (tmp_path / "costs.csv").write_text(f"name,weight,cost\n{rows}")
+    (tmp_path / "costs.csv").write_text(f"remark,weight,cost\n{rows}")
     study = hanse.new(tmp_path / "study", partition=tmp_path / "costs.csv", edges=2)
     (study / "edges/edge-1/data/june.rds").write_text("x")
     (study / "edges/edge-2/data/secret.dta").write_text("x")

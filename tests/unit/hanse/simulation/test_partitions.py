@@ -183,5 +183,7 @@ def test_a_patients_number_is_proposed_as_the_person_and_not_their_street(capsys
     rows = (f"Ringweg {n % 28},{7000 + n % 30},{n % 7},{n % 2}\n" for n in range(180))
     Path("visits.csv").write_text(f"street,{name},pulse,ill\n" + "".join(rows))
     study = hanse.new("study", partition="visits.csv")
-    assert re.findall(r"`person: (\w+)`", capsys.readouterr().err) == [name]
-    assert scenario.read(study).training.spec.app.run_config["ignore"] == f"street,{name}"
+    notes = capsys.readouterr().err
+    assert re.findall(r"`person: (\w+)`", notes) == [name]
+    assert "column street is left out: it seems to have addresses" in notes
+    assert scenario.read(study).training.spec.app.run_config["ignore"] == name

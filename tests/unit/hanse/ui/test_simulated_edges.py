@@ -38,7 +38,7 @@ async def waiting_edge(place: Path) -> simulated_edges.Simulated:
     )
     asked = reviews.build_approval_request(REQUEST, "asks", [POLICY], dt.datetime.now(dt.UTC))
     report = owner_report.Writer(edge_reports.file(place / "run", "zurich"), places)
-    await report.write(owner_files.Resources(policies=(POLICY,)), {}, {"mine": [asked]})
+    await report.write(owner_files.Resources(policies=(POLICY,)), {}, {"mine": [asked]}, {})
     return simulated_edges.Simulated(Session(), place / "run", "zurich")
 
 

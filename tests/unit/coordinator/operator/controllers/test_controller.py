@@ -721,7 +721,7 @@ async def test_rules_that_change_are_told_while_it_runs(scene: Scene) -> None:
     """Quorum and deadline of the spec go to the running aggregator, which is not started again."""
     await scene.apply()
     await scene.apply(clusters={"minimum": 1}, round={"deadlineSeconds": 30, "minimumFraction": "0.5"})
-    assert scene.edges.rules == round_rules.RoundRules(1, Fraction("0.5"), 30)
+    assert scene.edges.rules == round_rules.RoundRules(1, Fraction("0.5"), 30, maximum_retries=3)
     assert scene.runtime.starts == 1
 
 
