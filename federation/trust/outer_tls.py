@@ -15,17 +15,15 @@ from __future__ import annotations
 import asyncio
 import atexit
 import contextlib
-import os
-import shutil
 import socket
 import ssl
-import tempfile
 import threading
 from collections.abc import Callable
 from typing import Final
 
 import structlog
 
+from federation.system import scratch
 from federation.wire import addresses
 
 _log = structlog.get_logger(__name__)
@@ -48,15 +46,19 @@ class Relay:
     """Wraps each connection to a Unix socket, until the process ends. Only its user can reach the socket.
 
     It has its own thread, so that work on the program's event loop does not delay gRPC's pings.
+    If its process is killed, the next relay removes its directory.
     """
 
     def __init__(self, host: str, connect: Callable[[], socket.socket]) -> None:
         """Start to listen. connect: blocks, and returns a TCP connection to the hub. Raises: OSError."""
         self._host, self._connect = host, connect
         self._context = unverified_context(addresses.OUTER_TLS_PROTOCOL)
-        directory = tempfile.mkdtemp(prefix="hanse-")
-        atexit.register(shutil.rmtree, directory, ignore_errors=True)
-        self.path = os.path.join(directory, "hub")  # noqa: PTH118  (sockets take no Path)
+        cleanup = contextlib.ExitStack()
+        atexit.register(cleanup.close)
+        # The name is short, because a socket's path has at most about 100 bytes.
+        directory = cleanup.enter_context(scratch.directory("tls"))
+        directory.chmod(0o700)
+        self.path = str(directory / "hub")
         listener = socket.create_server(self.path, family=socket.AF_UNIX)
         threading.Thread(target=asyncio.run, args=(self._serve(listener),), name="relay", daemon=True).start()
 
