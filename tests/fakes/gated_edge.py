@@ -119,7 +119,7 @@ class GatedEdge:
         (reply,) = self.federation.grid.send_and_receive([Message(content, fakes.node("zurich"), "train")])
         assert reply.content.array_records["arrays"]["w"].data == sent_bytes
 
-    def call_by_hand(self, *messages: bytes) -> grpc.aio.AioRpcError | None:
+    def call_by_hand(self, *messages: bytes, hello: bytes = HELLO) -> grpc.aio.AioRpcError | None:
         """Send a hello and these messages. Return the error with which the call ends."""
 
         async def converse() -> grpc.aio.AioRpcError | None:
@@ -127,7 +127,7 @@ class GatedEdge:
                 call = channel.stream_stream(exchange_call.METHOD)()
                 try:
                     await calls.admitted(call)
-                    for message in (HELLO, *messages):
+                    for message in (hello, *messages):
                         await call.write(message)
                     await call.done_writing()
                     while await call.read() is not grpc.aio.EOF:

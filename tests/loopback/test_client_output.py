@@ -85,7 +85,10 @@ def test_an_app_that_prints_much_does_not_use_up_the_daily_limit(edge: GatedEdge
 def test_the_gate_limits_a_client_that_ignores_all_limits(edge: GatedEdge, hub_log: HubLog) -> None:
     edge.publish(egress_bytes_per_day=20_000)
     edge.open()
-    edge.call_by_hand(*[frames.serialise(pb.ClientFrame(output=pb.AppOutput(lines=["Ada" * 100])))] * 9)
+    (first_frame,) = frames.client_frames(gated_edge.HELLO)
+    first_frame.hello.output_offer = pb.OUTPUT_OFFER_LINES
+    output = frames.serialise(pb.ClientFrame(output=pb.AppOutput(lines=["Ada" * 100])))
+    edge.call_by_hand(*[output] * 9, hello=frames.serialise(first_frame))
     waiting.until(lambda: any("egressBytesPerDay" in line for line in hub_log.of()))
     assert hub_log.of().count("Ada" * 100) == 3  # a twentieth of the limit
 
@@ -101,14 +104,11 @@ def test_no_line_leaves_for_an_attested_aggregator(federation: fakes.Federation)
     assert passed == [pb.ClientFrame(failure=pb.ClientFailure(reason="R"))]
 
 
-def test_an_aggregator_that_does_not_ask_gets_no_such_frame(edge: GatedEdge, hub_log: HubLog) -> None:
-    """An older one would end the session. This one asks only its first clusters."""
-    others = [f"edge-{number}" for number in range(32)]
-    edge.federation.expect(*others)
-    for name in others:
-        edge.federation.client(name)
-    edge.federation.started()
-    edge.federation.expect(*others, "zurich")
+def test_an_aggregator_that_does_not_ask_gets_no_such_frame(
+    edge: GatedEdge, hub_log: HubLog, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """An older one would end the session. This one has no place left in its log."""
+    monkeypatch.setattr(client_output, "MAXIMUM_CLUSTERS", 0)
     edge.open()
     edge.client(output=printed("epoch 1\n"))
     edge.federation.until(lambda: fakes.node("zurich") in edge.federation.driver.sessions)
@@ -126,6 +126,19 @@ def test_the_log_says_once_why_a_cluster_sends_no_lines(hub_log: HubLog, offer: 
     assert not output.wants("zurich", offer) and not output.wants("zurich", offer)
     (reason,) = hub_log.of()
     assert words in reason and OWNER in reason
+
+
+@pytest.mark.parametrize(
+    "offer", [pb.OUTPUT_OFFER_FILTERED, pb.OUTPUT_OFFER_UNSPECIFIED, pb.OUTPUT_OFFER_NONE]
+)
+def test_only_clusters_that_send_lines_take_one_of_the_32_places(hub_log: HubLog, offer: int) -> None:
+    output = client_output.ClientOutput("demo/hospitals")
+    assert not any(output.wants(f"silent-{number}", offer) for number in range(100))
+    assert len(hub_log.getvalue().splitlines()) <= 33
+    assert all(output.wants(f"edge-{number}", pb.OUTPUT_OFFER_LINES) for number in range(32))
+    assert not output.wants("zurich", pb.OUTPUT_OFFER_LINES)
+    assert not output.wants("edge-0", offer)
+    assert output.wants("zurich", pb.OUTPUT_OFFER_LINES)
 
 
 def test_a_training_with_masks_logs_no_line(hub_log: HubLog) -> None:

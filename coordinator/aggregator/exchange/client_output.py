@@ -33,6 +33,7 @@ class Absence(enum.StrEnum):
     PROTECTED = "the training has spec.privacy or spec.confidential, so the client's lines stay at the edge"
     OLDER = "its Hanse is older than 0.7.0, and sends no lines"
     TOO_MANY = f"the log has the lines of only {MAXIMUM_CLUSTERS} clusters, and not of this one or later ones"
+    TOO_MANY_SILENT = "the client's lines stay at the edge, and the log names no further such cluster"
     DAILY_LIMIT = "further lines of today stay at the edge, to spare its limits.egressBytesPerDay"
     RATE = f"it writes more than {LINES_PER_MINUTE:,} lines in a minute, and this log leaves out the others"
 
@@ -61,28 +62,31 @@ class ClientOutput:
         self._training, self._is_protected, self._clock = training, is_protected, clock
         self._level = max(logging.INFO, logs.LEVELS[log_level.lower()])
         self._shown: set[str] = set()
+        self._silent: set[str] = set()
         self._explained: set[tuple[str, Absence]] = set()
         self._counts: dict[str, int] = {}
         self._minute = 0
 
     def wants(self, cluster: str, offer: pb.OutputOffer) -> bool:
         """Return whether a cluster that has just connected shall send its lines."""
+        if self._is_protected or offer != pb.OUTPUT_OFFER_LINES:
+            self._shown.discard(cluster)  # its owner may have changed the rule
+            if self._is_protected:
+                self._explain_silence(cluster, Absence.PROTECTED)
+            elif offer == pb.OUTPUT_OFFER_FILTERED:
+                self._explain_silence(cluster, Absence.FILTERED)
+            elif offer == pb.OUTPUT_OFFER_UNSPECIFIED:
+                self._explain_silence(cluster, Absence.OLDER)
+            return False
         if cluster not in self._shown and len(self._shown) >= MAXIMUM_CLUSTERS:
-            if not any(absence is Absence.TOO_MANY for _, absence in self._explained):
-                self._explain(cluster, Absence.TOO_MANY)
+            self._explain_once(cluster, Absence.TOO_MANY)
             return False
         self._shown.add(cluster)
-        if self._is_protected:
-            self._explain(cluster, Absence.PROTECTED)
-        elif offer == pb.OUTPUT_OFFER_FILTERED:
-            self._explain(cluster, Absence.FILTERED)
-        elif offer == pb.OUTPUT_OFFER_UNSPECIFIED:
-            self._explain(cluster, Absence.OLDER)
-        return offer == pb.OUTPUT_OFFER_LINES and not self._is_protected
+        return True
 
     def write(self, cluster: str, output: pb.AppOutput) -> None:
         """Log the lines of a cluster, unless they are not wanted."""
-        if self._is_protected or cluster not in self._shown:
+        if cluster not in self._shown:
             return
         if output.is_over_limit:
             self._explain(cluster, Absence.DAILY_LIMIT)
@@ -98,6 +102,19 @@ class ClientOutput:
             log.log(self._level, app_lines.CLIENT_LINE, cluster=cluster, line=cleaned)
         if len(lines) > room:
             self._explain(cluster, Absence.RATE)
+
+    def _explain_silence(self, cluster: str, absence: Absence) -> None:
+        """Say why a cluster cannot send lines. A thousand such notes would fill the log too."""
+        if cluster in self._silent or len(self._silent) < MAXIMUM_CLUSTERS:
+            self._silent.add(cluster)
+            self._explain(cluster, absence)
+        else:
+            self._explain_once(cluster, Absence.TOO_MANY_SILENT)
+
+    def _explain_once(self, cluster: str, absence: Absence) -> None:
+        """Explain an absence only for the first cluster that has it."""
+        if not any(explained is absence for _, explained in self._explained):
+            self._explain(cluster, absence)
 
     def _explain(self, cluster: str, absence: Absence) -> None:
         if (cluster, absence) not in self._explained:
