@@ -42,6 +42,8 @@ CONNECT_SECONDS = 2.0
 SILENCE_SECONDS = 60.0
 """After how long without a byte a transfer counts as broken."""
 RETRY_SECONDS = 0.5
+WAIT_SECONDS = 600.0
+"""After how long no further attempt begins. Kubernetes takes six minutes to detach a lost node's disk."""
 BLOCK_BYTES = 2**20
 
 _BROKEN_TRANSFER = (ConnectionError, TimeoutError, http.client.HTTPException, tarfile.ReadError)
@@ -49,6 +51,10 @@ _BROKEN_TRANSFER = (ConnectionError, TimeoutError, http.client.HTTPException, ta
 
 class NotCopied(Exception):
     """A further attempt would fail too. The text has the cause and the next step."""
+
+
+class NoSource(Exception):
+    """The source has sent no whole copy in time. It may still do so later."""
 
 
 class Sender(http.server.ThreadingHTTPServer):
@@ -108,27 +114,46 @@ class _Request(http.server.BaseHTTPRequestHandler):
 def receive(
     source: tuple[str, int], to: pathlib.Path, password: str, *, same_processor: bool = False
 ) -> None:
-    """Copy into a directory, and wait for the source as long as that takes. Raises: NotCopied, OSError.
+    """Copy into a directory, and try again for WAIT_SECONDS. Raises: NoSource, NotCopied, OSError.
 
     same_processor: the source has unpacked the packages for its own kind of processor.
     """
-    _log.info("waiting for the model's source", address=addresses.join(*source))
+    address, deadline = addresses.join(*source), time.monotonic() + WAIT_SECONDS
+    _log.info("waiting for the model's source", address=address)
+    logged_causes = set()
     while not (to / COMPLETE).exists():
         for path in to.iterdir():  # of a broken transfer
             shutil.rmtree(path) if path.is_dir() else path.unlink()
-        with contextlib.closing(http.client.HTTPConnection(*source, CONNECT_SECONDS)) as connection:
-            try:
-                connection.connect()
-            except OSError:
-                time.sleep(RETRY_SECONDS)
-                continue
-            with contextlib.suppress(*_BROKEN_TRANSFER):
-                connection.sock.settimeout(SILENCE_SECONDS)
-                connection.request("GET", f"/{password}")
-                with connection.getresponse() as answer:
-                    _unpack(answer, to, same_processor=same_processor)
-        if not (to / COMPLETE).exists():
-            time.sleep(RETRY_SECONDS)
+        cause = _try_copy(source, to, password, same_processor=same_processor)
+        if (to / COMPLETE).exists():
+            return
+        if time.monotonic() >= deadline:
+            raise NoSource(
+                f"the model's source at {address} has sent no copy for {WAIT_SECONDS:.0f} s ({cause}); this "
+                f"pod tries again; see `kubectl describe pods -l {model_sources.SERVER_LABEL}` in its "
+                "namespace"
+            )
+        if cause not in logged_causes:
+            logged_causes.add(cause)
+            _log.info("no copy from the model's source yet", address=address, error=cause)
+        time.sleep(RETRY_SECONDS)
+
+
+def _try_copy(source: tuple[str, int], to: pathlib.Path, password: str, *, same_processor: bool) -> str:
+    """Ask the source once. Return how the attempt has ended, for the case that the copy is not complete."""
+    with contextlib.closing(http.client.HTTPConnection(*source, CONNECT_SECONDS)) as connection:
+        try:
+            connection.connect()
+        except OSError as error:
+            return f"no connection: {error}"
+        try:
+            connection.sock.settimeout(SILENCE_SECONDS)
+            connection.request("GET", f"/{password}")
+            with connection.getresponse() as answer:
+                _unpack(answer, to, same_processor=same_processor)
+        except _BROKEN_TRANSFER as error:
+            return f"the transfer broke: {error}"
+    return "the transfer ended early"
 
 
 def _unpack(answer: http.client.HTTPResponse, to: pathlib.Path, *, same_processor: bool) -> None:
@@ -140,7 +165,33 @@ def _unpack(answer: http.client.HTTPResponse, to: pathlib.Path, *, same_processo
         )
     with tarfile.open(fileobj=answer, mode="r|", bufsize=BLOCK_BYTES) as archive:
         archive.extraction_filter = getattr(tarfile, "data_filter", None)  # from Python 3.11.4 on
-        archive.extractall(to)  # noqa: S202  (Hanse's own archive)
+        # Each member is checked after the earlier ones are unpacked, because they may be links.
+        archive.extractall(to, (_check_member(member, to) for member in archive))  # noqa: S202
+
+
+def _check_member(member: tarfile.TarInfo, to: pathlib.Path) -> tarfile.TarInfo:
+    """Return a member without its owner and special modes, or raise NotCopied if it leads out of `to`.
+
+    Before Python 3.11.4, tarfile has no filter that does this.
+    """
+    paths = [to / member.name]
+    if member.issym():
+        paths.append((to / member.name).parent / member.linkname)
+    elif member.islnk():
+        paths.append(to / member.linkname)
+    root = to.resolve()
+    stays_inside = ".." not in member.name.split("/") and all(
+        pathlib.Path(os.path.realpath(path)).is_relative_to(root) for path in paths
+    )
+    is_ordinary = member.isreg() or member.isdir() or member.issym() or member.islnk()
+    if not (stays_inside and is_ordinary):
+        raise NotCopied(
+            f"the model's source has sent {member.name!r}, which is a special file or leads out of the "
+            "copy; remove it from the claim"
+        )
+    member.mode &= 0o755
+    member.uid, member.gid, member.uname, member.gname = os.getuid(), os.getgid(), "", ""
+    return member
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -159,6 +210,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     options = parser.parse_args(arguments)
     parent_death.exit_on_sigterm()
     logs.configure("model-copy")
+    exit_code = 1
     try:
         if options.role == "receive":
             receive(options.source, options.to, options.password, same_processor=options.same_processor)
@@ -166,6 +218,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         with Sender(options.listen, options.model, options.environment, options.password) as sender:
             sender.serve_forever()
         message = sender.failure
+    except NoSource as error:
+        message, exit_code = str(error), model_sources.NO_SOURCE_EXIT_CODE
     except NotCopied as error:
         message = str(error)
     except OSError as error:
@@ -173,7 +227,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     _log.error("model not copied", error=message)
     with contextlib.suppress(OSError):
         options.last_words.write_text(message)
-    return 1
+    return exit_code
 
 
 if __name__ == "__main__":

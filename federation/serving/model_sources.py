@@ -39,6 +39,9 @@ EXPECTED_SECONDS = 120.0
 FIRST_POD_SECONDS = 10.0
 """How long a new source waits for its server's first pod to be created."""
 
+NO_SOURCE_EXIT_CODE = 75
+"""The copy ends with this code (EX_TEMPFAIL) if it has waited in vain. kubelet then starts it again."""
+
 _PLAIN_RESOURCES = ("cpu", "memory", "ephemeral-storage")
 _PROGRAM = ("python3", "-P", "-m", "federation.serving.copying")
 
@@ -161,10 +164,14 @@ def must_run(source: Mapping[str, Any], server_pods: Sequence[Mapping[str, Any]]
 
 
 def _is_copying(server_pod: Mapping[str, Any]) -> bool:
-    return any(
-        container["name"] == pod_states.PREPARATION and "running" in (container.get("state") or {})
-        for container in (server_pod.get("status") or {}).get("initContainerStatuses") or ()
-    )
+    """Return whether a pod copies now, or will try again because its source was late."""
+    for container in (server_pod.get("status") or {}).get("initContainerStatuses") or ():
+        if container["name"] == pod_states.PREPARATION:
+            state, last_state = container.get("state") or {}, container.get("lastState") or {}
+            last_end = state.get("terminated") or last_state.get("terminated") or {}
+            # A slow source that was stopped between two attempts would never become ready.
+            return "running" in state or last_end.get("exitCode") == NO_SOURCE_EXIT_CODE
+    return False
 
 
 def _age_seconds(resource: Mapping[str, Any], now: float) -> float:

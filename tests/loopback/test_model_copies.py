@@ -14,7 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from federation.serving import copying
+from federation.serving import copying, model_sources
+from federation.system import parent_death
+from federation.telemetry import logs
 
 WEIGHTS = bytes(range(256)) * 10_000
 
@@ -100,3 +102,61 @@ def test_a_source_that_cannot_read_its_claim_ends_with_the_cause(claim: Path) ->
         while connection.recv(2**20):
             pass
         assert "cannot be read from their claim" in sender.failure
+
+
+def test_a_pod_whose_source_never_answers_ends_with_the_cause(
+    claim: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(copying, "WAIT_SECONDS", 0.0)
+    monkeypatch.setattr(parent_death, "exit_on_sigterm", lambda: None)
+    monkeypatch.setattr(logs, "configure", lambda program: None)
+    last_words = claim.with_name("last-words")
+    with socket.socket() as source:  # it does not listen
+        source.bind(("127.0.0.1", 0))
+        address = f"127.0.0.1:{source.getsockname()[1]}"
+        role = ["receive", f"--source={address}", f"--to={claim.with_name('copy')}"]
+        assert copying.main([f"--last-words={last_words}", *role]) == model_sources.NO_SOURCE_EXIT_CODE
+    assert f"{address} has sent no copy for 0 s (no connection: " in last_words.read_text()
+
+
+@pytest.fixture(params=["with tarfile's filter", "as before Python 3.11.4"])
+def _any_python(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    if request.param == "as before Python 3.11.4":
+        monkeypatch.setattr(tarfile, "data_filter", lambda member, path: member, raising=False)
+
+
+@pytest.mark.usefixtures("_any_python")
+@pytest.mark.parametrize(
+    ("name", "kind", "target"),
+    [
+        ("../claim/planted", tarfile.REGTYPE, ""),
+        ("{claim}/planted", tarfile.REGTYPE, ""),
+        ("link", tarfile.SYMTYPE, "../claim"),
+        ("link", tarfile.LNKTYPE, "../claim/built/bin/tool"),
+        ("pipe", tarfile.FIFOTYPE, ""),
+    ],
+)
+def test_a_member_that_is_special_or_leads_out_is_refused(
+    claim: Path, monkeypatch: pytest.MonkeyPatch, name: str, kind: bytes, target: str
+) -> None:
+    member = tarfile.TarInfo(name.format(claim=claim))
+    member.type, member.linkname = kind, target
+    content = member.tobuf() + tarfile.TarInfo(copying.COMPLETE).tobuf()
+    copy = claim.with_name("copy")
+    with sending(claim) as sender:
+        monkeypatch.setattr(sender, "write_archive", lambda stream: stream.write(content))
+        with pytest.raises(copying.NotCopied, match="leads out of the copy"):
+            copying.receive(sender.server_address, copy, "word")
+    assert not list(copy.iterdir()) and not (claim / "planted").exists()
+
+
+@pytest.mark.usefixtures("_any_python")
+def test_links_within_the_packages_are_copied_and_special_modes_are_not(claim: Path) -> None:
+    (claim / "built/bin/tool").chmod(0o4777)
+    (claim / "built/second-name").hardlink_to(claim / "built/bin/tool")
+    (claim / "built/bin/link").symlink_to("../second-name")
+    copy = claim.with_name("copy")
+    with sending(claim) as sender:
+        copying.receive(sender.server_address, copy, "word")
+    assert (copy / ".environment/bin/link").samefile(copy / ".environment/bin/tool")
+    assert (copy / ".environment/bin/tool").stat().st_mode & 0o7777 == 0o755

@@ -432,7 +432,8 @@ class ModelServers:
         if state.progress is conditions.Progress.READY:
             return state
         fault = pod_states.fault_of(await self._pods(deployment["metadata"]["name"]))
-        return pod_states.of_pods(deployment, minimum, title, fault or source_fault)
+        # A server that waits in vain fails too, but only its source has the cause.
+        return pod_states.of_pods(deployment, minimum, title, source_fault or fault)
 
     async def _pods(self, name: str) -> Sequence[client.Object]:
         labels = f"{server_objects.SERVICE_LABEL}={name}"

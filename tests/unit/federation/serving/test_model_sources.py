@@ -41,6 +41,24 @@ def test_a_source_runs_only_for_a_pod_that_waits(server: dict, runs: bool) -> No
     assert model_sources.must_run(resource(DAYS), [server], NOW.timestamp()) is runs
 
 
+@pytest.mark.parametrize(
+    ("state", "last_exit_code", "runs"),
+    [
+        ({"waiting": {"reason": "CrashLoopBackOff"}}, model_sources.NO_SOURCE_EXIT_CODE, True),
+        ({"waiting": {"reason": "CrashLoopBackOff"}}, 1, False),
+        ({"terminated": {"exitCode": model_sources.NO_SOURCE_EXIT_CODE}}, 1, True),
+        ({"terminated": {"exitCode": 0}}, model_sources.NO_SOURCE_EXIT_CODE, False),
+    ],
+)
+def test_a_slow_source_runs_on_between_two_waits_of_a_pod(
+    state: dict, last_exit_code: int, runs: bool
+) -> None:
+    (container,) = COPYING["initContainerStatuses"]
+    container = container | {"state": state, "lastState": {"terminated": {"exitCode": last_exit_code}}}
+    server = resource(DAYS, {"initContainerStatuses": [container]})
+    assert model_sources.must_run(resource(DAYS), [server], NOW.timestamp()) is runs
+
+
 def test_a_new_source_waits_for_the_first_pod() -> None:
     assert model_sources.must_run(resource(1), [], NOW.timestamp())
 
