@@ -16,7 +16,7 @@ from coordinator.operator import config, local_hub
 from federation.trust import tls  # before grpc
 
 from coordinator.operator import server, suspension  # isort: skip
-from coordinator.operator import event_stream as publishing  # isort: skip
+from coordinator.operator import event_stream  # isort: skip
 from federation.system import hardening, open_files, parent_death, tasks
 from federation.telemetry import logs
 
@@ -44,7 +44,7 @@ async def serve(settings: config.CoordinatorConfig) -> None:
 
 
 async def _serve_processes(settings: config.CoordinatorConfig, shutdown: asyncio.Event) -> None:
-    publisher = publishing.Publisher(sys.stdout) if settings.publish_changes else None
+    publisher = event_stream.Publisher(sys.stdout) if settings.publish_changes else None
     hub = local_hub.coordinator(settings, publish=publisher)
     signals = suspension.Signals()
     try:

@@ -66,24 +66,24 @@ def _certificate(edge: _Edge) -> Iterator[Finding]:
 
 
 def _sandbox(edge: _Edge) -> Iterator[Finding]:
-    abilities = _running(edge).abilities
-    if abilities.sandbox_problem:
-        yield failed(abilities.sandbox_problem, "until then, no client starts")
-    yield ok(f"the agent has started one; GPUs: {abilities.gpus}")
+    capabilities = _running(edge).capabilities
+    if capabilities.sandbox_problem:
+        yield failed(capabilities.sandbox_problem, "until then, no client starts")
+    yield ok(f"the agent has started one; GPUs: {capabilities.gpus}")
 
 
 def _gpus(edge: _Edge) -> Iterator[Finding]:
-    abilities = _running(edge).abilities
-    if abilities.gpus and abilities.sandbox_problem:
+    capabilities = _running(edge).capabilities
+    if capabilities.gpus and capabilities.sandbox_problem:
         raise findings.NotChecked("no sandbox starts")
-    if abilities.gpu_problem:
-        fault, next_step = findings.split_problem(abilities.gpu_problem)
+    if capabilities.gpu_problem:
+        fault, next_step = findings.split_problem(capabilities.gpu_problem)
         yield warning(f"{fault}, so trainings with a GPU are refused", next_step)
-    yield ok("NVIDIA's driver finds them in a sandbox" if abilities.gpus else "there is no /dev/nvidia0")
+    yield ok("NVIDIA's driver finds them in a sandbox" if capabilities.gpus else "there is no /dev/nvidia0")
 
 
 def _limits(edge: _Edge) -> Iterator[Finding]:
-    if problem := _running(edge).abilities.limits_problem:
+    if problem := _running(edge).capabilities.limits_problem:
         yield warning(problem, "until then, trainings with limits for memory or processors are refused")
     yield ok("each client gets a cgroup for memory, processors and processes")
 

@@ -80,7 +80,7 @@ class OnMachine:
             link = f"{current.end or 'the agent does not run'}; {self.machine.how_to_start}"
         else:
             link = "" if current.is_connected else current.connection_error or "the agent connects to the hub"
-        fault = disk.problem(self.machine.at) or current.abilities.sandbox_problem
+        fault = disk.problem(self.machine.at) or current.capabilities.sandbox_problem
         fault = fault or current.dataset_problems.get(item.spec.name, "")
         status = item.status.manifest() if item.status else {}
         status["conditions"] = [

@@ -170,7 +170,7 @@ def install(session: Session, planned: MachineJoinPlan, *, timeout: float) -> No
     current = _until_connected(session, planned.machine, began_at, timeout)
     for path in planned.replaced_environments:
         shutil.rmtree(path)
-    if problem := current.abilities.sandbox_problem:
+    if problem := current.capabilities.sandbox_problem:
         raise Failed(f"{planned.invitation.cluster} is connected, but no client can start: {problem}")
 
 

@@ -116,7 +116,7 @@ class Machine(Edge):
         backend = machine_backend.MachineBackend(
             self.agent.invitation.model_copy(update=settings), sandboxes.SandboxSettings()
         )
-        backend.runtime, backend.abilities = runtime, machine_capabilities.Abilities()
+        backend.runtime, backend.capabilities = runtime, machine_capabilities.Capabilities()
         yield backend
 
     async def inspect(self, workload: interface.Workload) -> Client:

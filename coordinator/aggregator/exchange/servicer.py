@@ -20,8 +20,7 @@ from flwr.app import Message
 from coordinator.aggregator import driver as driver_module
 from coordinator.aggregator import progress_collector
 from coordinator.aggregator.exchange import admission, client_output, client_sessions, traffic
-from coordinator.aggregator.journal import database, entries
-from coordinator.aggregator.journal import disk_space as rooms
+from coordinator.aggregator.journal import database, disk_space, entries
 from coordinator.aggregator.packages import sending
 from coordinator.aggregator.recording import assembly
 from coordinator.aggregator.rounds import events
@@ -104,7 +103,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         self._node_of = node_of
         self._run_id = run_id
         self._journal = journal
-        self._room = journal.disk_space
+        self._disk_space = journal.disk_space
         self._limits = message_limits
         self._chunk_bytes = chunk_bytes
         self._short_wait_seconds = short_wait_seconds
@@ -360,7 +359,7 @@ class Exchange(pb_grpc.ExchangeServicer):
     def _handle_events(self, client: client_sessions.Client) -> bool:
         """Act on the events of frames. Return whether to wait for disk space. Raises: OSError."""
         if client.reply is not None and (missing := client.reply.write_again()):
-            self._room.start_waiting(f"reply of {client.cluster}", missing, "a reply waits")
+            self._disk_space.start_waiting(f"reply of {client.cluster}", missing, "a reply waits")
             if client.storing is None:
                 client.storing = asyncio.create_task(self._store(client))
             return True
@@ -389,14 +388,14 @@ class Exchange(pb_grpc.ExchangeServicer):
         """Repeat until the reply's bytes are stored, even if its client has disconnected."""
         try:
             while True:
-                await asyncio.sleep(rooms.RETRY_SECONDS)
+                await asyncio.sleep(disk_space.RETRY_SECONDS)
                 if not self._handle_events(client):
                     return
         except OSError as error:
             self._not_stored(client, error)
         finally:
             client.storing = None
-            self._room.stop_waiting(f"reply of {client.cluster}")
+            self._disk_space.stop_waiting(f"reply of {client.cluster}")
 
     def _check_header(self, client: client_sessions.Client, header: pb.MessageHeader) -> None:
         """Refuse a reply that is unacceptable by its header, before its arrays take time and disk space."""

@@ -20,7 +20,7 @@ from flwr.app import Array
 from coordinator.aggregator import progress_collector
 from coordinator.aggregator.journal import database, entries, errors, retention, segments
 from coordinator.aggregator.serverapp import call_history as history_module
-from coordinator.aggregator.serverapp import observer as watcher_module
+from coordinator.aggregator.serverapp import observer
 from federation.flower import kept_rounds, object_state, outside_state
 from federation.telemetry import logs
 from federation.wire import codec, digests
@@ -56,7 +56,7 @@ class Compaction:
         history: history_module.History,
         journal: database.Journal,
         progress: progress_collector.Collector,
-        watcher: watcher_module.Watcher,
+        watcher: observer.Watcher,
         *,
         directory: pathlib.Path,
         is_of_app: Callable[[str], bool],

@@ -82,8 +82,8 @@ class AgentLinks:
         self.on_serving: Callable[[str], None] = lambda cluster: None
         """Called with a cluster's name when its session or what it serves has changed."""
 
-    def open(self, cluster: str, abilities: frozenset[Capability] = frozenset()) -> Link:
-        """Start a session, and end an older one of the same cluster. abilities: those of its agent."""
+    def open(self, cluster: str, capabilities: frozenset[Capability] = frozenset()) -> Link:
+        """Start a session, and end an older one of the same cluster. capabilities: those of its agent."""
         agent = self._agents.setdefault(cluster, _Agent(disconnected_at=self._started_at))
         if agent.link is not None:
             identity = f"cluster {cluster}"
@@ -91,7 +91,7 @@ class AgentLinks:
             agent.disconnected_at = self._now()  # it counts as disconnected until it has sent its offers
         link = Link(cluster)
         agent.link, agent.has_offered = link, False
-        agent.lacks, agent.servings = frozenset(Capability) - abilities, {}
+        agent.lacks, agent.servings = frozenset(Capability) - capabilities, {}
         link.has_updates.set()
         self._on_change(cluster)
         self.on_serving(cluster)

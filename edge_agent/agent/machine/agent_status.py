@@ -9,15 +9,14 @@ from collections.abc import Iterator
 
 import pydantic
 
-from edge_agent.agent.machine import machine_capabilities as machine_abilities
-from edge_agent.agent.machine import machine_paths
+from edge_agent.agent.machine import machine_capabilities, machine_paths
 from federation.audit import files as audit_files
 from federation.runtime import interface
 
 _LOCK_TRIES, _LOCK_SECONDS = 20, 0.05
 
 
-class AgentStatus(pydantic.BaseModel):
+class AgentStatus(pydantic.BaseModel, serialize_by_alias=True):
     """Describes a running agent for its owner's commands.
 
     python: the agent's interpreter. started_at: Unix seconds.
@@ -35,7 +34,10 @@ class AgentStatus(pydantic.BaseModel):
     copy_seen_at: float = 0.0
     end: str = ""
     has_left: bool = False
-    abilities: machine_abilities.Abilities = machine_abilities.Abilities()
+    capabilities: machine_capabilities.Capabilities = pydantic.Field(
+        default=machine_capabilities.Capabilities(),
+        alias="abilities",  # the key that earlier versions read and write
+    )
     rules_problem: str = ""
     dataset_problems: dict[str, str] = {}
     gate_key: str = ""

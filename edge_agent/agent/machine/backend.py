@@ -70,7 +70,7 @@ class MachineBackend(process_backend.ProcessBackend):
         if config.machine is not None and config.machine.package_mirrors:
             falls_back = config.machine.package_mirror_fallback
             self.mirror = approvals.Mirror.FIRST if falls_back else approvals.Mirror.ONLY
-        self.abilities = machine_capabilities.Abilities(sandbox_problem="it has not been tried yet")
+        self.capabilities = machine_capabilities.Capabilities(sandbox_problem="it has not been tried yet")
         self.disk_problem = ""
         self.file_problems: dict[str, str] = {}
         """What the last start of a client has found among the files of a data set."""
@@ -101,7 +101,7 @@ class MachineBackend(process_backend.ProcessBackend):
             why = "this machine's disk is full; its owner finds the next step with `hanse doctor`"
             return decision.Waiting(reasons.ClusterReason.STORAGE_FULL, decided.rule, None, why)
         is_waiting = isinstance(decided, decision.Waiting)
-        return self.abilities.restrict(assignment, decided, eventual() if is_waiting else decided)
+        return self.capabilities.restrict(assignment, decided, eventual() if is_waiting else decided)
 
     async def provide_environment(
         self, assignment: assignments.Checked, report: backends.Report, hub_wheels: backends.HubWheels

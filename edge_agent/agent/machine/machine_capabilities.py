@@ -13,7 +13,7 @@ _Reason = reasons.ClusterReason
 _IN_CGROUPS = {"cpu", "memory"}
 
 
-class Abilities(pydantic.BaseModel, frozen=True):
+class Capabilities(pydantic.BaseModel, frozen=True):
     """Each problem is a sentence for the owner, or empty."""
 
     sandbox_problem: str = ""

@@ -142,7 +142,7 @@ class _Machine:
         backend, problem = self._backend, await asyncio.to_thread(disk.problem, self._at)
         if problem and not backend.disk_problem:
             _log.error("no client runs", error=problem)
-        elif backend.disk_problem and not problem and backend.abilities.sandbox_problem:
+        elif backend.disk_problem and not problem and backend.capabilities.sandbox_problem:
             async with self._trying:
                 await self._try_sandbox()  # it may have failed only for lack of space
         backend.disk_problem = problem
@@ -162,24 +162,24 @@ class _Machine:
         if os.geteuid() == 0:
             problem = "the agent runs as root, whom a sandbox does not confine; run it as another user"
         problem = problem or await sandboxes.problem(at.state / "trial", self._settings)
-        if problem and problem != self._backend.abilities.sandbox_problem:
+        if problem and problem != self._backend.capabilities.sandbox_problem:
             _log.error("no client can start", error=problem)
         gpus = len(self._settings.gpus())
         gpu_problem = "" if problem else await sandboxes.gpu_problem(at.state / "trial", self._settings)
-        if gpu_problem and gpu_problem != self._backend.abilities.gpu_problem:
+        if gpu_problem and gpu_problem != self._backend.capabilities.gpu_problem:
             _log.warning("trainings with a GPU are refused", error=gpu_problem)
-        self._backend.abilities = self._status.abilities = machine_capabilities.Abilities(
+        self._backend.capabilities = self._status.capabilities = machine_capabilities.Capabilities(
             sandbox_problem=problem, limits_problem=self._limits_problem, gpus=gpus, gpu_problem=gpu_problem
         )
 
     async def _keep_trying_sandbox(self) -> None:
         while True:
             await asyncio.sleep(TRIAL_SECONDS)
-            abilities = self._backend.abilities
+            capabilities = self._backend.capabilities
             if (
-                abilities.sandbox_problem
-                or abilities.gpu_problem
-                or abilities.gpus != len(self._settings.gpus())
+                capabilities.sandbox_problem
+                or capabilities.gpu_problem
+                or capabilities.gpus != len(self._settings.gpus())
             ):
                 async with self._trying:
                     await self._try_sandbox()

@@ -135,10 +135,10 @@ def _add_column(inferred: InferredSchema, name: str, parts: _Parts, settings: Se
     has_rare = any(part.has_rare for part in parts.values())
     if not kinds and has_rare:
         return ["no edge has enough persons with the same text, as with ids and free text"]
-    keeping = sentences.listed([edge for edge, part in parts.items() if part.is_kept], 3)
-    kept = [f"the owner of {keeping} does not let templates use it"] if keeping else []
+    refusing_edges = sentences.listed([edge for edge, part in parts.items() if part.is_kept], 3)
+    refusals = [f"the owner of {refusing_edges} does not let templates use it"] if refusing_edges else []
     if not kinds:
-        return kept or ["no edge has values of enough persons in it"]
+        return refusals or ["no edge has values of enough persons in it"]
     remarks = {remark for part in parts.values() for remark in part.remarks}
     if "numbers" in kinds.values():
         schema.numbers[name] = _scale(part.numbers for part in parts.values())
@@ -163,7 +163,7 @@ def _add_column(inferred: InferredSchema, name: str, parts: _Parts, settings: Se
         [edge for edge, part in parts.items() if not part.has_values and not part.is_kept], 3
     )
     about_lacking = [f"missing or nearly empty at {lacking}"] if lacking else []
-    return [*sorted(remarks), *kept, *about_lacking]
+    return [*sorted(remarks), *refusals, *about_lacking]
 
 
 def _kind(part: ColumnSummary) -> str:

@@ -269,7 +269,7 @@ def run(
     if isinstance(eventual, decision.Allowed) and dataset is not None:
         eventual = private_data.restrict(request, eventual, protection, available)
     if machine is not None:
-        eventual = machine.read_status().abilities.restrict(assignment, eventual, eventual)
+        eventual = machine.read_status().capabilities.restrict(assignment, eventual, eventual)
     document = _document(request, decided, eventual) | _brought(session, trial, fetches_licences)
     with_keys, lacks_keys = reviews.decide_with_keys(request, policies, now)
     if lacks_keys and is_offered:

@@ -10,7 +10,13 @@ from pathlib import Path
 import pytest
 
 from edge_agent.agent.datasets import offers
-from edge_agent.agent.machine import data_checks, machine_capabilities, machine_paths, owner_rules
+from edge_agent.agent.machine import (
+    agent_status,
+    data_checks,
+    machine_capabilities,
+    machine_paths,
+    owner_rules,
+)
 from edge_agent.policy import decision
 from federation.api import queues, reasons
 from federation.wire import assignments
@@ -39,7 +45,7 @@ WAITING = decision.Waiting(reasons.ClusterReason.APPROVAL_NEEDED, "rule", None, 
 def test_a_refusal_comes_before_the_approval(has: dict, asked: dict, allowed: dict, words: str) -> None:
     assignment, eventual = dataclasses.replace(ASSIGNMENT, **asked), decision.Allowed("rule", **allowed)
     for decided in (WAITING, eventual):
-        outcome = machine_capabilities.Abilities(**has).restrict(assignment, decided, eventual)
+        outcome = machine_capabilities.Capabilities(**has).restrict(assignment, decided, eventual)
         if words:
             assert isinstance(outcome, decision.Refused) and words in outcome.message
             assert "secret" not in outcome.message
@@ -146,3 +152,9 @@ def test_a_manifest_that_cannot_be_examined_does_not_count_as_absent(at: machine
     (at.resources / "deny.yaml").symlink_to("x" * 300)  # unlike a missing permission, this also stops root
     with pytest.raises(owner_rules.Unusable, match="cannot be read"):
         owner_rules.load(at)
+
+
+def test_the_agents_status_stores_its_capabilities_as_earlier_versions_did() -> None:
+    status = agent_status.AgentStatus.model_validate_json('{"abilities": {"gpus": 2}}')
+    assert status.capabilities.gpus == 2
+    assert '"abilities":{' in status.model_dump_json()
