@@ -103,15 +103,14 @@ def server(session: Session, *, changes: bool = False) -> MCPServer[Any]:
     async def list_datasets() -> list[dict[str, Any]]:
         """List the data sets, each with the clusters that offer it and their numbers of examples."""
         offered: dict[str, list[dict[str, Any]]] = {}
-        for edge_cluster in await _result(hub_clusters.listed(session)):
-            entry = hub_clusters.document(edge_cluster)
-            for dataset in entry["datasets"]:
-                offered.setdefault(dataset["name"], []).append(
+        for edge_cluster in await _result(hub_clusters.list_views(session)):
+            for dataset in edge_cluster.status.datasets:
+                offered.setdefault(dataset.name, []).append(
                     {
-                        "cluster": entry["name"],
-                        "connected": entry["connected"] == "True",
-                        "examples": dataset.get("examples"),
-                        "labels": _untrusted(dataset.get("labels") or {}),
+                        "cluster": edge_cluster.name,
+                        "connected": edge_cluster.status.is_connected,
+                        "examples": dataset.examples,
+                        "labels": _untrusted(dataset.labels),
                     }
                 )
         return [{"dataset": name, "clusters": offered[name]} for name in sorted(offered)]

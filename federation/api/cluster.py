@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Mapping
 from datetime import datetime
 from enum import StrEnum
@@ -241,16 +242,79 @@ class EdgeClusterStatus(StatusModel):
     def is_connected(self) -> bool:
         return self.condition(reasons.EdgeClusterCondition.CONNECTED).status == "True"
 
+    @property
+    def has_duplicate(self) -> bool:
+        """Whether two agents use the cluster's certificate."""
+        reason = self.condition(reasons.EdgeClusterCondition.CONNECTED).reason
+        return reason == reasons.EdgeClusterReason.DUPLICATE_AGENT
+
+    @property
+    def has_reported_datasets(self) -> bool:
+        """Whether the agent has ever listed its data sets. The list may be empty."""
+        return "datasets" in self.model_fields_set
+
+    @property
+    def processor(self) -> str:
+        """The processor of the cluster's clients; empty if its agent cannot install packages."""
+        return (self.agent.processor or "") if self.agent else ""
+
+    @property
+    def python(self) -> str:
+        """The Python of the cluster's images; empty if its agent reads only a lock's first variant."""
+        return (self.agent.python or "") if self.agent else ""
+
+    def find_dataset(self, name: str) -> ClusterDataset | None:
+        return next((dataset for dataset in self.datasets if dataset.name == name), None)
+
 
 _NO_CONDITION = meta.Condition.model_validate({})
 
 
 def read_status(edge_cluster: Mapping[str, Any] | None) -> EdgeClusterStatus:
     """Return a resource's status as any release has stored it; see `StatusModel`. It may be empty."""
+    stored = (edge_cluster or {}).get("status") or {}
     try:
-        return EdgeClusterStatus.model_validate((edge_cluster or {}).get("status") or {}, by_name=False)
+        # `Requirements` refuses unknown fields from an edge, but a newer hub may have stored some.
+        return EdgeClusterStatus.model_validate(stored, by_name=False, extra="allow")
     except ValidationError:
         return EdgeClusterStatus()
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class ClusterView:
+    """An EdgeCluster for programs that only read it. They convert it once, with `read_cluster`.
+
+    acceptance: an `Acceptance`, or the word of a newer version.
+    labels: the edge's own, and above them those in the spec.
+    """
+
+    name: str
+    acceptance: str
+    maximum_trainings: int
+    labels: Mapping[str, str]
+    status: EdgeClusterStatus
+
+    @property
+    def selectable_labels(self) -> dict[str, str]:
+        """The labels that selectors see. One is the cluster's name, which no edge can change."""
+        return {**self.labels, meta.CLUSTER_LABEL: self.name}
+
+    @property
+    def is_member(self) -> bool:
+        """Whether the cluster is accepted, and has not left."""
+        return self.acceptance == Acceptance.ACCEPTED and not self.status.has_left
+
+
+def read_cluster(edge_cluster: Mapping[str, Any]) -> ClusterView:
+    """Convert a resource that any version has stored."""
+    spec, status = edge_cluster.get("spec") or {}, read_status(edge_cluster)
+    return ClusterView(
+        name=edge_cluster["metadata"]["name"],
+        acceptance=str(spec.get("acceptance", Acceptance.PENDING)),
+        maximum_trainings=spec.get("maximumTrainings", DEFAULT_MAXIMUM_TRAININGS),
+        labels={**status.agent_labels, **(spec.get("labels") or {})},
+        status=status,
+    )
 
 
 class EdgeCluster(meta.Resource):

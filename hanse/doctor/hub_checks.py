@@ -7,8 +7,7 @@ import collections
 
 from coordinator.operator.enrollment import ca_rotation
 from coordinator.operator.enrollment.certificate_records import Standing
-from coordinator.operator.planning import snapshot
-from federation.api import cluster, conditions, reasons
+from federation.api import cluster, conditions
 from federation.kube import stores
 from federation.trust import bundle, pinning
 from hanse.api_server import kube_api, lab_addresses
@@ -99,24 +98,20 @@ async def _address(hub: Installation) -> Findings:
 async def _clusters(hub: Installation) -> Findings:
     pending, absent = [], []
     by_version = collections.defaultdict(list)
-    for edge in (await hub.api.list("EdgeCluster")).items:
-        name, status, acceptance = (
-            edge["metadata"]["name"],
-            edge.get("status", {}),
-            edge["spec"]["acceptance"],
-        )
-        if acceptance == cluster.Acceptance.EXPELLED or snapshot.has_left(status):
+    for edge in map(cluster.read_cluster, (await hub.api.list("EdgeCluster")).items):
+        name, status = edge.name, edge.status
+        if edge.acceptance == cluster.Acceptance.EXPELLED or status.has_left:
             continue
-        if conditions.get(status, "Connected")["reason"] == reasons.EdgeClusterReason.DUPLICATE_AGENT:
+        if status.has_duplicate:
             yield findings.warning(
                 f"two agents use the certificate of {name}", "ask its owner to switch the copy off"
             )
-        if not conditions.is_true(edge, "Connected"):
+        if not status.is_connected:
             absent.append(name)
-        elif acceptance == cluster.Acceptance.PENDING:
+        elif edge.acceptance == cluster.Acceptance.PENDING:
             pending.append(name)
         else:
-            by_version[status.get("agent", {}).get("version", "unknown")].append(name)
+            by_version[status.agent.version if status.agent else "unknown"].append(name)
     if absent:
         yield findings.warning(
             f"not connected: {findings.some(absent)}", "ask their owners to run `hanse doctor --cluster`"

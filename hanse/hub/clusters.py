@@ -8,7 +8,7 @@ from typing import Any
 
 from coordinator.operator.planning import selection, snapshot
 from federation.api import cluster as api_cluster
-from federation.api import conditions, reasons
+from federation.api import meta, reasons
 from federation.kube import client, errors
 from federation.models import training_view
 from hanse.session.errors import Refused
@@ -19,27 +19,34 @@ KIND = "EdgeCluster"
 
 def document(cluster: client.Object) -> dict[str, Any]:
     """Return what `-o json` says of a cluster."""
-    status = cluster.get("status") or {}
+    view = api_cluster.read_cluster(cluster)
+    status = view.status
+    # The lists are passed on unread, so that they keep the order of their keys and a newer hub's fields.
+    stored = cluster.get("status") or {}
     return {
-        "name": cluster["metadata"]["name"],
+        "name": view.name,
         "acceptance": cluster["spec"].get("acceptance", ""),
-        "connected": conditions.get(status, "Connected")["status"],
-        "hasDuplicate": conditions.get(status, "Connected")["reason"]
-        == reasons.EdgeClusterReason.DUPLICATE_AGENT,
-        "left": snapshot.has_left(status),
-        "labels": snapshot.labels_of(cluster),
-        "datasets": status.get("datasets") or [],
-        "trainings": status.get("trainings") or [],
-        "teams": status.get("teams") or [],
-        "version": (status.get("agent") or {}).get("version", ""),
-        "certificateExpiresAt": (status.get("certificate") or {}).get("expiresAt", ""),
-        "lastHeartbeatAt": status.get("lastHeartbeatAt", ""),
+        "connected": str(status.condition(reasons.EdgeClusterCondition.CONNECTED).status),
+        "hasDuplicate": status.has_duplicate,
+        "left": status.has_left,
+        "labels": view.labels,
+        "datasets": stored.get("datasets") or [],
+        "trainings": stored.get("trainings") or [],
+        "teams": stored.get("teams") or [],
+        "version": status.agent.version if status.agent else "",
+        "certificateExpiresAt": meta.timestamp(status.certificate.expires_at) if status.certificate else "",
+        "lastHeartbeatAt": meta.timestamp(status.last_heartbeat_at) if status.last_heartbeat_at else "",
     }
 
 
 async def listed(session: Session) -> Sequence[client.Object]:
     """Return the hub's EdgeClusters."""
     return (await session.api.list(KIND)).items
+
+
+async def list_views(session: Session) -> list[api_cluster.ClusterView]:
+    """Return the hub's EdgeClusters, each with its typed status."""
+    return [api_cluster.read_cluster(cluster) for cluster in await listed(session)]
 
 
 async def listed_with_trainings(session: Session) -> Sequence[client.Object]:

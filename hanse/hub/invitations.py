@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from coordinator.operator.enrollment import token_secrets, tokens
-from federation.api import conditions
+from federation.api import cluster as cluster_api
 from federation.kube import client, errors
 from federation.wire import addresses, name_resolution
 from hanse.api_server import kube_api, lab_addresses
@@ -243,7 +243,7 @@ async def create(
 
 async def _is_connected(api: client.Client, cluster: str) -> bool:
     try:
-        return conditions.is_true(await api.get("EdgeCluster", cluster), "Connected")
+        return cluster_api.read_status(await api.get("EdgeCluster", cluster)).is_connected
     except (errors.NotFound, errors.Forbidden):
         return False
 

@@ -9,14 +9,14 @@ from __future__ import annotations
 import collections
 import dataclasses
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from coordinator.operator.planning import selection, snapshot
 from federation.api import cluster as cluster_api
-from federation.api import conditions, meta
+from federation.api import meta
 from federation.api import training as training_api
-from federation.kube import client, errors
+from federation.kube import errors
 from federation.models import training_status
 from federation.models.training_view import Training
 from hanse.hub import clusters as hub_clusters
@@ -26,30 +26,29 @@ from hanse.session.session import Session
 _UNDECIDED: Final = "The hub would ask it, and its owner's policy decides."
 
 
-def summaries(edge_clusters: Sequence[client.Object]) -> list[dict[str, Any]]:
+def summaries(edge_clusters: Sequence[cluster_api.ClusterView]) -> list[dict[str, Any]]:
     """Return the data sets by name, each with the clusters that offer it. Clusters that have left are
     skipped.
     """
     offers = collections.defaultdict[str, list[dict[str, Any]]](list)
     for edge_cluster in edge_clusters:
-        status = edge_cluster.get("status") or {}
-        if snapshot.has_left(status):
+        if edge_cluster.status.has_left:
             continue
-        for offer in status.get("datasets") or ():
-            offers[offer["name"]].append(
+        for offer in edge_cluster.status.datasets:
+            offers[offer.name].append(
                 {
-                    "name": edge_cluster["metadata"]["name"],
-                    "connected": conditions.is_true(edge_cluster, "Connected"),
-                    "examples": offer.get("examples"),
-                    "labels": {**snapshot.labels_of(edge_cluster), **(offer.get("labels") or {})},
-                    "schemaDigest": offer.get("schemaDigest"),
+                    "name": edge_cluster.name,
+                    "connected": edge_cluster.status.is_connected,
+                    "examples": offer.examples,
+                    "labels": {**edge_cluster.labels, **offer.labels},
+                    "schemaDigest": offer.schema_digest,
                 }
             )
     return [{"name": name, "clusters": offers[name]} for name in sorted(offers)]
 
 
 def answer_of(
-    edge_clusters: Sequence[client.Object],
+    edge_clusters: Sequence[cluster_api.ClusterView],
     earlier: Sequence[Training],
     training: snapshot.Training,
     *,
@@ -63,9 +62,10 @@ def answer_of(
     clusters = tuple(_cluster(edge_cluster, training, earlier) for edge_cluster in edge_clusters)
     snap = snapshot.Snapshot(training, clusters, {}, snapshot.Aggregator(), time.time())
     dataset = training.spec.dataset
-    by_name = {edge_cluster["metadata"]["name"]: edge_cluster for edge_cluster in edge_clusters}
+    by_name = {edge_cluster.name: edge_cluster for edge_cluster in edge_clusters}
     for membership in selection.select(snap):
-        offer = _offers(by_name[membership.cluster]).get(dataset)
+        edge_cluster = by_name[membership.cluster]
+        offer = edge_cluster.status.find_dataset(dataset)
         if offer is None and not keep_all:
             continue
         before = _earlier_answer(membership.cluster, dataset, earlier)
@@ -76,12 +76,9 @@ def answer_of(
             "reason": membership.reason,
             "message": _UNDECIDED if membership.placed else membership.message,
             "earlier": before,
-            "rules": list((offer or {}).get("rules") or ()),
-            "examples": (offer or {}).get("examples"),
-            "labels": {
-                **snapshot.labels_of(by_name[membership.cluster]),
-                **((offer or {}).get("labels") or {}),
-            },
+            "rules": list(offer.rules) if offer else [],
+            "examples": offer.examples if offer else None,
+            "labels": {**edge_cluster.labels, **(offer.labels if offer else {})},
         }
 
 
@@ -97,14 +94,12 @@ def _planned(training: training_api.FederatedTraining | None, dataset: str) -> s
 
 
 def _cluster(
-    edge_cluster: client.Object, training: snapshot.Training, earlier: Sequence[Training]
+    edge_cluster: cluster_api.ClusterView, training: snapshot.Training, earlier: Sequence[Training]
 ) -> snapshot.Cluster:
-    status = edge_cluster.get("status") or {}
-    is_connected = conditions.is_true(edge_cluster, "Connected")
-    cluster = snapshot.cluster_of(edge_cluster, is_connected, disconnected_at=None)
+    status, slots = edge_cluster.status, edge_cluster.maximum_trainings
+    cluster = snapshot.cluster_of(edge_cluster, status.is_connected, disconnected_at=None)
     # A hub of an earlier version lists the trainings instead of the teams.
-    running = sum(team["running"] for team in status.get("teams") or ()) or len(status.get("trainings") or ())
-    slots = edge_cluster["spec"].get("maximumTrainings", cluster_api.DEFAULT_MAXIMUM_TRAININGS)
+    running = sum(team.running for team in status.teams or ()) or len(status.trainings)
     has_slot = any(
         other.full_name == f"{training.namespace}/{training.name}"
         and hub_clusters.runs_at(other, cluster.name)
@@ -114,10 +109,6 @@ def _cluster(
         return cluster
     message = f"It runs {running} trainings, and its spec.maximumTrainings is {slots}; a new one would wait."
     return dataclasses.replace(cluster, wait=snapshot.SlotWait(message, is_asked=True))
-
-
-def _offers(edge_cluster: Mapping[str, Any]) -> dict[str, Mapping[str, Any]]:
-    return {offer["name"]: offer for offer in (edge_cluster.get("status") or {}).get("datasets") or ()}
 
 
 def _earlier_answer(cluster: str, dataset: str, earlier: Sequence[Training]) -> str:
@@ -140,7 +131,7 @@ async def datasets(session: Session, selector: meta.LabelSelector) -> list[dict[
     """Return the `summaries` of the data sets that a cluster with these labels offers."""
     return [
         entry
-        for entry in summaries(await hub_clusters.listed(session))
+        for entry in summaries(await hub_clusters.list_views(session))
         if any(selector.matches(cluster["labels"]) for cluster in entry["clusters"])
     ]
 
@@ -153,14 +144,14 @@ async def find(
     namespace: str,
 ) -> list[dict[str, Any]]:
     """Return `answer_of` for a data set, or for all. With a training, also clusters that lack it answer."""
-    edge_clusters = await hub_clusters.listed(session)
+    edge_clusters = await hub_clusters.list_views(session)
     try:
         earlier = await trainings.listed(
             session, namespace or (training and training.metadata.namespace) or ""
         )
     except errors.Forbidden:
         earlier = []
-    offered = sorted({name for edge_cluster in edge_clusters for name in _offers(edge_cluster)})
+    offered = sorted({offer.name for cluster in edge_clusters for offer in cluster.status.datasets})
     return [
         answer
         for name in ([dataset] if dataset else offered)

@@ -7,36 +7,27 @@ from __future__ import annotations
 
 import collections
 from collections.abc import Iterator, Sequence
-from typing import Any
 
-from coordinator.operator.planning import snapshot
 from federation.api import cluster, images, meta, sentences
 from federation.apps import contents
-from federation.kube import client
 from hanse.apps import packing
 
 
-def selected(edge_clusters: Sequence[client.Object], training: packing.Candidate) -> list[client.Object]:
+def selected(
+    edge_clusters: Sequence[cluster.ClusterView], training: packing.Candidate
+) -> list[cluster.ClusterView]:
     """Return the clusters that the training selects, and that offer its data set."""
     selector = meta.LabelSelector.model_validate((training.spec.get("clusters") or {}).get("selector") or {})
     return [
         edge_cluster
         for edge_cluster in edge_clusters
-        if selector.matches(snapshot.selectable(edge_cluster)) and _offer(edge_cluster, training)
+        if selector.matches(edge_cluster.selectable_labels) and _offer(edge_cluster, training)
     ]
 
 
-def processor_of(edge_cluster: client.Object) -> str:
-    """Return the processor of a cluster's clients; empty if its agent cannot install packages."""
-    return str(((edge_cluster.get("status") or {}).get("agent") or {}).get("processor", ""))
-
-
-def python_of(edge_cluster: client.Object) -> str:
-    """Return the Python of a cluster's images; empty if its agent reads only a lock's first variant."""
-    return str(((edge_cluster.get("status") or {}).get("agent") or {}).get("python", ""))
-
-
-def warnings(edge_clusters: Sequence[client.Object] | None, training: packing.Candidate) -> Iterator[str]:
+def warnings(
+    edge_clusters: Sequence[cluster.ClusterView] | None, training: packing.Candidate
+) -> Iterator[str]:
     """Yield one sentence for each kind of refusal. edge_clusters: None if the user may not list them."""
     unusual = " and ".join(
         name for name, is_there in (("image", training.image), ("packages", training.packages)) if is_there
@@ -50,8 +41,8 @@ def warnings(edge_clusters: Sequence[client.Object] | None, training: packing.Ca
         return
     refusing, unknown = collections.defaultdict[str, list[str]](list), list[str]()
     for edge_cluster in selected(edge_clusters, training):
-        name, entries = edge_cluster["metadata"]["name"], _offer(edge_cluster, training).get("requirements")
-        rules = [cluster.Requirements.model_validate(entry, extra="ignore") for entry in entries or ()]
+        name, offer = edge_cluster.name, _offer(edge_cluster, training)
+        rules = offer.requirements if offer else ()
         fitting = [rule for rule in rules if not _unmet(rule, training)]
         if why := _why_unable(edge_cluster, training):
             refusing[f"cannot take part: {why}"].append(name)
@@ -69,18 +60,17 @@ def warnings(edge_clusters: Sequence[client.Object] | None, training: packing.Ca
         )
 
 
-def _offer(edge_cluster: client.Object, training: packing.Candidate) -> dict[str, Any]:
-    offers = (edge_cluster.get("status") or {}).get("datasets") or ()
-    return next((offer for offer in offers if offer["name"] == training.spec["dataset"]), {})
+def _offer(edge_cluster: cluster.ClusterView, training: packing.Candidate) -> cluster.ClusterDataset | None:
+    return edge_cluster.status.find_dataset(training.spec["dataset"])
 
 
-def _why_unable(edge_cluster: client.Object, training: packing.Candidate) -> str:
-    processor, lock = processor_of(edge_cluster), training.lock
+def _why_unable(edge_cluster: cluster.ClusterView, training: packing.Candidate) -> str:
+    processor, lock = edge_cluster.status.processor, training.lock
     if lock is None or not lock.blobs:
         return ""
     if not processor:
         return "the agent or the hub is too old to deliver packages and files; ask for an upgrade"
-    python = python_of(edge_cluster) or lock.python
+    python = edge_cluster.status.python or lock.python
     if lock.packages and not contents.runs_on(lock, contents.Target.of_image(processor, python)):
         if python not in lock.pythons:
             return (

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Sequence
 
+from federation.api import cluster as cluster_api
 from federation.apps import contents
 from federation.kube import client, errors, stores
 from federation.models.training_view import KIND
@@ -30,13 +31,13 @@ def check(
     raise readiness.NotReady(subject, submission.problems)
 
 
-async def _warn(session: Session, submission: packing.Submission) -> Sequence[client.Object]:
+async def _warn(session: Session, submission: packing.Submission) -> Sequence[cluster_api.ClusterView]:
     """Report what hub and owners will refuse. Return the clusters, if the user may list them."""
     trainings = submission.candidates.values()
     for warning in await allowed_images.warnings(session, [training.spec for training in trainings]):
         session.note(warning)
     try:
-        edge_clusters = (await session.api.list("EdgeCluster")).items
+        edge_clusters = list(map(cluster_api.read_cluster, (await session.api.list("EdgeCluster")).items))
     except (errors.Forbidden, errors.NotFound):
         edge_clusters = None
     for name, training in submission.candidates.items():
@@ -45,25 +46,23 @@ async def _warn(session: Session, submission: packing.Submission) -> Sequence[cl
     return edge_clusters or ()
 
 
-def _fetch(session: Session, training: packing.Candidate, edge_clusters: Sequence[client.Object]) -> None:
+def _fetch(
+    session: Session, training: packing.Candidate, edge_clusters: Sequence[cluster_api.ClusterView]
+) -> None:
     """Bring what the clusters need into this machine's cache, so that a missing wheel stops the command."""
     if training.app is not None and (lock := training.lock) is not None:
         selected = owners_rules.selected(edge_clusters, training)
-        machines = (
-            set(map(owners_rules.processor_of, selected)).intersection(lock.machines) or lock.machines[:1]
-        )
-        pythons = sorted(set(map(owners_rules.python_of, selected)) - {""})
+        processors = {cluster.status.processor for cluster in selected}
+        machines = processors.intersection(lock.machines) or lock.machines[:1]
+        pythons = sorted({cluster.status.python for cluster in selected} - {""})
         gpus = contents.gpu_kinds(training.spec, has_older_agent=_has_older_agent(training, edge_clusters))
         blobs.fetch(session, training.app, contents.blobs_for(lock, sorted(machines), pythons, gpus))
 
 
-def _has_older_agent(training: packing.Candidate, edge_clusters: Sequence[client.Object]) -> bool:
+def _has_older_agent(training: packing.Candidate, edge_clusters: Sequence[cluster_api.ClusterView]) -> bool:
     """Whether an edge takes the libraries for GPUs in any case. An older hub reports no Python either."""
     selected = owners_rules.selected(edge_clusters, training)
-    return any(
-        owners_rules.processor_of(candidate) and not owners_rules.python_of(candidate)
-        for candidate in selected
-    )
+    return any(candidate.status.processor and not candidate.status.python for candidate in selected)
 
 
 async def send(

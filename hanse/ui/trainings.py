@@ -12,7 +12,8 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from federation.api import conditions, failures
+from federation.api import cluster as cluster_api
+from federation.api import failures, meta, reasons
 from federation.api.training import ClusterStatus, RoundStatus
 from federation.models import app_metrics, runs, stored_models, training_status
 from federation.models.cards import Card
@@ -164,7 +165,7 @@ def _while_joining(entry: Entry, membership: ClusterStatus) -> Object:
     is_starting = bool(entry.place) and not entry.record.is_over and not entry.training.started_at
     reason, name = membership.reason, membership.name
     has_offers = any(
-        edge["metadata"]["name"] == name and (edge.get("status") or {}).get("datasets")
+        edge["metadata"]["name"] == name and cluster_api.read_status(edge).datasets
         for edge in (entry.clusters if is_starting else ())
     )
     is_expected = reason in ("NotConnected", "NotAccepted") or (
@@ -260,23 +261,23 @@ def comparison(entries: Sequence[Entry], series: Sequence[Sequence[str]]) -> dic
 
 def cluster(resource: Object, visible: Sequence[Training] = ()) -> dict[str, Any]:
     """Return what the page shows of an EdgeCluster. visible: the trainings that the user may see."""
-    resource = hub_clusters.with_trainings(dict(resource), visible)
-    status, spec = resource.get("status") or {}, resource.get("spec") or {}
-    connected = conditions.get(status, "Connected")
+    view = cluster_api.read_cluster(hub_clusters.with_trainings(dict(resource), visible))
+    status = view.status
+    connected = status.condition(reasons.EdgeClusterCondition.CONNECTED)
     return {
-        "name": resource["metadata"]["name"],
-        "acceptance": spec.get("acceptance", "Pending"),
-        "connected": connected.get("status") == "True",
-        "message": connected.get("message", ""),
-        "since": connected.get("lastTransitionTime"),
-        "lastSeenAt": status.get("lastHeartbeatAt"),
-        "joinedAt": status.get("joinedAt"),
-        "version": (status.get("agent") or {}).get("version"),
-        "certificateExpiresAt": (status.get("certificate") or {}).get("expiresAt"),
+        "name": view.name,
+        "acceptance": view.acceptance,
+        "connected": status.is_connected,
+        "message": connected.message,
+        "since": meta.timestamp(connected.last_transition_time) if connected.type else None,
+        "lastSeenAt": meta.timestamp(status.last_heartbeat_at) if status.last_heartbeat_at else None,
+        "joinedAt": meta.timestamp(status.joined_at) if status.joined_at else None,
+        "version": status.agent.version if status.agent else None,
+        "certificateExpiresAt": meta.timestamp(status.certificate.expires_at) if status.certificate else None,
         "datasets": [
-            {"name": entry["name"], "examples": entry.get("examples"), "rules": entry.get("rules") or []}
-            for entry in status.get("datasets") or ()
+            {"name": dataset.name, "examples": dataset.examples, "rules": list(dataset.rules)}
+            for dataset in status.datasets
         ],
-        "trainings": [f"{entry['namespace']}/{entry['name']}" for entry in status.get("trainings") or ()],
-        "labels": {**(status.get("agentLabels") or {}), **(spec.get("labels") or {})},
+        "trainings": [f"{training.namespace}/{training.name}" for training in status.trainings],
+        "labels": view.labels,
     }

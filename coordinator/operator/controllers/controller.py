@@ -146,6 +146,8 @@ class Controller:
         self._now = now
         self._limits = limits
         self._trainings, self._clusters = cache.Cache(), cache.Cache()
+        self._cluster_views: dict[str, cluster_api.ClusterView] = {}
+        """By name, each of `_clusters`. It is converted when it changes, because each plan reads it."""
         self._cluster_statuses = edge_clusters.StatusWriter(
             cluster_store,
             self._clusters,
@@ -266,10 +268,15 @@ class Controller:
         else:
             previous = self._clusters.get(stores.key_of(change.object))
             for effect in self._clusters.observe(change):
+                name = effect.object["metadata"]["name"]
+                if effect.type == "DELETED":
+                    del self._cluster_views[name]
+                else:
+                    self._cluster_views[name] = cluster_api.read_cluster(effect.object)
                 if effect.type != "MODIFIED" or not edge_clusters.only_use_changed(previous, effect.object):
                     self._cluster_changed(effect)
                 elif not edge_clusters.only_heartbeat_changed(previous, effect.object):
-                    self._due_clusters.add([effect.object["metadata"]["name"]])
+                    self._due_clusters.add([name])
                     self._dirty.set()
 
     def _cluster_changed(self, change: stores.Change) -> None:
@@ -278,7 +285,7 @@ class Controller:
             self._end_session_later(name)
         self._queues.configure(name, change.object["spec"])
         self.notify_cluster(name)  # for the trainings that its old labels matched
-        self._matching.cluster(name, None if is_deleted else snapshot.selectable(change.object))
+        self._matching.cluster(name, None if is_deleted else self._cluster_views[name].selectable_labels)
         is_expelled = change.object["spec"].get("acceptance") == cluster_api.Acceptance.EXPELLED
         if (is_expelled and not is_deleted) != (name in self._expelled):
             self._expelled ^= {name}
@@ -455,7 +462,9 @@ class Controller:
         if not may_defer:
             self._notify_each(self._admit() - {training.uid})
         if waits := self._queues.waits(training.uid):
-            snap = demands.with_waits(snap, plan, waits, has_slots=bool(self._queues.held(training.uid)))
+            snap = demands.with_waits(
+                snap, plan, waits, has_slots=bool(self._queues.held_slots(training.uid))
+            )
             plan = desired.plan(snap)
         self._index(key, training)
         self._mark_unsent(training.uid, plan.assignments)
@@ -571,18 +580,16 @@ class Controller:
         """Return the clusters that match its selector, and those in its status or in a report."""
         uid = training.uid
         names = {*self._matching.clusters(uid), *training.named(), *self._agents.reports(uid)}
-        keys = (edge_clusters.key(name) for name in sorted(names))
+        clusters = (self._cluster_views[name] for name in sorted(names) if name in self._cluster_views)
         return tuple(
             snapshot.cluster_of(
-                self._clusters[key],
+                cluster,
                 # The watch shows a new edge's data sets later than its session has stored them.
-                connected=self._agents.connected(key.name)
-                and "datasets" in (self._clusters[key].get("status") or ()),
-                disconnected_at=self._agents.disconnected_at(key.name),
-                lacks=self._agents.lacks(key.name),
+                connected=self._agents.connected(cluster.name) and cluster.status.has_reported_datasets,
+                disconnected_at=self._agents.disconnected_at(cluster.name),
+                lacks=self._agents.lacks(cluster.name),
             )
-            for key in keys
-            if key in self._clusters
+            for cluster in clusters
         )
 
     def _status_delayed_until(self, training: snapshot.Training) -> float:

@@ -49,7 +49,7 @@ class Edges:
         self._clock = clock
         self.agents: links.AgentLinks | None = None
         """Set when the hub's listeners open."""
-        self.clusters: dict[str, Mapping[str, Any]] = {}
+        self.clusters: dict[str, edge_serving.Candidate] = {}
         """The EdgeClusters by name."""
         self._evaluations: dict[_Key, Mapping[str, Any]] = {}
         """The trainings that only evaluate a model, by namespace and name."""

@@ -157,8 +157,8 @@ class ModelServices:
         name = str(resource["metadata"]["name"])
         previous = self._edges.clusters.pop(name, None)
         if not is_gone:
-            self._edges.clusters[name] = resource
-        if previous is None or is_gone or edge_serving.facts(previous) != edge_serving.facts(resource):
+            self._edges.clusters[name] = edge_serving.read_candidate(resource)
+        if is_gone or previous != self._edges.clusters[name]:
             self._notify(_has_clusters)
 
     def _notify(self, concerns: Callable[[client.Object], bool], namespace: str | None = None) -> None:
@@ -361,7 +361,8 @@ class ModelServices:
             state = server_pods.of_pods(deployment, replicas.minimum, title, "")
             if state.progress is not conditions.Progress.READY:
                 listing = await self._api.list("Pod", plan.namespace, labels=server_objects.selector(name))
-                fault = server_pods.fault_of(listing.items) or source_fault
+                # A server that waits in vain fails too, but only its source has the cause.
+                fault = source_fault or server_pods.fault_of(listing.items)
                 return server_pods.of_pods(deployment, replicas.minimum, title, fault)
         return state
 

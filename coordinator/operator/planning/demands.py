@@ -32,7 +32,7 @@ def of_plan(snap: snapshot.Snapshot, plan: desired.DesiredState) -> edge_queues.
         training.namespace,
         training.name,
         training.first_created_at,
-        asked=frozenset(membership.cluster for membership in placed),
+        placed_clusters=frozenset(membership.cluster for membership in placed),
         has_begun=training.has_begun,
     )
     if plan.stage is desired.Stage.WAITING and not selection.suffices(snap, plan.members):
@@ -44,7 +44,7 @@ def of_plan(snap: snapshot.Snapshot, plan: desired.DesiredState) -> edge_queues.
     is_running = snap.aggregator.started and not selection.was_paused(training) and not _stood_by(snap, plan)
     demand = dataclasses.replace(
         demand,
-        wanted=(*available, *unavailable, *substitutes),
+        runnable_clusters=(*available, *unavailable, *substitutes),
         available=frozenset((*available, *substitutes)),
         minimum=training.spec.clusters.minimum,
         maximum=training.spec.clusters.maximum - (len(placed) - len(allowed)),
@@ -97,8 +97,8 @@ def of_status(training: snapshot.Training) -> edge_queues.Demand | None:
         training.namespace,
         training.name,
         training.first_created_at,
-        asked=frozenset(clusters),
-        wanted=tuple(clusters),
+        placed_clusters=frozenset(clusters),
+        runnable_clusters=tuple(clusters),
         maximum=len(clusters),
         is_running=True,
         has_begun=training.has_begun,

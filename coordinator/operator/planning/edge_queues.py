@@ -10,10 +10,10 @@ A cluster has `spec.maximumTrainings` slots. A team is a namespace. The rules ar
    training gives its slots back, and waits for that many.
 3. A free slot goes to the team that holds the fewest there, then to the team whose last turn is longest ago,
    and within a team to the oldest training.
-4. If it is a training's turn and another cluster is still full, the free slot is kept for it until it starts.
-   Otherwise small trainings could overtake it for ever. A cluster keeps at most one slot for each team.
-5. Two trainings may each have a slot kept that the other needs. So a training may start with the slots that
-   are kept for trainings whose turn came later.
+4. If it is a training's turn and another cluster is still full, the free slot is reserved for it until it
+   starts. Otherwise small trainings could overtake it for ever. A cluster reserves at most one slot per team.
+5. Two trainings may each have a slot reserved that the other needs. So a training may start with the slots
+   that are reserved for trainings whose turn came later.
 6. Only the oldest `spec.maximumWaitingPerTeam` waiting trainings of a team are asked, and those that have
    begun. So only they reach the owner. All clusters use the same order, so a team's first training is asked
    everywhere.
@@ -41,10 +41,10 @@ _NAMED_TRAININGS = 3
 class Demand:
     """What one training needs of the clusters' slots.
 
-    asked: the clusters that would take part, or whose owners it waits for.
-    wanted: the clusters in which it could run a client now, the preferred ones first. Empty while it cannot
-        run at all.
-    available: those of `wanted` that count for `minimum`. The others are disconnected.
+    placed_clusters: the clusters that would take part, or whose owners it waits for.
+    runnable_clusters: the clusters in which it could run a client now, the preferred ones first. Empty while
+        it cannot run at all.
+    available: those of `runnable_clusters` that count for `minimum`. The others are disconnected.
     awaited, awaited_minimum: the clusters that a paused round has asked, and how many of them it needs.
     is_running: its aggregator runs rounds, so it takes each slot that it can get.
     has_begun: clients may have saved state, which an edge deletes if it is no longer asked.
@@ -55,8 +55,8 @@ class Demand:
     team: str
     name: str
     created_at: float
-    asked: frozenset[str]
-    wanted: tuple[str, ...] = ()
+    placed_clusters: frozenset[str]
+    runnable_clusters: tuple[str, ...] = ()
     available: frozenset[str] = frozenset()
     minimum: int = 1
     maximum: int = 1
@@ -74,8 +74,8 @@ class Demand:
 
     def best_of(self, clusters: Collection[str]) -> list[str]:
         """Return those of these clusters that it wants, the most useful ones first."""
-        wanted = [name for name in self.wanted if name in clusters]
-        return sorted(wanted, key=lambda name: (name not in self.available, name not in self.awaited))
+        candidates = [name for name in self.runnable_clusters if name in clusters]
+        return sorted(candidates, key=lambda name: (name not in self.available, name not in self.awaited))
 
     @property
     def age(self) -> tuple[float, str, str]:
@@ -94,7 +94,7 @@ class _Edge:
     waiting: by team, the trainings without a slot here, sorted.
     begun: by team, those of them that have begun.
     served_at: by team, when it last got a slot here, in Unix seconds.
-    kept_for: the trainings for which a free slot is kept.
+    reserved_for: the trainings for which a free slot is reserved.
     """
 
     slots: int = cluster_api.DEFAULT_MAXIMUM_TRAININGS
@@ -103,13 +103,13 @@ class _Edge:
     waiting: dict[str, list[_Position]] = dataclasses.field(default_factory=dict)
     begun: dict[str, set[str]] = dataclasses.field(default_factory=dict)
     served_at: dict[str, float] = dataclasses.field(default_factory=dict)
-    kept_for: set[str] = dataclasses.field(default_factory=set)
+    reserved_for: set[str] = dataclasses.field(default_factory=set)
 
     @property
     def free_slots(self) -> int:
-        return self.slots - len(self.holders) - len(self.kept_for)
+        return self.slots - len(self.holders) - len(self.reserved_for)
 
-    def asked(self, team: str) -> set[str]:
+    def asked_trainings(self, team: str) -> set[str]:
         """Return the uids of a team's waiting trainings that the cluster is asked about."""
         first = {position[-1] for position in self.waiting.get(team, [])[: self.asked_per_team]}
         return first.union(self.begun.get(team, ()))
@@ -145,15 +145,15 @@ class EdgeQueues:
     def __init__(self) -> None:
         self._edges: collections.defaultdict[str, _Edge] = collections.defaultdict(_Edge)
         self._demands: dict[str, Demand] = {}
-        self._held: dict[str, frozenset[str]] = {}
+        self._held_slots: dict[str, frozenset[str]] = {}
         self._listed: dict[str, tuple[_Position, frozenset[str]]] = {}
         """Where each training is in the clusters' `waiting`."""
         self._contenders: dict[str, set[str]] = {}
         """By cluster, the asked trainings that want one of its slots. A cluster without any is absent."""
         self._waits: dict[str, dict[str, snapshot.SlotWait | None]] = {}
         """By cluster, the wait of each asked training at the last `admit`."""
-        self._kept: dict[str, frozenset[str]] = {}
-        """The clusters that keep a slot for a training. The trainings are in the order of their turns.
+        self._reservations: dict[str, frozenset[str]] = {}
+        """The clusters that reserve a slot for a training. The trainings are in the order of their turns.
         One whose slots an earlier one has used stays at its place.
         """
         self._app_minimums: dict[str, int] = {}
@@ -172,7 +172,7 @@ class EdgeQueues:
     def restore_slots(self, uid: str, demand: Demand) -> None:
         """Give a training the slots that an earlier coordinator has given it."""
         self._demands[uid] = demand
-        self._hold(uid, frozenset(demand.wanted))
+        self._hold(uid, frozenset(demand.runnable_clusters))
 
     def restore_turn(self, team: str, clusters: Iterable[str], moment: float) -> None:
         """Note that a team got slots at this time, in Unix seconds."""
@@ -194,11 +194,11 @@ class EdgeQueues:
             self._list(uid, frozenset())
             self._end_turn(uid)
             self._app_minimums.pop(uid, None)
-            del self._demands[uid], self._held[uid], self._listed[uid]
+            del self._demands[uid], self._held_slots[uid], self._listed[uid]
             return False
         self._demands[uid] = demand
-        held_slots = self._held.get(uid, frozenset())
-        usable = [cluster for cluster in demand.wanted if cluster in held_slots][: demand.maximum]
+        held_slots = self._held_slots.get(uid, frozenset())
+        usable = [cluster for cluster in demand.runnable_clusters if cluster in held_slots][: demand.maximum]
         if demand.is_stalled and demand.has_begun:
             self._hold(uid, frozenset(usable))  # until `_evict_stalled`
         else:
@@ -230,9 +230,9 @@ class EdgeQueues:
                 waits[cluster] = wait
         return waits
 
-    def held(self, uid: str) -> frozenset[str]:
+    def held_slots(self, uid: str) -> frozenset[str]:
         """Return the clusters in which a training has a slot."""
-        return self._held.get(uid, frozenset())
+        return self._held_slots.get(uid, frozenset())
 
     def running_by_team(self, cluster: str) -> dict[str, int]:
         """Return how many of a cluster's slots each team holds."""
@@ -253,16 +253,16 @@ class EdgeQueues:
         self._hold(uid, frozenset(clusters if self._demands[uid].can_run_on(clusters) else ()))
 
     def _hold(self, uid: str, clusters: frozenset[str]) -> None:
-        changed = self.held(uid) ^ clusters
+        changed = self.held_slots(uid) ^ clusters
         for cluster in changed:
             self._edges[cluster].holders ^= {uid}
-        self._held[uid] = clusters
+        self._held_slots[uid] = clusters
         self._touched |= changed
         self._changed_clusters |= changed
         demand = self._demands[uid]
         # With all the slots that it may use, it needs no substitute for a full cluster.
-        substitutes = demand.wanted if len(clusters) < demand.maximum else ()
-        self._list(uid, demand.asked.union(substitutes) - clusters)
+        substitutes = demand.runnable_clusters if len(clusters) < demand.maximum else ()
+        self._list(uid, demand.placed_clusters.union(substitutes) - clusters)
 
     def _list(self, uid: str, clusters: frozenset[str]) -> None:
         """Let a training wait at exactly these clusters."""
@@ -277,20 +277,20 @@ class EdgeQueues:
         self._touched |= clusters | former_clusters
 
     def _reserve(self, uid: str, clusters: Iterable[str]) -> bool:
-        """Let exactly these clusters keep a slot for a training. Return whether that is a change."""
-        kept = frozenset(clusters)
-        changed = self._kept.get(uid, frozenset()) ^ kept
+        """Let exactly these clusters reserve a slot for a training. Return whether that is a change."""
+        reserved_clusters = frozenset(clusters)
+        changed = self._reservations.get(uid, frozenset()) ^ reserved_clusters
         if not changed:
             return False
         for cluster in changed:
-            self._edges[cluster].kept_for ^= {uid}
+            self._edges[cluster].reserved_for ^= {uid}
         self._touched |= changed
-        self._kept[uid] = kept
+        self._reservations[uid] = reserved_clusters
         return True
 
     def _end_turn(self, uid: str) -> None:
         self._reserve(uid, ())
-        self._kept.pop(uid, None)
+        self._reservations.pop(uid, None)
 
     def _evict_surplus(self, cluster: str) -> None:
         """After the limit was lowered, the team with the most slots gives up that of its newest training."""
@@ -298,14 +298,14 @@ class EdgeQueues:
         while len(edge.holders) > edge.slots:
             counts = self.running_by_team(cluster)
             uid = max(edge.holders, key=lambda uid: (counts[self._demands[uid].team], self._demands[uid].age))
-            self._keep(uid, sorted(self._held[uid] - {cluster}))
+            self._keep(uid, sorted(self._held_slots[uid] - {cluster}))
             self._changed_trainings.add(uid)
 
     def _evict_stalled(self) -> bool:
         """Take all slots of one stalled training, if another waits for one of them. Return whether so."""
         for cluster, contenders in self._contenders.items():
             edge = self._edges[cluster]
-            if edge.free_slots <= 0 and contenders - edge.kept_for:
+            if edge.free_slots <= 0 and contenders - edge.reserved_for:
                 stalled = [uid for uid in edge.holders if self._demands[uid].is_stalled]
                 if stalled:
                     uid = max(stalled, key=lambda uid: self._demands[uid].age)
@@ -318,7 +318,10 @@ class EdgeQueues:
         for cluster in self._touched:
             edge = self._edges[cluster]
             contenders = {
-                uid for team in edge.waiting for uid in edge.asked(team) if self._wants(uid, cluster)
+                uid
+                for team in edge.waiting
+                for uid in edge.asked_trainings(team)
+                if self._wants(uid, cluster)
             }
             if contenders:
                 self._contenders[cluster] = contenders
@@ -327,17 +330,21 @@ class EdgeQueues:
 
     def _wants(self, uid: str, cluster: str) -> bool:
         demand = self._demands[uid]
-        return len(self._held[uid]) < demand.maximum and cluster in demand.wanted and not demand.is_stalled
+        return (
+            len(self._held_slots[uid]) < demand.maximum
+            and cluster in demand.runnable_clusters
+            and not demand.is_stalled
+        )
 
     def _grant(self, now: float) -> bool:
-        """Give each training its turn, until one has got a slot or has one kept. Return whether one has."""
+        """Give each training its turn, until one has got or reserved a slot. Return whether one has."""
         self._release_useless_slots()
-        if any(self._try_start(uid, (), now) for uid in list(self._kept)):
+        if any(self._try_start(uid, (), now) for uid in list(self._reservations)):
             return True
         wishes: dict[str, set[str]] = collections.defaultdict(set)
         for cluster, contenders in self._contenders.items():
             if self._edges[cluster].free_slots > 0:
-                for uid in contenders - self._edges[cluster].kept_for:
+                for uid in contenders - self._edges[cluster].reserved_for:
                     wishes[uid].add(cluster)
         while wishes:
             uid = min(self._first_of_their_teams(wishes), key=lambda uid: self._rank(uid, wishes[uid]))
@@ -347,11 +354,11 @@ class EdgeQueues:
         return False
 
     def _release_useless_slots(self) -> None:
-        """Keep no slot that its training cannot use any more, or that a lower limit has removed."""
-        for uid in reversed(list(self._kept)):
+        """Reserve no slot that its training cannot use any more, or that a lower limit has removed."""
+        for uid in reversed(list(self._reservations)):
             reachable = self._reachable(uid)
             if self._demands[uid].can_run_on(reachable):
-                usable = self._kept[uid] & reachable
+                usable = self._reservations[uid] & reachable
                 self._reserve(uid, [name for name in usable if self._edges[name].free_slots >= 0])
             else:
                 self._end_turn(uid)
@@ -381,15 +388,17 @@ class EdgeQueues:
         for cluster in clusters:
             edge = self._edges[cluster]
             if len(self._contenders[cluster]) > edge.slots - len(edge.holders):
-                held_count = max(held_count, len(self._of_team(demand.team, edge.holders | edge.kept_for)))
+                held_count = max(
+                    held_count, len(self._of_team(demand.team, edge.holders | edge.reserved_for))
+                )
                 served_at = max(served_at, edge.served_at.get(demand.team, 0.0))
         return held_count, served_at, demand.age
 
     def _try_start(self, uid: str, free: Collection[str], now: float) -> bool:
-        """Give a training these free slots and its kept ones, if it can run then. Return whether it can."""
-        demand, held_slots = self._demands[uid], self._held[uid]
+        """Give a training these free and its reserved slots, if it can run then. Return whether it can."""
+        demand, held_slots = self._demands[uid], self._held_slots[uid]
         room = demand.maximum - len(held_slots)
-        offered = {*free, *self._kept.get(uid, ())}
+        offered = {*free, *self._reservations.get(uid, ())}
         granted = demand.best_of(offered)[:room]
         later = self._later_turns(uid)
         borrowed = demand.best_of(later.keys() - offered)
@@ -398,7 +407,7 @@ class EdgeQueues:
         if not granted or not demand.can_run_on([*held_slots, *granted]):
             return False
         for name in set(granted) - offered:
-            self._reserve(later[name], self._kept[later[name]] - {name})
+            self._reserve(later[name], self._reservations[later[name]] - {name})
         self._end_turn(uid)
         self._hold(uid, held_slots.union(granted))
         self.restore_turn(demand.team, granted, now)
@@ -406,22 +415,24 @@ class EdgeQueues:
         return True
 
     def _later_turns(self, uid: str) -> dict[str, str]:
-        """Return by cluster the last training for which it keeps a slot, of those whose turn came later."""
-        if uid not in self._kept:
+        """Return by cluster the last training with a reservation there, of those whose turn came later."""
+        if uid not in self._reservations:
             return {}
-        turns, reachable = list(self._kept), self._reachable(uid)
+        turns, reachable = list(self._reservations), self._reachable(uid)
         return {
-            name: later for later in turns[turns.index(uid) + 1 :] for name in self._kept[later] & reachable
+            name: later
+            for later in turns[turns.index(uid) + 1 :]
+            for name in self._reservations[later] & reachable
         }
 
     def _try_reserve(self, uid: str, free: Collection[str]) -> bool:
-        """Keep these free slots for a training that cannot start yet. Return whether any is kept."""
+        """Reserve these free slots for a training that cannot start yet. Return whether any is reserved."""
         demand, reachable = self._demands[uid], self._reachable(uid)
         if not demand.can_run_on(reachable):
             return False
-        keepable = {name for name in free if not self._of_team(demand.team, self._edges[name].kept_for)}
-        kept = demand.best_of(reachable & keepable.union(self._kept.get(uid, ())))
-        return self._reserve(uid, kept[: demand.maximum])
+        reservable = {name for name in free if not self._of_team(demand.team, self._edges[name].reserved_for)}
+        reserved_clusters = demand.best_of(reachable & reservable.union(self._reservations.get(uid, ())))
+        return self._reserve(uid, reserved_clusters[: demand.maximum])
 
     def _of_team(self, team: str, uids: Iterable[str]) -> list[str]:
         return [uid for uid in uids if self._demands[uid].team == team]
@@ -430,7 +441,9 @@ class EdgeQueues:
         for cluster in self._touched:
             edge = self._edges[cluster]
             before = self._waits.pop(cluster, {})
-            waits = {uid: self._wait(uid, cluster) for team in edge.waiting for uid in edge.asked(team)}
+            waits = {
+                uid: self._wait(uid, cluster) for team in edge.waiting for uid in edge.asked_trainings(team)
+            }
             if waits:
                 self._waits[cluster] = waits
             self._changed_trainings |= {uid for uid, _ in before.items() ^ waits.items()}
@@ -438,7 +451,7 @@ class EdgeQueues:
     def _wait(self, uid: str, cluster: str) -> snapshot.SlotWait | None:
         """Return what an asked training waits behind; None if it waits for something else than a slot."""
         demand, edge = self._demands[uid], self._edges[cluster]
-        if cluster not in demand.wanted:
+        if cluster not in demand.runnable_clusters:
             return None
         if demand.is_stalled:
             message = (
@@ -446,7 +459,7 @@ class EdgeQueues:
             )
         elif not edge.slots:
             message = "It runs no trainings; ask the hub's operator to raise spec.maximumTrainings above 0."
-        elif edge.free_slots > 0 or uid in edge.kept_for:
+        elif edge.free_slots > 0 or uid in edge.reserved_for:
             message = "It has a free slot. The training takes it when enough other clusters have one too."
             if uid in self._app_minimums:
                 message += f" Its app waits for at least {self._app_minimums[uid]} clusters."
@@ -459,9 +472,9 @@ class EdgeQueues:
         parts = []
         if edge.holders:
             parts.append(f"It runs {self._describe_trainings(team, edge.holders)}")
-        if edge.kept_for:
+        if edge.reserved_for:
             subject = "and keeps" if parts else "It keeps"
-            parts.append(f"{subject} a slot for {self._describe_trainings(team, edge.kept_for)}")
+            parts.append(f"{subject} a slot for {self._describe_trainings(team, edge.reserved_for)}")
         return f"{', '.join(parts)}; spec.maximumTrainings of its EdgeCluster is {edge.slots}."
 
     def _describe_turn(self, demand: Demand, cluster: str) -> str:

@@ -10,7 +10,6 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from coordinator.operator.planning import snapshot
 from federation.api import cluster as cluster_api
 from federation.api import conditions, meta, reasons, sentences, server_pods, service, training
 from federation.wire import served_models
@@ -42,23 +41,29 @@ class Edge:
         return self.status is not None and self.status.answers
 
 
-def facts(resource: Mapping[str, Any]) -> tuple[Any, ...]:
-    """Return the part of an EdgeCluster that decides whether it is selected."""
-    status = resource.get("status") or {}
-    offers = frozenset(offer["name"] for offer in status.get("datasets") or ())
-    accepted = resource["spec"].get("acceptance") == cluster_api.Acceptance.ACCEPTED
-    return accepted and not snapshot.has_left(status), offers, snapshot.selectable(resource)
+@dataclasses.dataclass(frozen=True)
+class Candidate:
+    """The part of an EdgeCluster that decides whether it is selected."""
+
+    name: str
+    is_member: bool
+    datasets: frozenset[str]
+    labels: Mapping[str, str]
 
 
-def selected(
-    clusters: Iterable[Mapping[str, Any]], selector: meta.LabelSelector, dataset: str
-) -> tuple[str, ...]:
+def read_candidate(resource: Mapping[str, Any]) -> Candidate:
+    cluster = cluster_api.read_cluster(resource)
+    datasets = frozenset(dataset.name for dataset in cluster.status.datasets)
+    return Candidate(cluster.name, cluster.is_member, datasets, cluster.selectable_labels)
+
+
+def selected(clusters: Iterable[Candidate], selector: meta.LabelSelector, dataset: str) -> tuple[str, ...]:
     """Return the names of the EdgeClusters that should serve: accepted clusters with the data set."""
-    names = []
-    for resource in clusters:
-        is_accepted, offers, labels = facts(resource)
-        if is_accepted and dataset in offers and selector.matches(labels):
-            names.append(str(resource["metadata"]["name"]))
+    names = [
+        cluster.name
+        for cluster in clusters
+        if cluster.is_member and dataset in cluster.datasets and selector.matches(cluster.labels)
+    ]
     return tuple(sorted(names)[: training.MAXIMUM_CLUSTERS])
 
 

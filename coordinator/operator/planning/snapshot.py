@@ -14,7 +14,8 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from coordinator.aggregator import final_report, hub_messages
-from federation.api import app_packages, conditions, meta, queues, reasons
+from federation.api import app_packages, meta, queues, reasons
+from federation.api import cluster as cluster_api
 from federation.api import training as training_api
 from federation.models import training_status
 from federation.wire import assignments
@@ -377,26 +378,6 @@ def evaluated_model(resource: Mapping[str, Any]) -> assignments.EvaluatedModel |
         return None
 
 
-def labels_of(resource: Mapping[str, Any]) -> dict[str, str]:
-    """Return the labels by which trainings select a cluster: those in its spec, and the edge's own."""
-    agent_labels = (resource.get("status") or {}).get("agentLabels") or {}
-    return {**agent_labels, **(resource.get("spec", {}).get("labels") or {})}
-
-
-def selectable(resource: Mapping[str, Any]) -> dict[str, str]:
-    """Return the labels that selectors see. One is the cluster's name, which no edge can change."""
-    return {**labels_of(resource), meta.CLUSTER_LABEL: str(resource["metadata"]["name"])}
-
-
-def has_left(status: Mapping[str, Any]) -> bool:
-    """Return whether a cluster has left and has not joined again. status: of its EdgeCluster."""
-    return any(
-        entry["type"] == reasons.EdgeClusterCondition.JOINED
-        and entry["reason"] == reasons.EdgeClusterReason.LEFT
-        for entry in status.get("conditions") or ()
-    )
-
-
 EVICTED_MESSAGE = (
     "Its agent's pod was evicted, as in a drain of its node. If the gate's volume is a disk of that node, "
     "the agent returns only with the node."
@@ -420,37 +401,35 @@ def left_message(name: str) -> str:
 
 
 def cluster_of(
-    resource: Mapping[str, Any],
+    edge_cluster: cluster_api.ClusterView,
     connected: bool,
     disconnected_at: float | None,
     *,
     lacks: frozenset[Capability] = frozenset(),
 ) -> Cluster:
-    metadata, spec, status = resource["metadata"], resource.get("spec", {}), resource.get("status") or {}
-    session = {} if connected else conditions.find(status, reasons.EdgeClusterCondition.CONNECTED) or {}
-    ended_at = session.get("lastTransitionTime") if session.get("status") == "False" else None
-    heartbeat_at = None if connected else status.get("lastHeartbeatAt")
+    status = edge_cluster.status
+    session = status.condition(reasons.EdgeClusterCondition.CONNECTED)
+    is_shown_absent = not connected and session.status == "False"
+    heartbeat_at = None if connected else status.last_heartbeat_at
     # Without the condition, joinedAt is a guess, and may be later than its clients' certificates.
-    joined_at = conditions.find(status, reasons.EdgeClusterCondition.JOINED) and status.get("joinedAt")
+    joined_at = status.joined_at if status.condition(reasons.EdgeClusterCondition.JOINED).type else None
     return Cluster(
-        name=metadata["name"],
-        labels=selectable(resource),
-        acceptance=str(spec.get("acceptance", "Pending")),
+        name=edge_cluster.name,
+        labels=edge_cluster.selectable_labels,
+        acceptance=edge_cluster.acceptance,
         connected=connected,
-        offered={entry["name"]: entry.get("examples") for entry in status.get("datasets") or ()},
-        keeps_results=frozenset(
-            entry["name"] for entry in status.get("datasets") or () if entry.get("keepsResults")
-        ),
+        offered={dataset.name: dataset.examples for dataset in status.datasets},
+        keeps_results=frozenset(dataset.name for dataset in status.datasets if dataset.keeps_results),
         disconnected_at=disconnected_at,
-        left=has_left(status),
+        left=status.has_left,
         lacks=lacks,
-        lacks_ca="revokedAt" in (status.get("certificate") or {}),
-        processor=(status.get("agent") or {}).get("processor", ""),
-        python=(status.get("agent") or {}).get("python", ""),
-        shown_absent_at=moment(ended_at) if ended_at else None,
-        joined_at=moment(joined_at) if joined_at else 0.0,
-        last_heard_at=moment(heartbeat_at) if heartbeat_at else None,
-        was_evicted=session.get("reason") == reasons.EdgeClusterReason.AGENT_EVICTED,
+        lacks_ca=status.certificate is not None and status.certificate.revoked_at is not None,
+        processor=status.processor,
+        python=status.python,
+        shown_absent_at=session.last_transition_time.timestamp() if is_shown_absent else None,
+        joined_at=joined_at.timestamp() if joined_at else 0.0,
+        last_heard_at=heartbeat_at.timestamp() if heartbeat_at else None,
+        was_evicted=not connected and session.reason == reasons.EdgeClusterReason.AGENT_EVICTED,
     )
 
 

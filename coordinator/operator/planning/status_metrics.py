@@ -11,7 +11,6 @@ import collections
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
-from coordinator.operator.planning import snapshot
 from federation.api import cluster, conditions, reasons
 from federation.models import training_status
 from federation.models.training_view import Training
@@ -33,16 +32,16 @@ def of_clusters(
     resources: Iterable[Resource], connected: Callable[[str], bool], trust_domain: str
 ) -> Iterator[metrics.Sample]:
     """Return the metrics of EdgeClusters. Clusters that are not accepted, or have left, are skipped."""
-    for resource in resources:
-        name, status = resource["metadata"]["name"], resource.get("status") or {}
-        if resource["spec"].get("acceptance") != cluster.Acceptance.ACCEPTED or snapshot.has_left(status):
+    for edge_cluster in map(cluster.read_cluster, resources):
+        name, status = edge_cluster.name, edge_cluster.status
+        if not edge_cluster.is_member:
             continue
         yield metrics.Sample(metrics.CLUSTER_CONNECTED, float(connected(name)), (name,))
-        if heartbeat_at := status.get("lastHeartbeatAt"):
-            yield metrics.Sample(metrics.CLUSTER_LAST_HEARTBEAT, snapshot.moment(heartbeat_at), (name,))
-        if expires := (status.get("certificate") or {}).get("expiresAt"):
+        if heartbeat_at := status.last_heartbeat_at:
+            yield metrics.Sample(metrics.CLUSTER_LAST_HEARTBEAT, heartbeat_at.timestamp(), (name,))
+        if certificate := status.certificate:
             uri = identity.ClusterIdentity(trust_domain, name).uri
-            yield metrics.Sample(metrics.CERTIFICATE_EXPIRY, snapshot.moment(expires), (uri,))
+            yield metrics.Sample(metrics.CERTIFICATE_EXPIRY, certificate.expires_at.timestamp(), (uri,))
 
 
 def of_trainings(resources: Iterable[Resource]) -> Iterator[metrics.Sample]:

@@ -73,13 +73,13 @@ def _set_acceptance(
 
 
 def row(cluster: client.Object, now: datetime) -> tables.Row:
-    entry = clusters.document(cluster)
+    entry, summary = clusters.document(cluster), api_cluster.read_status(cluster).summary
     return {
         "NAME": entry["name"],
         "ACCEPTED": entry["acceptance"],
         "CONNECTED": "Left" if entry["left"] else "Twice" if entry["hasDuplicate"] else entry["connected"],
         "DATASETS": ",".join(dataset["name"] for dataset in entry["datasets"]),
-        "TRAININGS": (cluster.get("status") or {}).get("summary", {}).get("trainings"),
+        "TRAININGS": summary.trainings if summary else None,
         "VERSION": entry["version"],
         "CERT-EXPIRES": times.age(entry["certificateExpiresAt"], now),
         "AGE": times.age(cluster["metadata"].get("creationTimestamp"), now),

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from coordinator.operator.planning import snapshot
+from federation.api import cluster as cluster_api
 from federation.api import training as training_api
 from federation.api.training import read_status
 from federation.models.training_view import Training
@@ -53,7 +54,10 @@ def test_each_cluster_has_the_answer_that_a_training_would_get() -> None:
     }
     training = planned(selector={"matchLabels": {"region": "europe"}})
     answers = {
-        answer["cluster"]: answer for answer in offers.answer_of(clusters, [Training(earlier)], training)
+        answer["cluster"]: answer
+        for answer in offers.answer_of(
+            list(map(cluster_api.read_cluster, clusters)), [Training(earlier)], training
+        )
     }
     assert {name: (answer["asked"], answer["reason"]) for name, answer in answers.items()} == {
         "budapest": (True, ""),

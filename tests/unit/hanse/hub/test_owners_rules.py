@@ -13,6 +13,7 @@ import pytest
 import yaml
 
 from edge_agent.policy import decision, summaries
+from federation.api import cluster as cluster_api
 from federation.api import policy as api
 from federation.apps import lock as locks
 from federation.wire import hanse_pb2, offered
@@ -88,7 +89,7 @@ def test_no_warning_is_wrong_and_no_refusal_comes_unannounced(publish: str) -> N
             packages=training.packages,
         )
         is_refused = isinstance(decision.decide(request, [owned], dt.datetime.now(dt.UTC)), decision.Refused)
-        said = " ".join(owners_rules.warnings([edge(owned)], training))
+        said = " ".join(owners_rules.warnings([cluster_api.read_cluster(edge(owned))], training))
         if publish == api.Publication.REQUIREMENTS:
             assert ("will refuse" in said) == is_refused and "not checked" not in said, (rule, image, lock)
         elif "will refuse" in said:
@@ -107,7 +108,9 @@ def test_a_summary_names_no_image_package_key_or_size(rule: dict[str, Any]) -> N
 def test_an_old_agent_another_processor_and_a_missing_role_each_get_a_sentence() -> None:
     training = candidate(lock=LOCK)
     for processor, words in (("", "too old"), ("aarch64", "locked for x86_64 only")):
-        (warning,) = owners_rules.warnings([edge(policy({}, "Summary"), processor)], training)
+        (warning,) = owners_rules.warnings(
+            [cluster_api.read_cluster(edge(policy({}, "Summary"), processor))], training
+        )
         assert warning.startswith("zurich cannot take part") and words in warning
     (warning,) = owners_rules.warnings(None, training)
     assert warning.startswith("not checked") and "hanse-clusters-view" in warning
@@ -158,3 +161,13 @@ async def test_one_run_reports_the_problems_of_all_trainings_and_what_hub_and_ow
         "default/first: zurich will refuse by the published rules, which allow the images ours.example/*, "
         "not theirs.example/b"
     )
+
+
+@pytest.mark.filterwarnings("error")
+def test_requirements_with_a_field_of_a_newer_hub_are_read() -> None:
+    resource = edge(policy({"apps": {"signedBy": ["review-board"]}}, "Summary"))
+    resource["status"]["datasets"][0]["requirements"][0]["newerField"] = True
+    view = cluster_api.read_cluster(resource)
+    (warning,) = owners_rules.warnings([view], candidate())
+    assert "allow only signed apps" in warning
+    assert view.status.stored()["datasets"][0]["requirements"][0]["signature"]

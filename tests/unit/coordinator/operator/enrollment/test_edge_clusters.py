@@ -57,8 +57,8 @@ def test_of_a_member_that_left_it_counts_no_longer() -> None:
 )
 def test_a_member_that_is_there_has_not_left(status: dict[str, Any]) -> None:
     """Nor has one that never joined."""
-    assert snapshot.has_left(LEFT)
-    assert not snapshot.has_left(status)
+    assert cluster.read_status({"status": LEFT}).has_left
+    assert not cluster.read_status({"status": status}).has_left
 
 
 def test_what_does_not_hold_says_what_to_do() -> None:

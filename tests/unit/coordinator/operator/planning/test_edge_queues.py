@@ -28,7 +28,7 @@ def test_no_edge_is_overfull_and_every_training_gets_its_turn(
         queues.configure(edge, {"maximumTrainings": count, "maximumWaitingPerTeam": asked_per_team})
     demands: dict[str, edge_queues.Demand] = {}
     for now, step in enumerate([*steps, *[0] * len(steps)]):
-        running = [uid for uid in demands if queues.held(uid)]
+        running = [uid for uid in demands if queues.held_slots(uid)]
         if isinstance(step, tuple):
             team, edges, minimum = step
             demand = edge_queues.Demand(team, str(now), now, frozenset(edges), tuple(sorted(edges)))
@@ -43,9 +43,9 @@ def test_no_edge_is_overfull_and_every_training_gets_its_turn(
         for edge, count in zip(EDGES, slots, strict=True):
             assert sum(queues.running_by_team(edge).values()) <= count
         for uid, demand in demands.items():
-            assert not queues.held(uid) or len(queues.held(uid)) >= demand.minimum
-            assert queues.waits(uid).keys() == demand.asked - queues.held(uid)
-        assert not demands or any(map(queues.held, demands)), "the trainings block each other"
+            assert not queues.held_slots(uid) or len(queues.held_slots(uid)) >= demand.minimum
+            assert queues.waits(uid).keys() == demand.placed_clusters - queues.held_slots(uid)
+        assert not demands or any(map(queues.held_slots, demands)), "the trainings block each other"
     assert not demands
 
 
@@ -54,8 +54,8 @@ def demand_of(team: str, created_at: int, edges: str, minimum: int | None = None
         team,
         str(created_at),
         created_at,
-        asked=frozenset(edges),
-        wanted=tuple(edges),
+        placed_clusters=frozenset(edges),
+        runnable_clusters=tuple(edges),
         available=frozenset(edges),
         minimum=minimum or len(edges),
         maximum=len(edges),
@@ -84,7 +84,7 @@ def most_overtakers(seed: int, starts: int) -> int:
                 overtakers[demand.name] = 0
                 queues.submit(demand.name, demand)
         queues.admit(now)
-        for kind in [kind for kind, demand in waiting.items() if queues.held(demand.name)]:
+        for kind in [kind for kind, demand in waiting.items() if queues.held_slots(demand.name)]:
             started = waiting.pop(kind)
             queues.submit(started.name, dataclasses.replace(started, is_running=True, has_begun=True))
             ends[started.name] = now + kind[-1]
@@ -117,7 +117,9 @@ def test_two_trainings_for_which_different_edges_keep_a_slot_both_start() -> Non
     for ended, started in (("on-c", None), ("on-b", "first"), ("first", "second")):
         queues.submit(ended, None)
         queues.admit(10)
-        assert [uid for uid in ("first", "second") if queues.held(uid)] == ([started] if started else [])
+        assert [uid for uid in ("first", "second") if queues.held_slots(uid)] == (
+            [started] if started else []
+        )
 
 
 def test_a_lower_limit_takes_a_kept_slot_too() -> None:
@@ -130,4 +132,4 @@ def test_a_lower_limit_takes_a_kept_slot_too() -> None:
     queues.configure("a", {"maximumTrainings": 1})
     queues.submit("on-b", None)
     queues.admit(10)
-    assert (queues.held("on-a"), queues.held("both")) == ({"a"}, set())
+    assert (queues.held_slots("on-a"), queues.held_slots("both")) == ({"a"}, set())

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from coordinator.operator.planning import edge_serving, evaluations, snapshot
+from federation.api import cluster as cluster_api
 from federation.api import meta, reasons, service, training, validation
 from federation.wire import assignments, hanse_pb2, served_models
 
@@ -29,7 +30,10 @@ def test_members_with_the_data_set_and_the_labels_serve() -> None:
         cluster("sion", acceptance="Pending", region="alps"),
     ]
     selector = meta.LabelSelector(match_labels={"region": "alps"})
-    assert edge_serving.selected(clusters, selector, "heart") == ("bern", "zurich")
+    assert edge_serving.selected(map(edge_serving.read_candidate, clusters), selector, "heart") == (
+        "bern",
+        "zurich",
+    )
 
 
 def edge(name: str, state: State | None, **fields: Any) -> edge_serving.Edge:
@@ -129,7 +133,8 @@ def test_an_edge_that_cannot_serve_gets_a_sentence() -> None:
 
 def test_the_operators_labels_take_precedence_over_the_edges() -> None:
     cluster = {
+        "metadata": {"name": "zurich"},
         "spec": {"labels": {"region": "america"}},
         "status": {"agentLabels": {"region": "europe", "gpu": "a"}},
     }
-    assert snapshot.labels_of(cluster) == {"region": "america", "gpu": "a"}
+    assert cluster_api.read_cluster(cluster).labels == {"region": "america", "gpu": "a"}
