@@ -29,6 +29,7 @@ Batch = list[core.Array]
 TEXT: Final = core.DataType.string()
 _DICTIONARY: Final = core.DataType.dictionary(core.DataType.int32(), TEXT)
 _BATCH_CELLS: Final = 500_000
+_MIN_BATCH_ROWS: Final = 1000
 _LAST_ROWS: Final = 50
 
 
@@ -82,7 +83,7 @@ def flags(booleans: core.Array) -> npt.NDArray[np.bool_]:
 
 
 def _batch_rows(how: table_formats.Layout) -> int:
-    return max(_BATCH_CELLS // max(len(how.header), 1), 1000)
+    return max(_BATCH_CELLS // max(len(how.header), 1), _MIN_BATCH_ROWS)
 
 
 class _Utf8(RawIOBase):
@@ -97,12 +98,14 @@ class _Utf8(RawIOBase):
 
 def _text(path: Path, how: table_formats.Layout) -> Iterator[Batch]:
     schema = core.Schema([core.Field(str(place), TEXT) for place in range(len(how.header))])
+    # Arrow clears the memory of a whole batch first, which takes longer than reading a small file.
+    batch_rows = min(_batch_rows(how), max(path.stat().st_size, _MIN_BATCH_ROWS))
     with table_formats.text_stream(path, how) as stream:
         for _ in range(how.lines_above):
             stream.readline()
         source, columns = cast(IO[bytes], _Utf8(stream)), []
         for batch in io.read_csv(
-            source, schema, has_header=False, batch_size=_batch_rows(how), delimiter=how.separator
+            source, schema, has_header=False, batch_size=batch_rows, delimiter=how.separator
         ):
             columns = batch.columns
             yield columns
