@@ -82,6 +82,8 @@ def _run(app: Path, training: dict) -> dict:
     client_app, server_app = (
         importlib.import_module(f"{package}.{name}_app").app for name in ("client", "server")
     )
+    if package == "study":  # the record has the SVG files, and not the document's copies of them
+        importlib.import_module("study.figures").PRINT_DPI = 50
     run_config = config.merge(project.defaults, training["run_config"])
     texts, questions = [], []
 

@@ -6,6 +6,7 @@ As a program, it reads one study from each line of its input, and prints one lin
 from __future__ import annotations
 
 import contextlib
+import importlib
 import json
 import os
 import subprocess
@@ -123,6 +124,7 @@ def main() -> None:
     from federation.flower import host
 
     sys.path.insert(0, str(APP))
+    importlib.import_module("study.figures").PRINT_DPI = 50  # the document's pictures are only counted
     output, sys.stdout = sys.stdout, sys.stderr
     with tempfile.TemporaryDirectory() as place:
         host.prepare_process(1, host.SERVER_NODE_ID, home=Path(place))

@@ -20,7 +20,8 @@ COLOURS = ("#1769aa", "#d55e00", "#009e73", "#8e44ad", "#b8860b", "#555555")
 WIDTH, LINE = 6.6, 0.24
 """In inches: the text of a page, and a line of text. Sizes below are in inches unless they say otherwise."""
 MAXIMUM_LINES = 60
-_POINTS_PER_INCH, _PRINT_DPI = 72, 300
+PRINT_DPI = 300
+_POINTS_PER_INCH = 72
 _ROUND_STEPS = [1, 2, 5, 10]
 _LARGEST_RATIO = 1e6
 """A wider axis would squeeze all other intervals into a point."""
@@ -69,7 +70,7 @@ def render(figure: Figure, form: str) -> bytes:
     """
     content = io.BytesIO()
     metadata = {"Date": None} if form == "svg" else {}
-    figure.savefig(content, format=form, dpi=_PRINT_DPI, metadata=metadata)
+    figure.savefig(content, format=form, dpi=PRINT_DPI, metadata=metadata)
     return content.getvalue()
 
 
