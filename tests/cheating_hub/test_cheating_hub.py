@@ -25,6 +25,7 @@ def pack(directory: pathlib.Path) -> bundle.Bundle:
     return bundle.pack(directory)
 
 
+@pytest.mark.slow
 @pytest.mark.promise("Whatever the hub sends, an edge does only what its owner's rules allow")
 @pytest.mark.parametrize("kind", [pytest.param(edges.Machine, marks=pytest.mark.linux), edges.Cluster])
 async def test_a_hub_that_cheats_gains_nothing(

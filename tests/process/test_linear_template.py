@@ -173,6 +173,7 @@ def test_the_first_sentence_names_each_edge_that_adds_no_row(study: Path, tmp_pa
     assert "the training rows of 1 edge together" in page
 
 
+@pytest.mark.slow
 @pytest.mark.promise("A small edge's few deaths never lower a model's risk in silence")
 def test_an_edge_with_a_rare_class_stays_out_and_masks_include_it(tmp_path: Path) -> None:
     lines = [
