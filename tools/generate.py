@@ -83,7 +83,7 @@ MEASURED = "docs/reference/benchmarks.md"  # by `make bench`
 
 def generate(where: Path) -> None:
     """Run every generator with `where` as the repository's root; end with its message if one fails."""
-    environment = dict(os.environ, PYTHONPATH=str(where), PYTHONDONTWRITEBYTECODE="1")
+    environment = dict(os.environ, PYTHONPATH=str(where))
     version = runpy.run_path(str(where / "federation/system/version.py"))["VERSION"]
     for file in TAGGED:
         (where / file).write_text(TAG.sub(rf"\g<1>{version}", (where / file).read_text("utf-8")), "utf-8")
