@@ -49,6 +49,7 @@ PRINTED = {
 TAGGED = (
     "docs/guide/trainings.md",
     "manifests/gitops/jobs/argo-workflows.yaml",
+    "manifests/gitops/jobs/model-reader.yaml",
     "manifests/gitops/jobs/retrain-weekly.yaml",
     "manifests/gitops/jobs/wait-for-model.yaml",
     "manifests/release/kustomization.yaml",
