@@ -38,9 +38,7 @@ class Capability(enum.Enum):
     @property
     def sentence(self) -> str:
         """What the hub says of a cluster that lacks it."""
-        return (
-            f"Its agent cannot {self.action}; ask its operator to upgrade Hanse to {self.release} or later."
-        )
+        return f"Its agent cannot {self.action}; ask its owner to upgrade Hanse to {self.release} or later."
 
 
 def named_in(greeting: pb.AgentHello | pb.AgentWelcome) -> frozenset[Capability]:

@@ -42,11 +42,6 @@ _SECTIONS = {
             "Check this machine, or a running hub or edge, and name the next step for each fault.",
             connects=True,
         ),
-        "support-bundle": Entry(
-            "health.support:support_bundle",
-            "Write the versions, objects, Events and logs of a hub, a training or an edge into one file.",
-            connects=True,
-        ),
     },
     "For data scientists": {
         "handout": Entry(
@@ -146,6 +141,11 @@ _SECTIONS = {
         ),
     },
     "Tools": {
+        "support-bundle": Entry(
+            "health.support:support_bundle",
+            "Write the versions, objects, Events and logs of a hub, a training or an edge into one file.",
+            connects=True,
+        ),
         "lab": Entry("simulation.lab:app", "Run a hub and edges, real Kubernetes clusters, on this machine."),
         "completion": Entry(
             "completion:completion", "Print the script that completes commands and options in your shell."
