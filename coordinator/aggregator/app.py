@@ -155,10 +155,10 @@ class Aggregator:
             guest=self._guest,
         )
         self._service.start()
-        self._watcher = observer.Watcher(
+        self._observer = observer.TrainingObserver(
             self._progress, self._service.driver, self._spec.model, lambda: self._history.is_replaying
         )
-        self._watcher.traps.adds_noise = self._spec.privacy.differential_privacy is not None
+        self._observer.traps.adds_noise = self._spec.privacy.differential_privacy is not None
         self._progress.recorder.add_sink(lambda _: self._service.driver.changed())
         # The callback is set only now, because unreadable parts of earlier replies must not end the process.
         self._journal.when_broken(functools.partial(self._end_at_once, final_report.BROKEN))
@@ -192,17 +192,17 @@ class Aggregator:
         only_evaluates = strategy is not None and strategy.replaces_server_app  # its store has the model
         # Whatever ended the training, the finished rounds have a model to store.
         is_overdue = finished.reason == reasons.TrainingReason.ACTIVE_DEADLINE_EXCEEDED
-        if not only_evaluates and (as_wanted or is_overdue or (self._watcher.trained and not is_halted)):
+        if not only_evaluates and (as_wanted or is_overdue or (self._observer.trained and not is_halted)):
             finished = self._store_model(store, finished)
             if finished.model_uri and not as_wanted:
                 message_with_model = f"{finished.message} The model of round {finished.model_round} is kept."
                 finished = dataclasses.replace(finished, message=message_with_model)
-        elif is_halted and self._watcher.round and config.interim_models is not None:
+        elif is_halted and self._observer.round and config.interim_models is not None:
             interim = config.storing_in(config.interim_models)
             store = model_saving.ModelSaver(interim, self._spec, self._progress, self._service.driver.changed)
             self._store_model(store, finished)  # the status names only a final model
         notes = [
-            *self._watcher.traps.warnings,
+            *self._observer.traps.warnings,
             *self._about_masks(finished),
             *self._progress.recorder.about_gates,
             *data_changes.describe(self._progress.recorder.data_changes),
@@ -259,14 +259,14 @@ class Aggregator:
         self, store: model_saving.ModelSaver, finished: final_report.Finished
     ) -> final_report.Finished:
         """Store the chosen model of the finished rounds. Return the end with the model's location."""
-        self._watcher.choice.close()
-        arrays, made_in = self._watcher.kept
+        self._observer.choice.close()
+        arrays, made_in = self._observer.kept
         number = made_in or self._progress.current_round
         origin = model_saving.Origin(
             run_config=self._run_config,
             parent=self._parent,
-            kept=self._watcher.choice.record(number) | {"rounds": self._progress.current_round},
-            kept_metrics=self._watcher.choice.kept_metrics(),
+            kept=self._observer.choice.record(number) | {"rounds": self._progress.current_round},
+            kept_metrics=self._observer.choice.kept_metrics(),
             is_torch=self._lists_torch or "torch" in sys.modules,
         )
         return store.store(finished, arrays, number, origin)
@@ -346,7 +346,7 @@ class Aggregator:
         try:
             app, run_config = self._load()
             self._run_config = dict(run_config)  # a copy, because the app may change its config
-            self._watcher.first_model = self._first_model()
+            self._observer.first_model = self._first_model()
         except (host.AppNotLoadable, app_errors.AppError) as error:
             traceback = self._traceback(error.__cause__) if error.__cause__ else ()
             return final_report.build(reasons.TrainingReason.APP_NOT_LOADABLE, unloadable(error), traceback)
@@ -362,15 +362,15 @@ class Aggregator:
             self._service.driver.changed()
             model = self._spec.model
             steers = model.first is not None or model.keep is not None
-            watch.install(self._watcher, self._compaction(), self._watcher if steers else None)
+            watch.install(self._observer, self._compaction(), self._observer if steers else None)
             log.info("server app starts")
             context = host.make_context(self._run_id, host.SERVER_NODE_ID, self._node_config, run_config)
-            self._watcher.context = context
+            self._observer.context = context
             self._noise.randomness.seed(self._run_id, noise_sources.find(self._server_sources()))
             failpoints.reach("aggregator.app-starts")
             self._call_app(app, context)
             failpoints.reach("aggregator.app-ended")
-            self._watcher.app_returned()
+            self._observer.app_returned()
             self._history.finish()
             self._service.driver.finished()
         except driver_module.TrainingOver as over:
@@ -411,22 +411,22 @@ class Aggregator:
 
     def _done(self) -> final_report.Finished:
         """Return the end of a training whose app has returned."""
-        choice, last = self._watcher.choice, self._progress.current_round
+        choice, last = self._observer.choice, self._progress.current_round
         choice.close()
         if (emptiness := self._without_participation()) is not None:
             return emptiness
-        model_note = f" {choice.sentence(self._watcher.round or last)}".rstrip() or self._older_model()
-        if self._watcher.first_model is not None and not self._watcher.first_model.is_used:
+        model_note = f" {choice.sentence(self._observer.round or last)}".rstrip() or self._older_model()
+        if self._observer.first_model is not None and not self._observer.first_model.is_used:
             model_note += " spec.model.from had no effect, because the app sent no model."
-        has_known_cause = self._watcher.traps.has_negative_variance
+        has_known_cause = self._observer.traps.has_negative_variance
         model_note += (
             f" {divergence.sentence(self._progress.metrics(), has_known_cause=has_known_cause)}".rstrip()
         )
-        if empty_round := self._watcher.round_without_examples:
+        if empty_round := self._observer.round_without_examples:
             model_note += f" Round {empty_round} changed nothing, because all of its replies had 0 examples."
         if not self._progress.is_exact:
             model_note += f" {failures.NOT_EXACT}"
-        if not self._watcher.ended_early:
+        if not self._observer.ended_early:
             return final_report.build(reasons.TrainingReason.ALL_ROUNDS_DONE, _all_done(last) + model_note)
         several = choice.without_gain > 1
         which = f"the last {choice.without_gain} rounds were" if several else "it was"
@@ -440,11 +440,11 @@ class Aggregator:
             why = "The ServerApp returned without sending a message, so nobody has trained"
             step = "call its strategy's start(grid, …) with at least one round"
             return final_report.build(reasons.TrainingReason.NO_CLUSTER_ASKED, f"{why}; {step}, then {again}")
-        if self._watcher.round_without_examples and not self._watcher.trained:
+        if self._observer.round_without_examples and not self._observer.trained:
             why = "No round has changed the model, because all replies had 0 examples"
             step = "check the clusters' data, and the num-examples that the ClientApp reports"
             return final_report.build(reasons.TrainingReason.NO_EXAMPLES, f"{why}; {step}, then {again}")
-        if not participation.lacks_replies(has_model=self._watcher.kept[0] is not None):
+        if not participation.lacks_replies(has_model=self._observer.kept[0] is not None):
             return None
         why = "The ServerApp returned, but no cluster has done its work: each reply was an error, or missing"
         if self._progress.app_failures():
@@ -465,10 +465,13 @@ class Aggregator:
         """Return a sentence if the stored model is not that of the last round. An app with its own loop shows
         its model only when it sends it.
         """
-        watcher = self._watcher
-        if watcher.trained or watcher.arrays is None or watcher.round >= self._progress.current_round:
+        if (
+            self._observer.trained
+            or self._observer.arrays is None
+            or self._observer.round >= self._progress.current_round
+        ):
             return ""
-        which = f"The model of round {watcher.round}" if watcher.round else "The first model"
+        which = f"The model of round {self._observer.round}" if self._observer.round else "The first model"
         return f" {which} is kept, since the app sent none after the last replies."
 
     def _ended(self, reason: str, message: str) -> final_report.Finished:
@@ -559,7 +562,7 @@ class Aggregator:
             run=host.make_run(
                 self._run_id, fab_hash=self._config.app_digest, override_config=self._spec.app.run_config
             ),
-            watcher=self._watcher,
+            training_observer=self._observer,
             is_legacy=host.is_legacy(app),
             on_round=self._bind_round,
             on_replies=self._replied,
@@ -589,7 +592,7 @@ class Aggregator:
             self._history,
             self._journal,
             self._progress,
-            self._watcher,
+            self._observer,
             directory=pathlib.Path.cwd(),  # the app's own copy
             is_of_app=self._app_code().has_module,
             extend_rounds=None if self._total is None else self._total.after,

@@ -243,9 +243,9 @@ def a_grid(
     journal.replace_fact("prefix", prefix)
     past = call_history.History(journal)
     past.attach(driver)
-    if "watcher" not in options:
-        options["watcher"] = observer.Watcher(progress, driver)
-        options["watcher"].strategy_runs = True
+    if "training_observer" not in options:
+        options["training_observer"] = observer.TrainingObserver(progress, driver)
+        options["training_observer"].strategy_runs = True
     return grid.HanseGrid(driver, progress, past, run=host.make_run(RUN_ID), **options)
 
 

@@ -17,13 +17,13 @@ from tests.fakes import exchange as fakes
 
 
 class StrategyRun:
-    """An aggregator's watcher over the exchange; the test is the ServerApp."""
+    """An aggregator's observer over the exchange; the test is the ServerApp."""
 
     def __init__(self, federation: fakes.Federation, output: ModelOutput | None = None) -> None:
         self.federation = federation
-        self.watcher = observer.Watcher(federation.progress, federation.driver, output)
+        self.observer = observer.TrainingObserver(federation.progress, federation.driver, output)
         self.grid: Grid = fakes.a_grid(
-            federation.driver, federation.progress, federation.journal, watcher=self.watcher
+            federation.driver, federation.progress, federation.journal, training_observer=self.observer
         )
 
     def joined_by(self, **apps: fakes.Answer) -> None:
@@ -41,14 +41,14 @@ class StrategyRun:
     @property
     def model(self) -> dict[str, list[float]]:
         """The arrays that would be stored now."""
-        assert self.watcher.arrays is not None
-        return {name: array.numpy().tolist() for name, array in self.watcher.arrays.items()}
+        assert self.observer.arrays is not None
+        return {name: array.numpy().tolist() for name, array in self.observer.arrays.items()}
 
 
 @pytest.fixture
 def run(federation: fakes.Federation) -> Iterator[StrategyRun]:
     running = StrategyRun(federation)
-    watching = watch.install(running.watcher)
+    watching = watch.install(running.observer)
     yield running
     watching.remove()
 

@@ -113,7 +113,7 @@ def test_lists_and_many_metrics_are_recorded(run: strategy_runs.StrategyRun, his
     )
     FedAvg().start(run.grid, strategy_runs.start(), num_rounds=1)
     (record,) = history.read()
-    in_card = round_history.phase_from(run.watcher.choice.kept_metrics()["Evaluate"])
+    in_card = round_history.phase_from(run.observer.choice.kept_metrics()["Evaluate"])
     for phase in (record.phases["Evaluate"], in_card):
         assert phase.lists == {"matrix": [3, 1, 0, 1]}
         assert phase.clusters["zurich"].lists == {"matrix": [2, 2, 0, 0]}
@@ -148,7 +148,7 @@ def test_rounds_of_the_older_api(run: strategy_runs.StrategyRun, history: Histor
         assert {(reply.examples, reply.metrics["loss"]) for reply in train.clusters.values()} == {(7, 0.25)}
         assert evaluate.clusters.keys() == {"geneva", "zurich"}
         assert evaluate.clusters["zurich"].metrics == {"loss": 0.5, "accuracy": 0.75}
-    in_card = run.watcher.choice.kept_metrics()["Evaluate"]["clusters"]
+    in_card = run.observer.choice.kept_metrics()["Evaluate"]["clusters"]
     assert {name: reply["examples"] for name, reply in in_card.items()} == {"geneva": 3, "zurich": 3}
 
 
@@ -168,7 +168,7 @@ def test_a_restart_leaves_neither_gaps_nor_double_rounds(tmp_path: Any) -> None:
         history = History(run)
         history.start()
         for attempt, rounds in enumerate((3, 5)):
-            watching = watch.install(run.watcher)
+            watching = watch.install(run.observer)
             if attempt == 0:
                 run.joined_by(zurich=strategy_runs.adds(1.0, {"num-examples": 4, "loss": 0.5}))
             else:
@@ -213,15 +213,15 @@ def test_the_kept_round_does_not_depend_on_a_lost_cluster_or_a_restart(tmp_path:
             run = strategy_runs.StrategyRun(federation, output)
             if not resumes:
                 run.joined_by(bern=strategy_runs.adds(1.0), sion=sion)
-            watching = watch.install(run.watcher)
+            watching = watch.install(run.observer)
             host.seed(fakes.RUN_ID)
             try:
                 FedAvg().start(run.grid, strategy_runs.start(), num_rounds=3)
             finally:
                 watching.remove()
-            run.watcher.choice.close()
-            assert (run.watcher.kept[1], run.watcher.choice.without_gain) == (1, 2)
-            assert run.watcher.choice.kept_metrics()["Evaluate"]["clusters"].keys() == {"bern", "sion"}
+            run.observer.choice.close()
+            assert (run.observer.kept[1], run.observer.choice.without_gain) == (1, 2)
+            assert run.observer.choice.kept_metrics()["Evaluate"]["clusters"].keys() == {"bern", "sion"}
 
 
 def test_a_cluster_that_is_not_waited_for_is_named_with_the_reason(tmp_path: Any) -> None:
@@ -301,7 +301,7 @@ def test_the_status_never_has_an_average_that_the_strategy_replaces(tmp_path: An
             report()
             return MetricRecord({"f1": 0.5})
 
-        watching = watch.install(run.watcher)
+        watching = watch.install(run.observer)
         try:
             FedAvg(evaluate_metrics_aggr_fn=pooled).start(run.grid, strategy_runs.start(), num_rounds=2)
         finally:

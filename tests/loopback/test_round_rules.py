@@ -43,12 +43,12 @@ class App:
     def __init__(self, federation: fakes.Federation, kind: events.Sender) -> None:
         self.federation, self.kind = federation, kind
         is_legacy = kind is events.Sender.OLDER_API
-        self.watcher = observer.Watcher(federation.progress, federation.driver)
+        self.observer = observer.TrainingObserver(federation.progress, federation.driver)
         self.grid = fakes.a_grid(
             federation.driver,
             federation.progress,
             federation.journal,
-            watcher=self.watcher,
+            training_observer=self.observer,
             is_legacy=is_legacy,
         )
         trains = ClientApp(client_fn=lambda _: Echo().to_client()) if is_legacy else strategy_runs.adds(1)
@@ -83,7 +83,7 @@ class App:
 @pytest.fixture(params=[events.Sender.STRATEGY, events.Sender.OWN_LOOP, events.Sender.OLDER_API])
 def app(request: pytest.FixtureRequest, federation: fakes.Federation) -> Iterator[App]:
     server_app = App(federation, request.param)
-    watching = watch.install(server_app.watcher)
+    watching = watch.install(server_app.observer)
     yield server_app
     server_app.handle(events.StopAsked("Cancelled"))
     watching.remove()

@@ -44,7 +44,7 @@ def test_rounds_of_several_starts_are_numbered_through(run: StrategyRun) -> None
 
     assert run.measured("Evaluate", "w") == {number: 2.0 * number for number in range(1, 8)}
     report = run.federation.progress.report()
-    assert (report.round, report.rounds_total, run.watcher.round) == (7, 7, 7)
+    assert (report.round, report.rounds_total, run.observer.round) == (7, 7, 7)
 
 
 def test_a_start_that_calls_flowers_start_in_a_loop(run: StrategyRun) -> None:
@@ -93,7 +93,7 @@ def test_rounds_of_the_older_apis_workflows(run: StrategyRun, is_secure: bool) -
         1: pytest.approx(1, abs=0.1),
         2: pytest.approx(2, abs=0.1),
     }
-    assert (run.federation.progress.report().round, run.watcher.round) == (2, 2)
+    assert (run.federation.progress.report().round, run.observer.round) == (2, 2)
 
 
 # -- the stored model --------------------------------------------------------------------------------
@@ -111,7 +111,7 @@ def test_the_arrays_that_a_strategy_returns_are_the_model(run: StrategyRun) -> N
     run.joined_by(geneva=adds(1), zurich=adds(3))
     Halved().start(run.grid, start(), num_rounds=3)
 
-    assert (run.model, run.watcher.round) == ({"half": [3.0]}, 3)
+    assert (run.model, run.observer.round) == ({"half": [3.0]}, 3)
 
 
 def test_a_result_that_is_not_finite_ends_the_training(run: StrategyRun) -> None:

@@ -72,9 +72,9 @@ class MaskedGrid(grid.HanseGrid):
                 "The ServerApp uses Flower's older API, which asks each cluster separately (spec.strategy "
                 "can take its place)"
             )
-        self._watcher.check_strategy = self._check_strategy
-        self._watcher.run_aggregation = self.supervisor.aggregation
-        self._watcher.check_model = lambda arrays: self.check_result({"": arrays})
+        self._observer.check_strategy = self._check_strategy
+        self._observer.run_aggregation = self.supervisor.aggregation
+        self._observer.check_model = lambda arrays: self.check_result({"": arrays})
         self._one_round = threading.Lock()
         self._strangers: set[int] = set()
         self._member_nodes = [node.node for node in super()._nodes()][: gate_terms.MAXIMUM_MEMBERS]
@@ -97,7 +97,7 @@ class MaskedGrid(grid.HanseGrid):
 
     def check_result(self, records: Mapping[str, object]) -> None:
         """Judge these records and the app's declared model. Raises: TrainingOver."""
-        state = RecordDict() if self._watcher.context is None else self._watcher.context.state
+        state = RecordDict() if self._observer.context is None else self._observer.context.state
         try:
             self.supervisor.shown({**records, observer.MODEL_KEY: state.get(observer.MODEL_KEY)})
         except driver.TrainingOver:

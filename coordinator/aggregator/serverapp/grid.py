@@ -73,7 +73,7 @@ class HanseGrid(Grid):
         history: history_module.History,
         *,
         run: Run,
-        watcher: observer.Watcher | None = None,
+        training_observer: observer.TrainingObserver | None = None,
         is_legacy: bool = False,
         spool_directory: Path | None = None,
         on_round: Callable[[int], None] = lambda number: None,
@@ -83,7 +83,7 @@ class HanseGrid(Grid):
     ) -> None:
         """Store the driver, the journal and the run.
 
-        watcher: receives the models and evaluations in the app's messages, also those from the journal.
+        training_observer: gets the models and evaluations in all messages, also in those of the journal.
         is_legacy: the app uses the older API, so a batch is one message and not a phase of a round.
         spool_directory: where the bytes of a large model are stored after it was sent; None: in memory.
         on_round: called with the number of a round when its first messages are sent.
@@ -94,7 +94,7 @@ class HanseGrid(Grid):
         self._progress = progress
         self._history = history
         self._run = run
-        self._watcher = watcher or observer.Watcher(progress, driver)
+        self._observer = training_observer or observer.TrainingObserver(progress, driver)
         self._is_legacy = history.in_phases = is_legacy
         self._clusters = {node.node: node.cluster for node in history.known_nodes}
         self._spool_directory = spool_directory
@@ -148,7 +148,7 @@ class HanseGrid(Grid):
         for reply in replies:
             node = reply.metadata.src_node_id
             if reply.has_content() and events.kind_of(reply.metadata.message_type) is events.Kind.EVALUATE:
-                self._watcher.cluster_evaluated(self._clusters.get(node, str(node)), reply)
+                self._observer.cluster_evaluated(self._clusters.get(node, str(node)), reply)
 
     def push_messages(self, messages: Iterable[Message]) -> list[str]:
         """Send messages. `pull_messages` fetches their replies."""
@@ -227,7 +227,7 @@ class HanseGrid(Grid):
                 records = [record for record in message.content.values() if isinstance(record, ArrayRecord)]
                 if not self._is_legacy:
                     for record in records:
-                        self._watcher.sends(record, trains=kind is events.Kind.TRAIN)
+                        self._observer.sends(record, trains=kind is events.Kind.TRAIN)
                 phase.carried.update((id(record), record) for record in records)
                 phase.arrays = next((record for record in records if len(record)), phase.arrays)
             phase.sent.append((message, flower_messages.to_wire(message, "")))
@@ -235,9 +235,9 @@ class HanseGrid(Grid):
             return None
         self._progress.participation.has_sent = True
         trains = phase.kind is events.Kind.TRAIN and len(phase.sent) > 1
-        if trains and self._watcher.ends_before(0):
+        if trains and self._observer.ends_before(0):
             raise kept_rounds.RoundsOver
-        phase.number = self._watcher.numbering.of_batch(named, trains_together=trains)
+        phase.number = self._observer.numbering.of_batch(named, trains_together=trains)
         if phase.number != self._round:
             self._round = phase.number
             self._on_round(phase.number)
@@ -251,7 +251,7 @@ class HanseGrid(Grid):
         ]
         batch = self._history.batch(phase.kind, phase.number, calls, waits=waits)
         if phase.arrays is not None:
-            self._watcher.sent(phase.arrays, max(phase.number - (phase.kind is events.Kind.TRAIN), 0))
+            self._observer.sent(phase.arrays, max(phase.number - (phase.kind is events.Kind.TRAIN), 0))
         for (message, outgoing), numbered in zip(phase.sent, batch.pushed.messages, strict=True):
             message_id = numbered.message_id
             flower_messages.set_message_id(message, message_id)
@@ -282,7 +282,7 @@ class HanseGrid(Grid):
                 waits=batch.pushed.waits,
                 sender=self._sender_of(phase),
                 round_number=phase.number,
-                first_round=self._watcher.numbering.first_round,
+                first_round=self._observer.numbering.first_round,
                 again=not batch.new,
                 arrived=[
                     self._history.received(reply, phase.messages[message_id].outgoing.header)
@@ -301,11 +301,11 @@ class HanseGrid(Grid):
             return events.Sender.MASKS
         if self._is_legacy:
             return events.Sender.OLDER_API
-        if not self._watcher.strategy_runs:
+        if not self._observer.strategy_runs:
             return events.Sender.OWN_LOOP
         # A single message is a strategy's whole round if Flower's own loop sends it, or if there is nobody
         # else. Otherwise the app may ask its clusters one by one, and repeat what has failed.
-        is_whole_round = len(phase.sent) > 1 or self._watcher.has_flowers_loop or len(self._clusters) == 1
+        is_whole_round = len(phase.sent) > 1 or self._observer.has_flowers_loop or len(self._clusters) == 1
         return events.Sender.STRATEGY if is_whole_round else events.Sender.OWN_LOOP
 
     def _recorded(self, outcome: entries.Outcome, push: driver_module.Push) -> Message:
@@ -334,11 +334,11 @@ class HanseGrid(Grid):
         if since is not None and entered > since:
             self._progress.spent("Aggregate", entered - since)
         if kind is not events.Kind.QUERY and not self._is_legacy:
-            if self._watcher.strategy_runs:
+            if self._observer.strategy_runs:
                 self._progress.await_strategy(number, kind.value)
             values = self._progress.measured(number, kind.value, round_metrics.average(received))
             if kind is events.Kind.EVALUATE:
-                self._watcher.replied(values)
+                self._observer.replied(values)
 
 
 def _read_from_files(phase: Phase) -> None:

@@ -31,7 +31,7 @@ _NAMED_METRICS = 5
 """The most missing metrics that a message lists."""
 
 
-class Watcher:
+class TrainingObserver:
     """An observer of federation.flower.watch for one training."""
 
     def __init__(

@@ -56,7 +56,7 @@ class Compaction:
         history: history_module.History,
         journal: database.Journal,
         progress: progress_collector.Collector,
-        watcher: observer.Watcher,
+        training_observer: observer.TrainingObserver,
         *,
         directory: pathlib.Path,
         is_of_app: Callable[[str], bool],
@@ -70,7 +70,12 @@ class Compaction:
         extend_rounds: returns the total number of rounds after this many were finished; None if the app's own
             number is final.
         """
-        self._history, self._journal, self._progress, self._watcher = history, journal, progress, watcher
+        self._history, self._journal, self._progress, self._observer = (
+            history,
+            journal,
+            progress,
+            training_observer,
+        )
         self._directory, self._is_of_app = directory, is_of_app
         self._rule = rule or rule_of(os.environ.get(RULE_VARIABLE, ""))
         self._extend_rounds = extend_rounds
@@ -103,12 +108,12 @@ class Compaction:
             self._start = _Start(place, arguments, origins, outside, sends_again, saved_round, grown_bytes)
         if snapshot is None or past is None:
             return kept_rounds.Past()
-        self._watcher.numbering.restored(saved_round)
-        self._progress.restore(self._watcher.numbering.round, past["progress"])
+        self._observer.numbering.restored(saved_round)
+        self._progress.restore(self._observer.numbering.round, past["progress"])
         if past["arrays"] is not None:
-            self._watcher.restored(past["progress"]["model-round"], past["arrays"])
+            self._observer.restored(past["progress"]["model-round"], past["arrays"])
         if "choice" in past:  # snapshots of older releases do not have it
-            self._watcher.choice.restore(past["choice"])
+            self._observer.choice.restore(past["choice"])
         log.info("rounds restored", round=saved_round)
         return kept_rounds.Past(saved_round, past)
 
@@ -123,8 +128,8 @@ class Compaction:
         if self._writing is not None and not self._writing.done():
             return
         try:
-            progress = {"model-round": self._watcher.round, **self._progress.kept()}
-            watched = {"progress": progress, "choice": self._watcher.choice.state()}
+            progress = {"model-round": self._observer.round, **self._progress.kept()}
+            watched = {"progress": progress, "choice": self._observer.choice.state()}
             serialized = object_state.write({**start.arguments, **roots, **watched}, start.origins)
             start.snapshot_bytes = len(serialized.state) + sum(map(len, serialized.blobs))
             if why := start.outside.changed(serialized.has):

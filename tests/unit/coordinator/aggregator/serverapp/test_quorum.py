@@ -31,13 +31,15 @@ def fit(node: int, value: float) -> tuple[Proxy, FitRes]:
 @pytest.fixture
 def watched(driving: fakes.Driving):
     driving.join("kiel", "riga")
-    watcher = observer.Watcher(driving.progress, driving.driver)
-    watching = watch.install(watcher)
-    yield watcher
+    training_observer = observer.TrainingObserver(driving.progress, driving.driver)
+    watching = watch.install(training_observer)
+    yield training_observer
     watching.remove()
 
 
-def test_rules_that_change_count_as_for_a_batch(driving: fakes.Driving, watched: observer.Watcher) -> None:
+def test_rules_that_change_count_as_for_a_batch(
+    driving: fakes.Driving, watched: observer.TrainingObserver
+) -> None:
     """Lower ones at once, higher ones with the next round. A replayed round is not checked."""
     proxy, result = fit(fakes.node("kiel"), 0)
     result.status = Status(Code.FIT_NOT_IMPLEMENTED, "no fit here")
@@ -55,27 +57,27 @@ def test_rules_that_change_count_as_for_a_batch(driving: fakes.Driving, watched:
     set_quorum(1)
     strategies.FedAvg().aggregate_fit(2, [fit(1, 1)], failures)
     set_quorum(2)
-    observer.Watcher(driving.progress, driving.driver, is_replaying=lambda: True).fit_collected(
+    observer.TrainingObserver(driving.progress, driving.driver, is_replaying=lambda: True).fit_collected(
         2, [], failures
     )
     with pytest.raises(driver.TrainingOver, match=r"1 of 3 .* 1 cluster \(no link\), kiel \(no fit here\)"):
         strategies.FedAvg().aggregate_fit(server_round=2, results=[fit(1, 1)], failures=failures)
 
 
-def test_a_round_of_the_older_api_needs_one_reply(watched: observer.Watcher) -> None:
+def test_a_round_of_the_older_api_needs_one_reply(watched: observer.TrainingObserver) -> None:
     """Flower would go on with a model that nobody has trained."""
     with pytest.raises(driver.TrainingOver, match=r"0 of 1 cluster reported.*no link"):
         strategies.FedAvg().aggregate_fit(1, [], [ValueError("no link")])
 
 
-def test_the_end_of_the_training_is_no_failed_client(watched: observer.Watcher) -> None:
+def test_the_end_of_the_training_is_no_failed_client(watched: observer.TrainingObserver) -> None:
     """The older server collects a TrainingOver like any exception of a client; it is raised again."""
     over = driver.TrainingOver("Cancelled", "deleted")
     with pytest.raises(driver.TrainingOver, match="deleted"):
         strategies.FedAvg().aggregate_fit(1, [fit(1, 1)], [over])
 
 
-def test_results_come_in_node_order(watched: observer.Watcher) -> None:
+def test_results_come_in_node_order(watched: observer.TrainingObserver) -> None:
     """The older server hands them over in the order of a set; the average has the same last bit each time."""
     values = {1: 0.1, 2: 0.7, 3: 1 / 3, 4: 1e-9}
     averages = set()
@@ -87,7 +89,7 @@ def test_results_come_in_node_order(watched: observer.Watcher) -> None:
 
 
 @pytest.mark.filterwarnings("ignore:invalid value")
-def test_an_average_over_no_examples_names_the_examples(watched: observer.Watcher) -> None:
+def test_an_average_over_no_examples_names_the_examples(watched: observer.TrainingObserver) -> None:
     results = [fit(fakes.node(name), 1) for name in ("kiel", "riga")]
     for _, result in results:
         result.num_examples = 0
