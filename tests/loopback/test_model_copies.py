@@ -6,6 +6,8 @@ import concurrent.futures
 import contextlib
 import io
 import socket
+import subprocess
+import sys
 import tarfile
 import threading
 import urllib.request
@@ -15,8 +17,6 @@ from pathlib import Path
 import pytest
 
 from federation.serving import copying, model_sources
-from federation.system import parent_death
-from federation.telemetry import logs
 
 WEIGHTS = bytes(range(256)) * 10_000
 
@@ -104,18 +104,15 @@ def test_a_source_that_cannot_read_its_claim_ends_with_the_cause(claim: Path) ->
         assert "cannot be read from their claim" in sender.failure
 
 
-def test_a_pod_whose_source_never_answers_ends_with_the_cause(
-    claim: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(copying, "WAIT_SECONDS", 0.0)
-    monkeypatch.setattr(parent_death, "exit_on_sigterm", lambda: None)
-    monkeypatch.setattr(logs, "configure", lambda program: None)
+def test_a_pod_whose_source_never_answers_ends_with_the_cause(claim: Path) -> None:
+    program = "from federation.serving import copying; copying.WAIT_SECONDS = 0; exit(copying.main())"
     last_words = claim.with_name("last-words")
     with socket.socket() as source:  # it does not listen
         source.bind(("127.0.0.1", 0))
         address = f"127.0.0.1:{source.getsockname()[1]}"
         role = ["receive", f"--source={address}", f"--to={claim.with_name('copy')}"]
-        assert copying.main([f"--last-words={last_words}", *role]) == model_sources.NO_SOURCE_EXIT_CODE
+        ended = subprocess.run([sys.executable, "-c", program, f"--last-words={last_words}", *role])
+    assert ended.returncode == model_sources.NO_SOURCE_EXIT_CODE
     assert f"{address} has sent no copy for 0 s (no connection: " in last_words.read_text()
 
 
@@ -137,16 +134,19 @@ def _any_python(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch)
     ],
 )
 def test_a_member_that_is_special_or_leads_out_is_refused(
-    claim: Path, monkeypatch: pytest.MonkeyPatch, name: str, kind: bytes, target: str
+    claim: Path, name: str, kind: bytes, target: str
 ) -> None:
     member = tarfile.TarInfo(name.format(claim=claim))
     member.type, member.linkname = kind, target
     content = member.tobuf() + tarfile.TarInfo(copying.COMPLETE).tobuf()
     copy = claim.with_name("copy")
-    with sending(claim) as sender:
-        monkeypatch.setattr(sender, "write_archive", lambda stream: stream.write(content))
+    with socket.create_server(("127.0.0.1", 0)) as source, concurrent.futures.ThreadPoolExecutor(1) as thread:
+        receiving = thread.submit(copying.receive, source.getsockname(), copy, "word")
+        with source.accept()[0] as connection:
+            connection.recv(4096)
+            connection.sendall(b"HTTP/1.0 200 OK\r\n\r\n" + content)
         with pytest.raises(copying.NotCopied, match="leads out of the copy"):
-            copying.receive(sender.server_address, copy, "word")
+            receiving.result()
     assert not list(copy.iterdir()) and not (claim / "planted").exists()
 
 
