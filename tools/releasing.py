@@ -179,7 +179,9 @@ def _image_files(release: Release) -> Iterator[tuple[Path, str]]:
     """Yield each image's archive, and its reference by digest."""
     for path in release.files(f"*_{VERSION}_*.tar", "dist-images"):
         with tarfile.open(path) as tar:
-            (manifest,) = json.load(tar.extractfile("index.json"))["manifests"]
+            index = tar.extractfile("index.json")
+            assert index is not None
+            (manifest,) = json.load(index)["manifests"]
         yield path, f"{release.registry}/{path.name.partition('_')[0]}@{manifest['digest']}"
 
 

@@ -11,6 +11,7 @@ import hashlib
 import itertools
 import os
 import sys
+import time
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
@@ -21,7 +22,7 @@ from federation.runtime import jobs
 from hanse.lab import choose, interface, programs
 from hanse.lab.bare import busybox
 from tests.cluster import labs, places
-from tests.fakes import controlplane
+from tests.fakes import controlplane, release_files
 
 EDGES = 2
 MINOR = os.environ.get(controlplane.MINOR_VARIABLE) or programs.quickest_minor()
@@ -33,7 +34,7 @@ _places = itertools.count(1)
 
 def print_step(subject: str, step: str) -> None:
     """Progress of bringing a lab up, for who runs pytest with -s."""
-    print(f"  {subject}: {step}", file=sys.stderr, flush=True)
+    print(f"  {time.strftime('%X')} {subject}: {step}", file=sys.stderr, flush=True)
 
 
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
@@ -44,6 +45,8 @@ def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
     ours = [item for item in items if item.path.is_relative_to(Path(__file__).parent)]
     for item in ours:
         item.add_marker("cluster")
+        if _uses_a_shared_lab(item):
+            item.add_marker("shared_lab")
     first = iter(sorted(ours, key=_uses_a_shared_lab))
     items[:] = [next(first) if item in ours else item for item in items]
 
@@ -68,6 +71,11 @@ def machine() -> choose.Machine:
 @pytest.fixture(scope="session")
 def kubectl(machine: choose.Machine) -> Path:
     return programs.ensure(MINOR, lambda line: print_step("programs", line)).path("kubectl")
+
+
+@pytest.fixture(scope="session")
+def dist(tmp_path_factory: pytest.TempPathFactory) -> release_files.Files:
+    return release_files.find() or release_files.build(tmp_path_factory.mktemp("dist"))
 
 
 @pytest.fixture(scope="session")

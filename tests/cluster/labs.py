@@ -13,20 +13,39 @@ from typing import Any
 import yaml
 
 from hanse.lab import base
+from hanse.lab.bare import system
 
 IMAGE = "hanse.dev/lab/busybox:1"  # the small image with a shell that the fixture loads everywhere
 HUB_API = 6443
+LONGEST_DELAY_SECONDS = 1.5
 
 
 def wait_for(look: Callable[[], Any], description: str | Callable[[], str], *, every: float = 0.2) -> Any:
     """What `look` returns once that is something; a test that is ended while it waits says for what."""
+    began = time.monotonic()
     try:
         while not (result := look()):
-            time.sleep(every)
+            # Each look starts kubectl. In a long wait, that would take a third of a core from the pods.
+            time.sleep(max(every, min((time.monotonic() - began) / 5, LONGEST_DELAY_SECONDS)))
     except BaseException as error:
         error.add_note(f"while waiting for {description if isinstance(description, str) else description()}")
         raise
     return result
+
+
+def raise_processor_share(cgroup: str) -> None:
+    """Give a lab's control group four times the usual weight, if it exists.
+
+    Linux gives each session the same share as such a group, and each process of a simulation has its own
+    session. So all pods together would get no more than one of those processes.
+    """
+    weights = {
+        system.CGROUPS / "cpu" / cgroup / "cpu.shares": 4 * 1024,
+        system.CGROUPS / cgroup / "cpu.weight": 4 * 100,
+    }
+    for setting, weight in weights.items():
+        if setting.exists():
+            setting.write_text(str(weight))
 
 
 @dataclasses.dataclass(frozen=True)

@@ -75,16 +75,21 @@ class Shell:
             running.communicate()
 
 
+def link_clone(directory: Path, environment: Path) -> None:
+    """Make a directory look like a clone that has this environment as `.venv`."""
+    for path in ROOT.iterdir():
+        if not path.name.startswith((".venv", "hanse-runs")):
+            (directory / path.name).symlink_to(path)
+    (directory / ".venv").symlink_to(environment)
+
+
 @pytest.fixture
 def shell(machine: choose.Machine, kubectl: Path, tmp_path: Path) -> Iterator[Shell]:
     """A shell where a reader has it, in a clone with its environment; its lab is down afterwards.
 
     Not named `lab`: what uses the session's goes after what brings up its own.
     """
-    for path in ROOT.iterdir():
-        if not path.name.startswith((".venv", "hanse-runs")):
-            (tmp_path / path.name).symlink_to(path)
-    (tmp_path / ".venv").symlink_to(sys.prefix)
+    link_clone(tmp_path, Path(sys.prefix))
     environment = os.environ | {
         "HANSE_LAB": NAME,
         "PYTHONPATH": str(ROOT),  # whichever checkout the environment was made for

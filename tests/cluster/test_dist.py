@@ -9,7 +9,6 @@ import base64
 import hashlib
 import json
 import os
-import platform
 import shutil
 import sys
 from collections.abc import Iterator
@@ -25,9 +24,9 @@ from hanse.lab import interface, programs
 from tests.cluster import engine, labs
 from tests.cluster.conftest import CHECKOUT
 from tests.cluster.manual import ROOT, Shell, blocks
-from tests.fakes import guests
+from tests.fakes import guests, release_files
 from tests.process import test_machine_service
-from tools import conda, releasing
+from tools import conda
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]
 
@@ -40,23 +39,11 @@ TRAINING = "cardiology/hospitals"
 
 
 @pytest.fixture
-def dist(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    if directory := os.environ.get("HANSE_TEST_DIST"):
-        assert Path(directory, "hub-install.yaml").exists(), "first run: make dist REGISTRY=HOST/PATH"
-        return Path(directory)
-    release = releasing.Release(tmp_path_factory.mktemp("dist"), "registry.test/hanse")
-    for name, step in releasing.STEPS.items():
-        if name.startswith("dist-"):
-            step(release)
-    return release.directory
-
-
-@pytest.fixture
-def operator(dist: Path, kubectl: Path, tmp_path: Path, tmp_path_factory) -> Iterator[Shell]:
+def operator(dist: release_files.Files, kubectl: Path, tmp_path: Path, tmp_path_factory) -> Iterator[Shell]:
     """A shell with Docker, kind, Helm, the installed wheel, and a copy of the wheel's example."""
     variables = {name: value for name, value in os.environ.items() if name != "PYTHONPATH"}
     Shell(tmp_path, variables).type(f"""
-        ln -s {dist} dist
+        ln -s {dist.directory} dist
         {sys.executable} -m venv venv
         venv/bin/pip install --quiet dist/hanse-{VERSION}-*.whl
         cp -r "$(find venv/lib -type d -path '*/hanse/*' -name hospitals -prune)" example
@@ -132,7 +119,9 @@ def copy_model_with_kubectl(operator: Shell) -> bytes:
 
 
 @pytest.mark.promise("The files of a release train a model")
-def test_the_files_train_on_two_clusters_and_a_machine(operator: Shell, dist: Path, place: Path) -> None:
+def test_the_files_train_on_two_clusters_and_a_machine(
+    operator: Shell, dist: release_files.Files, place: Path
+) -> None:
     operator.type(f"hanse lab up --provider kind --edge {BY_MANIFEST} --edge {BY_CHART}")
     install_hub(operator)
     add_registry_password(operator)
@@ -149,8 +138,7 @@ def test_the_files_train_on_two_clusters_and_a_machine(operator: Shell, dist: Pa
     """)
 
     guest = guests.Guest(place, ("bubblewrap",))
-    (archive,) = dist.glob(f"*{VERSION}*{platform.machine()}*.run")
-    shutil.copy(archive, guest.path("/srv/site.run"))
+    shutil.copy(dist.site_archive, guest.path("/srv/site.run"))
     shutil.copytree(operator.directory / "example" / "edges" / MACHINE / "data", guest.path("/srv/heart"))
     invitation = operator.type(f"hanse token create --machine --cluster {MACHINE} --approve").split()[-1]
     with guest.booted(operator.enter):

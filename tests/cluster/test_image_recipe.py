@@ -96,6 +96,7 @@ def debian(mmdebstrap: Path, place: Path) -> Path:
 
 
 @pytest.mark.promise("Five lines add a system library to Hanse's image")
+@pytest.mark.release
 def test_the_recipe_adds_a_library_that_a_package_loads(
     tools: dict[str, Path], buildah: Callable[..., str], tmp_path: Path
 ) -> None:

@@ -39,11 +39,6 @@ def command_module(source: Path) -> str:
     return "hanse.cli.main" if (source / "hanse/cli").is_dir() else "coordinator.cli.main"
 
 
-def images_package(source: Path) -> str:
-    """Return the package of the module `images` in a checkout. It has moved since 0.5.0."""
-    return "hanse.distribution" if (source / "hanse/distribution").is_dir() else "hanse.lab"
-
-
 def kubectl_upgrade(source: Path) -> list[str]:
     """Return kubectl's arguments for a file or a kustomization."""
     return [*_documented("kubectl apply")[:-2], "-k" if source.is_dir() else "-f", str(source)]

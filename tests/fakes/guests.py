@@ -39,12 +39,19 @@ _CERTIFICATES = Path("/etc/ssl/certs/ca-certificates.crt")
 def _base(packages: Sequence[str], suite: str) -> Path:
     sandbox_host.install("debootstrap", "debootstrap")
     home = cache.directory(os.environ) / "-".join(("guest", suite, *packages))
-    if not home.exists():
-        with cache.new_directory(home) as partial:
-            included = ",".join(("systemd", "systemd-sysv", "sudo", *packages))
-            command = ["debootstrap", "--variant=minbase", f"--include={included}", suite, partial / "root"]
-            done = subprocess.run(["unshare", "--mount", *command], capture_output=True, text=True)
-            assert done.returncode == 0, done.stdout[-2000:] + done.stderr
+    with cache.locked(home.parent, home.name, print):
+        if not home.exists():
+            with cache.new_directory(home) as partial:
+                included = ",".join(("systemd", "systemd-sysv", "sudo", *packages))
+                command = [
+                    "debootstrap",
+                    "--variant=minbase",
+                    f"--include={included}",
+                    suite,
+                    partial / "root",
+                ]
+                done = subprocess.run(["unshare", "--mount", *command], capture_output=True, text=True)
+                assert done.returncode == 0, done.stdout[-2000:] + done.stderr
     return home / "root"
 
 

@@ -15,6 +15,10 @@ def _pinned(name: str, package: str, *, group: str = "", **further: object) -> P
 
 HELM = _pinned("helm", "helm.sh/helm/v4/cmd/helm")
 KIND = _pinned("kind", "sigs.k8s.io/kind", packages=Packages("kind", "kubernetes-kind", commands.OLDEST_KIND))
-METRICS_SERVER = _pinned("metrics-server", "sigs.k8s.io/metrics-server/cmd/metrics-server")
+METRICS_SERVER = _pinned(
+    "metrics-server", "sigs.k8s.io/metrics-server/cmd/metrics-server", is_optimized=False
+)
 KUEUE = _pinned("kueue", "sigs.k8s.io/kueue/cmd/kueue", is_optimized=False)
-FLUX = _pinned("kustomize-controller", "github.com/fluxcd/kustomize-controller", group="flux")
+FLUX = _pinned(
+    "kustomize-controller", "github.com/fluxcd/kustomize-controller", group="flux", is_optimized=False
+)

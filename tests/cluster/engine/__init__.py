@@ -8,6 +8,7 @@ stays as it is.
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import dataclasses
 import os
 import shutil
@@ -17,10 +18,14 @@ import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import IO
+
+import pytest
 
 from hanse.distribution import cache
 from hanse.lab import hosttools, kind, programs, releases
 from hanse.lab.bare import system
+from tests.cluster import labs
 from tests.cluster.engine import node
 from tests.programs import KIND
 
@@ -47,13 +52,38 @@ class Engine:
 
     environment: dict[str, str] = field(default_factory=dict)
     """More than this process has."""
-    enter: tuple[str, ...] = ()
-    """What to put before a command, so that it sees the ports of containers."""
+    network: Path | None = None
+    """Its network namespace, unless it is the machine's own engine."""
+
+    @property
+    def enter(self) -> tuple[str, ...]:
+        """What to put before a command, so that it sees the ports of containers."""
+        return ("nsenter", f"--net={self.network}") if self.network else ()
 
     def run(self, *command: str | Path) -> subprocess.CompletedProcess[str]:
         """Run a command to its end."""
         environment = {**os.environ, **self.environment}
         return subprocess.run([*self.enter, *command], capture_output=True, text=True, env=environment)
+
+    @contextlib.contextmanager
+    def entered(self) -> Iterator[None]:
+        """Let this thread, and all that it starts, reach Docker and its containers.
+
+        With an engine of the tests, they reach nothing else meanwhile.
+        """
+        with pytest.MonkeyPatch.context() as patch, contextlib.ExitStack() as stack:
+            for name, value in self.environment.items():
+                patch.setenv(name, value)
+            if self.network:
+                stack.callback(_enter_network, stack.enter_context(Path("/proc/thread-self/ns/net").open()))
+                _enter_network(stack.enter_context(self.network.open()))
+            yield
+
+
+def _enter_network(namespace: IO[str]) -> None:
+    """Python has os.setns only from 3.12."""
+    if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), 0):
+        raise OSError(ctypes.get_errno(), f"cannot enter {namespace.name}")
 
 
 @contextlib.contextmanager
@@ -92,7 +122,7 @@ def running(name: str, directory: Path, print_step: cache.Progress) -> Iterator[
     socket = f"unix://{directory / 'docker.sock'}"
     engine = Engine(
         {"DOCKER_HOST": socket, "PATH": path, "HANSE_NODE_IMAGE": IMAGE},
-        ("nsenter", f"--net=/run/netns/{name}"),
+        Path("/run/netns", name),
     )
     _remove(name)
     subprocess.run(["ip", "netns", "add", name], check=True)
@@ -117,6 +147,9 @@ def running(name: str, directory: Path, print_step: cache.Progress) -> Iterator[
         print_step("importing the node image")
         done = engine.run("docker", "import", *node.CHANGES, archive, IMAGE)
         assert done.returncode == 0, done.stderr
+        # The first container creates the control group.
+        engine.run("docker", "run", "--rm", "--network=none", "--entrypoint=true", IMAGE)
+        labs.raise_processor_share(name)
         yield engine
     finally:
         _remove(name)

@@ -19,9 +19,10 @@ import pytest
 
 from hanse.distribution import images
 from hanse.lab import choose, interface
-from hanse.lab.bare import provider
+from hanse.lab.bare import layout, provider
 from hanse.simulation.clusters import engine, federation
 from tests.cluster import conftest as cluster
+from tests.cluster import labs
 from tests.cluster.federation.trainings import Clusters
 
 REUSED_LAB = os.environ.get("HANSE_TEST_FEDERATION", "")
@@ -58,6 +59,7 @@ def federated(
             if not reused_lab:
                 lab.down(cluster.print_step)
             lab.up(plan, cluster.print_step)
+            labs.raise_processor_share(layout.cgroup_root(name))
             archive = pack(building.result())
         lab.load([archive], plan.clusters)
         asyncio.run(_federate(lab_federation, edges) if joins else lab_federation.install_hub())

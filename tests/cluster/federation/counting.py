@@ -31,6 +31,14 @@ def held():
             time.sleep(0.05)
 
 
+def read_offset(context):
+    """Return the number in the edge's file, if the node config names one."""
+    if "offset" not in context.node_config:
+        return 0.0
+    with open(context.node_config["offset"]) as file:
+        return float(file.read())
+
+
 @app.train()
 def train(message, context):
     number = int(message.content["config"]["server-round"])
@@ -42,7 +50,7 @@ def train(message, context):
         held()
     given = sum(float(array.numpy().sum()) for array in message.content["arrays"].values())
     values = {
-        name: array.numpy() * np.float32(1.1) + np.float32(state["calls"] / 7)
+        name: array.numpy() * np.float32(1.1) + np.float32(state["calls"] / 7 + read_offset(context))
         for name, array in message.content["arrays"].items()
     }
     content = {

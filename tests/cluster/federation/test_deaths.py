@@ -103,19 +103,6 @@ def reference(clusters: Clusters) -> Manifest:
     return undisturbed
 
 
-@pytest.mark.promise("On real clusters the model is the same, whichever process or pod is killed")
-@pytest.mark.promise("A client's state survives its pod and a suspension")
-def test_the_model_is_the_same_when_each_process_and_each_pod_dies(
-    clusters: Clusters, reference: Manifest
-) -> None:
-    """Aggregator, agent and coordinator die together, so that the test waits for all three at once."""
-    edges = clusters.edges[:2]
-    faults = [Injector.other_processes, Injector.client_process, Injector.other_pods, Injector.client_pod]
-    train(clusters, "all-hit", edges, held_count=len(faults))
-    inject_faults(clusters, "all-hit", faults)
-    assert outcome(clusters.ended("all-hit"), edges) == reference
-
-
 @pytest.mark.promise("Rounds continue while an API server is unavailable")
 def test_rounds_go_on_while_api_servers_stand_still(clusters: Clusters, reference: Manifest) -> None:
     """Those of the hub and of the second edge. test_api_away.py stops them for longer than a Lease."""

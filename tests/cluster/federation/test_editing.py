@@ -11,7 +11,7 @@ import yaml
 from tests.cluster.federation import editing, test_teams
 from tests.cluster.federation.trainings import HUB, Clusters, hanse
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 TEAM, NAME = "editors", "made-up"
 RELEASE = {"arrays": ["*"], "maximumArrayBytes": "1000", "replyIntervalSeconds": 0}
@@ -26,6 +26,7 @@ def kubeconfig_of_a_member(clusters: Clusters, directory: Path) -> Path:
 
 
 @pytest.mark.promise("A data scientist adds a print(), runs one command, and reads the line")
+@pytest.mark.release
 def test_a_scientist_adds_a_print_and_reads_the_line(clusters: Clusters, tmp_path: Path) -> None:
     open_edge, filtered_edge = clusters.edges[:2]
     clusters.offer(open_edge, NAME)

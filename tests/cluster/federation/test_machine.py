@@ -21,11 +21,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from hanse.lab import choose
 from hanse.lab.bare import provider, system
 from hanse.simulation.clusters import federation, objects
 from hanse.simulation.local import known_members, scenario
-from tests.cluster.federation import conftest, trainings
+from tests.cluster.federation import trainings
 from tests.cluster.federation.trainings import HUB, Clusters
 from tests.fakes import package_index
 from tests.process import machines as sites
@@ -78,9 +77,13 @@ asyncio.run(main())
 """
 
 
-@pytest.fixture(scope="module")
-def clusters(machine: choose.Machine, kubectl: Path) -> Iterator[Clusters]:
-    yield from conftest.federated("machine", CLUSTERS, kubectl, conftest.REUSED_LAB)
+@pytest.fixture(scope="module", autouse=True)
+def own_offers(clusters: Clusters) -> Iterator[None]:
+    """Other files offer the hospitals' data too, at more edges and without masks."""
+    clusters.withdraw_offers()
+    yield
+    clusters.kubectl(HUB, "delete", "ft", "--all", "-n", NAMESPACE)
+    clusters.withdraw_offers()
 
 
 @pytest.fixture(scope="module")
@@ -103,6 +106,7 @@ def site(
         assert joined.document("leave")["hubTold"] is True
     finally:
         joined.end()
+        clusters.kubectl(HUB, "delete", "edgecluster", MACHINE, "--ignore-not-found")
 
 
 @contextlib.contextmanager
@@ -158,6 +162,7 @@ def hanse(variables: Mapping[str, str], *words: object) -> str:
 @pytest.mark.parametrize(
     "case", ["plain", "packages-proxy", "masks", "packages-masks", "kill", "packages-masks-kill"]
 )
+@pytest.mark.release("packages-masks-kill")
 def test_the_model_is_that_of_the_simulation(
     clusters: Clusters, site: sites.Site, behind_nat: tuple[str, ...], tmp_path: Path, case: str
 ) -> None:
@@ -198,7 +203,7 @@ def test_the_model_is_that_of_the_simulation(
         )
 
     assert status["phase"] == "Completed", (status, site.diagnostics())
-    assert [entry["state"] for entry in status["clusters"]] == ["Completed"] * 3
+    assert trainings.participants(status) == dict.fromkeys((*CLUSTERS, MACHINE), "Completed")
     assert status["model"]["sha256"] == simulated["model"]["sha256"]
     if "packages" in case:
         assert list(site.at.packages.glob("environments/*/python/lib/*/site-packages/brought"))

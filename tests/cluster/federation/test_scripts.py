@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -11,9 +10,7 @@ import pytest
 import yaml
 from safetensors.numpy import load_file
 
-from hanse.lab import choose
-from hanse.lab.bare import provider, system
-from tests.cluster.federation import conftest, trainings
+from tests.cluster.federation import test_machine, trainings
 from tests.cluster.federation.trainings import HUB, Clusters
 from tests.process import federations
 from tests.process import machines as sites
@@ -21,28 +18,17 @@ from tests.process import test_scripts as scripts
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
-CLUSTER, MACHINE = "budapest", "zurich"
+CLUSTER, MACHINE = "budapest", test_machine.MACHINE
 RULE = federations.allow_all() | {"release": scripts.RELEASE}
 
-
-@pytest.fixture(scope="module")
-def clusters(machine: choose.Machine, kubectl: Path) -> Iterator[Clusters]:
-    yield from conftest.federated("scripts", (CLUSTER,), kubectl, conftest.REUSED_LAB)
+behind_nat, site = test_machine.behind_nat, test_machine.site
 
 
-@pytest.fixture(scope="module")
-def site(
-    clusters: Clusters, bare: provider.Bare, tmp_path_factory: pytest.TempPathFactory
-) -> Iterator[sites.Site]:
-    options = ("--machine", "--cluster", MACHINE, "--approve", "--hub", clusters.door)
-    line = trainings.hanse("token", "create", *options, kubeconfig=clusters.lab.kubeconfig(HUB))
-    behind_nat = "nsenter", f"--net={system.NETNS / bare.node(CLUSTER).cluster.netns}"
-    joined = sites.Site(tmp_path_factory.mktemp("m") / "m", behind_nat)
-    try:
-        joined.join(shlex.split(line)[-1])
-        yield joined
-    finally:
-        joined.end()
+@pytest.fixture(autouse=True)
+def _withdraw_offers(clusters: Clusters) -> Iterator[None]:
+    """The rule would also hold for the trainings of other files."""
+    yield
+    clusters.withdraw_offers()
 
 
 def declare_data(mine: Path, edge: str, number: int) -> dict[str, Any]:
@@ -51,6 +37,7 @@ def declare_data(mine: Path, edge: str, number: int) -> dict[str, Any]:
 
 
 @pytest.mark.promise("Flower scripts train on a cluster and a machine, behind a release")
+@pytest.mark.release
 def test_the_model_is_the_one_that_the_scripts_compute(
     clusters: Clusters, site: sites.Site, tmp_path: Path
 ) -> None:
@@ -78,10 +65,7 @@ def test_the_model_is_the_one_that_the_scripts_compute(
     trainings.hanse("apply", str(mine), "--no-watch", "--yes", kubeconfig=kubeconfig)
     status = clusters.ended("mine", namespace)
     assert status["phase"] == "Completed", (status, site.diagnostics())
-    assert {entry["name"]: entry["state"] for entry in status["clusters"]} == {
-        CLUSTER: "Completed",
-        MACHINE: "Completed",
-    }
+    assert trainings.participants(status) == {CLUSTER: "Completed", MACHINE: "Completed"}
     trainings.hanse("models", f"{namespace}/mine", "--to", str(tmp_path / "fetched"), kubeconfig=kubeconfig)
     (model,) = (tmp_path / "fetched").rglob("model.safetensors")
     assert load_file(model)["0"] == pytest.approx(scripts.compute_model(2), abs=1e-12)

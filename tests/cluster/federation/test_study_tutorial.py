@@ -77,6 +77,7 @@ def sites(
 
 
 @pytest.mark.promise("The tutorial of a study works as written, up to real sites with four commands each")
+@pytest.mark.release
 def test_a_study_goes_from_a_file_to_real_sites(
     reader: manual.Shell, clusters: Clusters, sites: dict[str, machines.Site], tmp_path: Path
 ) -> None:
@@ -119,7 +120,9 @@ def test_a_study_goes_from_a_file_to_real_sites(
             review = type_as(owner, steps[owner][3])
             assert "Is heart disease more common in men" in review
             assert "Hanse's template study, unchanged" in review
-            assert re.search(r"at most [\d.]+ kB in this training", review), review
+            assert re.search(
+                r"and \d+,\d{3} bytes in the [\d,]+ replies of a training", " ".join(review.split())
+            ), review
         print_step("review", review)
         followed = applying.communicate()
         assert applying.returncode == 0, (followed, sites["zurich"].diagnostics())

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.cluster.federation import conftest, counting, trainings
+from tests.cluster.federation import counting, trainings
 from tests.cluster.federation.trainings import HUB, Clusters, Manifest, eventually, hanse
 from tests.process import federations
 
@@ -42,10 +42,26 @@ spec: {policyName: cost-center, validationActions: [Deny]}
 """
 
 
-@pytest.fixture(scope="module")
-def clusters(kubectl: Path) -> Iterator[Clusters]:
-    """A lab that no other file uses afterwards."""
-    yield from conftest.federated("teams", EDGES, kubectl, conftest.REUSED_LAB)
+@pytest.fixture
+def strict_clusters(clusters: Clusters) -> Iterator[None]:
+    """Each pod needs a label, which the pod defaults add. Each of the two edges has one slot."""
+
+    def set_slots(count: int | None) -> None:
+        change = json.dumps({"spec": {"maximumTrainings": count}})
+        clusters.kubectl(HUB, "patch", "edgecluster", *EDGES, "--type=merge", "-p", change)
+
+    objects = {}
+    for cluster, namespace in ((HUB, "hanse-system"), *((edge, "hanse") for edge in EDGES)):
+        settings = {"pods.yaml": f"labels: {{cost-center: {cluster}}}"}
+        defaults = core("ConfigMap", "hanse-pod-defaults", namespace, data=settings)
+        objects[cluster] = [defaults, *yaml.safe_load_all(ADMISSION)]
+        clusters.apply(cluster, *objects[cluster])
+    clusters.kubectl(HUB, "delete", "ft", "--all", "-A")
+    set_slots(1)
+    yield
+    set_slots(None)
+    for cluster, manifests in objects.items():
+        clusters.kubectl(cluster, "delete", "-f-", stdin=yaml.safe_dump_all(manifests))
 
 
 def core(kind: str, name: str, namespace: str, **fields: object) -> Manifest:
@@ -76,17 +92,12 @@ def apply_as(clusters: Clusters, kubeconfig: Path, team: str, names: list[str], 
 
 
 @pytest.mark.promise("One team's trainings do not keep another team from the edges")
+@pytest.mark.usefixtures("strict_clusters")
+@pytest.mark.release
 def test_two_teams_share_two_edges(clusters: Clusters, tmp_path: Path) -> None:
-    for cluster, namespace in ((HUB, "hanse-system"), *((edge, "hanse") for edge in EDGES)):
-        settings = {"pods.yaml": f"labels: {{cost-center: {cluster}}}"}
-        defaults = core("ConfigMap", "hanse-pod-defaults", namespace, data=settings)
-        clusters.apply(cluster, defaults, *yaml.safe_load_all(ADMISSION))
     for edge in EDGES:
         clusters.offer(edge, "heart", {"held-1": True})
         clusters.offer(edge, "lungs")
-        clusters.kubectl(
-            HUB, "patch", "edgecluster", edge, "--type=merge", '-p={"spec":{"maximumTrainings":1}}'
-        )
     heart, lungs = (set_up_team(clusters, team, tmp_path) for team in TEAMS)
     limits = {"limits": [{"type": "Container", "min": {"memory": "200Mi"}}]}
     clusters.apply(HUB, core("LimitRange", "minimum", "lungs", spec=limits))
@@ -104,7 +115,7 @@ def test_two_teams_share_two_edges(clusters: Clusters, tmp_path: Path) -> None:
         assert client["metadata"]["labels"]["cost-center"] == edge
 
     # The clients of `heart` wait in their first round, so `single` ends only if it gets the next slot.
-    clusters.release("many-00")
+    clusters.release("many-00", EDGES)
     eventually(lambda: not clusters.get(HUB, "ft", "lungs"), "the end of lungs/single and of its TTL")
     assert clusters.status("many-00", "heart")["phase"] == "Completed"
     clusters.until("many-01", lambda status: status["phase"] != "Waiting", "heart", every=2)

@@ -16,7 +16,7 @@ from tests.process import machines as sites
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
-clusters, behind_nat, site = test_machine.clusters, test_machine.behind_nat, test_machine.site
+own_offers, behind_nat, site = test_machine.own_offers, test_machine.behind_nat, test_machine.site
 ON_A_CLAIM, IN_A_CONFIG_MAP = CLUSTERS
 
 READS_ONCE = '''

@@ -9,7 +9,6 @@ import asyncio
 import dataclasses
 import functools
 import json
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -173,23 +172,15 @@ def all_train(status: trainings.Manifest) -> bool:
     return status["phase"] == "Running" and states == ["Training"] * len(EDGES)
 
 
-def print_logs(clusters: Clusters) -> None:
-    for place in (HUB, *EDGES):
-        print(place, clusters.kubectl(place, "get", "pods,events", "-A", check=False)[-6000:])
-        for pod in clusters.get(place, "pods", "", "-A", "-l", "app.kubernetes.io/name=hanse"):
-            name, namespace = pod["metadata"]["name"], pod["metadata"]["namespace"]
-            log = ("logs", name, "-n", namespace, "--all-containers", "--tail=30")
-            print(place, name, clusters.kubectl(place, *log, check=False), sep="\n")
-
-
 @pytest.mark.promise(
     "A training survives a new CA, a leak of its key, a new address, and drained and lost nodes"
 )
+@pytest.mark.release
 def test_a_training_lasts_through_the_years(clusters: Clusters, tmp_path: Path) -> None:
     if not isinstance(clusters.lab, provider.Bare):
         pytest.skip("only the bare provider has second nodes")
     years, held_rounds = Years(clusters, tmp_path), range(2, 2 * len(STEPS) + 1, 2)
-    try:
+    with clusters.logs_after_a_failure():
         begin(clusters, "undisturbed", range(0))
         begin(clusters, TRAINING, held_rounds)
         undisturbed = clusters.ended("undisturbed")
@@ -197,7 +188,7 @@ def test_a_training_lasts_through_the_years(clusters: Clusters, tmp_path: Path) 
         for number, step in zip(held_rounds, STEPS, strict=True):
             for edge in EDGES:
                 until_held(clusters, edge, number)
-            cluster.print_step("years", f"{time.strftime('%X')} {step.__name__}")
+            cluster.print_step("years", step.__name__)
             step(years)
             for edge in EDGES:  # a client that was ended repeats its round
                 until_held(clusters, edge, number)
@@ -208,6 +199,3 @@ def test_a_training_lasts_through_the_years(clusters: Clusters, tmp_path: Path) 
         assert status["model"]["sha256"] == undisturbed["model"]["sha256"]
         for edge in EDGES:
             years.hanse(edge, "audit", "verify")
-    except BaseException:
-        print_logs(clusters)
-        raise

@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import contextlib
 import json
 import subprocess
 import sys
 import tempfile
 import textwrap
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -58,6 +59,22 @@ class Clusters:
         text = yaml.safe_dump_all(objects, sort_keys=False)
         self.kubectl(cluster, "apply", "--server-side", "--force-conflicts", "-f", "-", stdin=text)
 
+    @contextlib.contextmanager
+    def logs_after_a_failure(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException:
+            for cluster in (HUB, *self.edges):
+                self._print_logs(cluster)
+            raise
+
+    def _print_logs(self, cluster: str) -> None:
+        print(cluster, self.kubectl(cluster, "get", "events,pods", "-A", check=False)[-6000:])
+        for pod in self.get(cluster, "pods", "", "-A", "-l", "app.kubernetes.io/name=hanse"):
+            name, namespace = pod["metadata"]["name"], pod["metadata"]["namespace"]
+            log = ("logs", name, "-n", namespace, "--all-containers", "--tail=30")
+            print(cluster, name, self.kubectl(cluster, *log, check=False), sep="\n")
+
     # -- the edge's owner ----------------------------------------------------------------------------
 
     def offer(
@@ -92,6 +109,11 @@ class Clusters:
             _own("EdgeDataset", dataset, "hanse", spec),
             _own("EdgePolicy", dataset, "hanse", {"rules": list(allowed)}),
         )
+
+    def withdraw_offers(self) -> None:
+        """Delete the data sets and policies of all edges."""
+        for edge in self.edges:
+            self.kubectl(edge, "delete", "edgedatasets,edgepolicies", "--all", "-n", "hanse")
 
     def join(self, edge: str) -> None:
         """Join again with a new token, as the two operators do."""
@@ -226,6 +248,11 @@ def condition(status: Mapping[str, Any], type_: str) -> Manifest:
 def of_cluster(status: Mapping[str, Any], name: str) -> Manifest:
     """Return what a status says of a cluster; empty if nothing."""
     return next((entry for entry in status.get("clusters", []) if entry["name"] == name), {})
+
+
+def participants(status: Mapping[str, Any]) -> dict[str, str]:
+    """Return the state of each cluster, without those that the training has excluded."""
+    return {entry["name"]: entry["state"] for entry in status["clusters"] if entry["state"] != "Excluded"}
 
 
 def packed(client_app: str, server_app: str, pyproject: str = federations.PYPROJECT) -> bytes:

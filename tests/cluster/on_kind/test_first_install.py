@@ -22,8 +22,8 @@ from hanse.distribution.images.targets import ENVIRONMENT
 from hanse.lab import hosttools, interface, programs, releases
 from hanse.lab.bare import inside
 from tests.cluster import engine, labs, test_image_recipe
-from tests.cluster.conftest import CHECKOUT
 from tests.cluster.manual import ROOT, Shell
+from tests.cluster.on_kind.conftest import LAB
 from tests.fakes import controlplane
 from tools import conda
 
@@ -31,13 +31,15 @@ pytestmark = [pytest.mark.full, pytest.mark.timeout(5400)]
 
 tools = test_image_recipe.tools
 
-LAB = f"install-{CHECKOUT}"
 BASE_IMAGE = "docker.io/library/python:3.11-slim-bookworm"
 PODMAN = releases.HostTools("podman", ("podman", "conmon"))
+STORAGE = test_image_recipe.CACHE / "podman"
+"""Layers stay there for a week, so that a second run does not install the same packages again."""
+RUNTIME = Path("/run/hanse-tests-podman")
 
 
 @pytest.fixture
-def with_podman(tools: dict[str, Path], tmp_path: Path) -> Iterator[dict[str, str]]:
+def with_podman(tools: dict[str, Path], tmp_path: Path) -> dict[str, str]:
     """The variables of a shell with a Podman that has its own storage, and the base image."""
     with cache.locked(test_image_recipe.CACHE, "tools", print):
         unpacked = hosttools.unpack([PODMAN], test_image_recipe.CACHE, print)
@@ -52,9 +54,9 @@ def with_podman(tools: dict[str, Path], tmp_path: Path) -> Iterator[dict[str, st
             export HOME={tmp_path}/home CONTAINERS_CONF={tmp_path}/containers.conf
             export CONTAINERS_REGISTRIES_CONF={tmp_path}/registries.conf
             [ "$1" != build ] || set -- "$@" --network host
-            exec {unpacked["podman"]} --root {tmp_path}/root --runroot {tmp_path}/run \\
+            exec {unpacked["podman"]} --root {STORAGE}/root --runroot {RUNTIME}/run \\
                 --storage-driver overlay --cgroup-manager cgroupfs --events-backend none --runtime {runc} \\
-                --conmon {unpacked["conmon"]} --tmpdir {tmp_path}/tmp \\
+                --conmon {unpacked["conmon"]} --tmpdir {RUNTIME}/tmp \\
                 --network-config-dir {tmp_path}/networks "$@"
         """,
     }
@@ -69,11 +71,11 @@ def with_podman(tools: dict[str, Path], tmp_path: Path) -> Iterator[dict[str, st
     }
     shell = Shell(tmp_path, variables)
     shell.type(f"""
+        podman image prune --all --force --filter until=168h
         podman pull docker-archive:{test_image_recipe.debian(tools["mmdebstrap"], tmp_path)}
         podman build --pull-never --tag {BASE_IMAGE} base
     """)
-    yield variables
-    shell.type("podman rmi --all --force")
+    return variables
 
 
 @contextlib.contextmanager
@@ -85,9 +87,11 @@ def running(*command: object) -> Iterator[None]:
             process.kill()
 
 
+@pytest.mark.release
+@pytest.mark.usefixtures("empty_clusters")
 @pytest.mark.promise("Two commands install a hub")
 def test_two_commands_install_a_hub_on_kind(
-    with_podman: dict[str, str], kubectl: Path, tmp_path: Path, tmp_path_factory: pytest.TempPathFactory
+    with_podman: dict[str, str], kubectl: Path, tmp_path: Path, docker: engine.Engine
 ) -> None:
     (port,) = controlplane.free_ports(1)
     build, install = (
@@ -97,39 +101,30 @@ def test_two_commands_install_a_hub_on_kind(
     clone = tmp_path / "clone"
     subprocess.run(["git", "clone", "--quiet", ROOT, clone], check=True)
     with_podman.pop("PYTHONPATH", None)
-    with engine.running(LAB, tmp_path_factory.mktemp("engine"), print) as docker:
-        if not docker.enter:
-            pytest.skip("the registry is wired to the tests' own Docker")
-        # The registry is beside the node. Both this machine and the node reach it as `localhost`.
-        registry = running(*docker.enter, conda.program("crane"), "registry", "serve", f"--address=:{port}")
-        forwarder, port_file = Path(inside.__file__).with_name("forward.py"), tmp_path / "port"
-        forwarding = running(
-            sys.executable, forwarder, f"/run/netns/{LAB}", "127.0.0.1", port, port, port_file
-        )
-        with registry, forwarding:
-            labs.wait_for(port_file.exists, "the way to the registry")
-            pushed = Shell(clone, with_podman).type(build)
-            assert f"Next: {install}" in pushed
+    if not docker.enter:
+        pytest.skip("the registry is wired to the tests' own Docker")
+    # The registry is beside the node. Both this machine and the node reach it as `localhost`.
+    registry = running(*docker.enter, conda.program("crane"), "registry", "serve", f"--address=:{port}")
+    forwarder, port_file = Path(inside.__file__).with_name("forward.py"), tmp_path / "port"
+    forwarding = running(sys.executable, forwarder, docker.network, "127.0.0.1", port, port, port_file)
+    with registry, forwarding:
+        labs.wait_for(port_file.exists, "the way to the registry")
+        pushed = Shell(clone, with_podman).type(build)
+        assert f"Next: {install}" in pushed
 
-            variables = with_podman | docker.environment | {"HANSE_LAB": LAB}
-            variables["PATH"] = f"{clone}/.venv/bin:{docker.environment['PATH']}:{kubectl.parent}"
-            operator = Shell(clone, variables, docker.enter)
-            try:
-                operator.type(f"""
-                    hanse lab up --provider kind --edges 1
-                    export KUBECONFIG=$(hanse lab kubeconfig hub)
-                    node=$(kubectl get nodes -o jsonpath='{{.items[0].metadata.name}}')
-                    gateway=$(docker exec $node ip route show default | cut -d' ' -f3)
-                    docker exec --detach $node socat TCP-LISTEN:{port},fork,reuseaddr TCP:$gateway:{port}
-                """)
-                installed = operator.type(f"{install} ARGS='--node-port {interface.HUB_NODE_PORT}'")
-                print(installed)
-                assert f"the hub runs Hanse {VERSION}, and edges reach it at" in installed
-                hub = json.loads(operator.type("make install ARGS='-o json'"))["hub"]
-                assert hub.endswith(f":{interface.HUB_NODE_PORT}")
-                invitation = operator.type("hanse token create --cluster zurich")
-                assert (
-                    f"hanse join {hub} " in invitation and f"--registry localhost:{port}/hanse" in invitation
-                )
-            finally:
-                operator.type("hanse lab down")
+        variables = with_podman | docker.environment | {"HANSE_LAB": LAB}
+        variables["PATH"] = f"{clone}/.venv/bin:{docker.environment['PATH']}:{kubectl.parent}"
+        operator = Shell(clone, variables, docker.enter)
+        operator.type(f"""
+            export KUBECONFIG=$(hanse lab kubeconfig hub)
+            node=$(kubectl get nodes -o jsonpath='{{.items[0].metadata.name}}')
+            gateway=$(docker exec $node ip route show default | cut -d' ' -f3)
+            docker exec --detach $node socat TCP-LISTEN:{port},fork,reuseaddr TCP:$gateway:{port}
+        """)
+        installed = operator.type(f"{install} ARGS='--node-port {interface.HUB_NODE_PORT}'")
+        print(installed)
+        assert f"the hub runs Hanse {VERSION}, and edges reach it at" in installed
+        hub = json.loads(operator.type("make install ARGS='-o json'"))["hub"]
+        assert hub.endswith(f":{interface.HUB_NODE_PORT}")
+        invitation = operator.type("hanse token create --cluster zurich")
+        assert f"hanse join {hub} " in invitation and f"--registry localhost:{port}/hanse" in invitation

@@ -8,17 +8,17 @@ import json
 import re
 import shlex
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from playwright.async_api import Page, expect
 
-from tests.cluster import labs, manual
+from tests.cluster import engine, labs, manual
 from tests.fakes import browser, owner_page
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
 
-shell = manual.shell
 PAGE = "edge/first-approval.md"
 TEXT = (manual.ROOT / "docs" / PAGE).read_text("utf-8")
 TRAINING = "cardiology/hospitals"
@@ -52,11 +52,11 @@ class Owner:
 
 
 def until_it_waits(owner: Owner) -> None:
-    """Steps 1 to 4, on a lab without the second edge, which the tutorial does not use."""
+    """Steps 1 to 4."""
     _, lab_up = manual.blocks("operate/first-hub.md", "1. Start the clusters")
     (install,) = manual.blocks("operate/first-hub.md", "2. Install the hub")
     hub = dataclasses.replace(owner.shell)
-    printed = hub.type(f"{lab_up.replace(' --edge cleveland', '')}\n{install}")
+    printed = hub.type(f"{lab_up}\n{install}")
     (line,) = re.findall(r"^hanse join .* --name zurich .*$", printed, re.MULTILINE)
     (join,) = manual.blocks(PAGE, "1. Join")
     (documented,) = re.findall(r"^hanse join .*$", join, re.MULTILINE)
@@ -111,9 +111,11 @@ def feed_a_siem(owner: Owner) -> None:
     """What the page about the gate says of archives, standard output and metrics, with a real gate."""
     (log,) = json.loads(owner.shell.type("hanse audit verify -o json"))["logs"]
     (owner.shell.directory / "key.pub").write_text(log["publicKey"])
-    follow = f"hanse audit show -o json --follow --after {log['lastLine']}"
+    follow = f"hanse audit show -o json --follow --after {log['lastLine'] - 1}"
     with owner.shell.typing(follow, subprocess.PIPE) as follower:
         assert follower.stdout
+        # It outlasts a restart of the gate only after its first answer.
+        assert json.loads(follower.stdout.readline())["metadata"]["sequence"] == log["lastLine"]
         settings = json.loads(owner.shell.type("kubectl -n hanse get configmap hanse-agent -o json"))
         config = json.loads(settings["data"]["config.json"])
         config["kubernetes"] |= {"audit_to_stdout": True, "metrics_port": 9090}
@@ -145,11 +147,19 @@ def feed_a_siem(owner: Owner) -> None:
     )
 
 
+@pytest.fixture
+def shell(with_docker: manual.Shell, docker: engine.Engine, empty_clusters: object) -> Iterator[manual.Shell]:
+    """The browser must be in the network of `hanse ui`, from which it cannot be installed."""
+    if not browser.program():
+        pytest.skip("there is no Chromium; install Debian's package chromium")
+    with docker.entered():
+        yield with_docker
+
+
+@pytest.mark.release
 @pytest.mark.promise("A new owner joins, reads and approves code in a browser, and proves what has left")
 async def test_the_tutorial_works_as_written(shell: manual.Shell, tmp_path: Path) -> None:
-    if not (program := browser.program()):
-        pytest.skip("there is no Chromium; install Debian's package chromium")
-    owner = Owner(shell)
+    owner, program = Owner(shell), browser.program()
     try:
         await asyncio.to_thread(until_it_waits, owner)
         (command,) = manual.blocks(PAGE, "5. Read the code, and approve it")
@@ -171,7 +181,7 @@ async def test_the_tutorial_works_as_written(shell: manual.Shell, tmp_path: Path
         for text in (
             "Predict heart disease",
             "after-review",
-            "by administrator at",
+            "by kubernetes-admin at",
             "WrongShape",
             "form one chain",
         ):

@@ -1,4 +1,4 @@
-"""Follows the two tutorials with three clusters, and some commands of other pages, on a separate lab.
+"""Follows the two tutorials with three clusters, and some commands of other pages.
 
 Where the manual says to wait, or to press Ctrl-C, the test does so.
 """
@@ -7,16 +7,13 @@ from __future__ import annotations
 
 import dataclasses
 import json
-import os
 import re
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
 
-from hanse.distribution import images
 from hanse.simulation.clusters import engine as simulation
-from tests.cluster import engine, labs, manual
+from tests.cluster import labs, manual
 from tests.cluster.manual import ROOT, Shell, blocks
 
 pytestmark = pytest.mark.full
@@ -26,23 +23,27 @@ PAGE = "operate/first-hub.md"
 EDGES = ("zurich", "cleveland")
 
 
-@pytest.fixture(params=["bare", "kind"])
-def reader(request: pytest.FixtureRequest, shell: Shell, tmp_path_factory) -> Iterator[Shell]:
-    """A shell on a machine without Docker, or with it."""
-    if request.param == "bare":
-        yield shell
-        return
-    images.ready(simulation.TARGETS, print)  # into the cache, as an engine of the tests has no way out
-    with engine.running(manual.NAME, tmp_path_factory.mktemp("engine"), print) as docker:
-        with_docker = Shell(shell.directory, shell.environment | docker.environment, docker.enter)
-        with_docker.environment["PATH"] += os.pathsep + shell.environment["PATH"]
-        try:
-            yield with_docker
-        finally:
-            with_docker.type(".venv/bin/hanse lab down")
+@pytest.fixture(params=["kind", "bare"])
+def provider(request: pytest.FixtureRequest) -> str:
+    return request.param
 
 
+@pytest.fixture
+def reader(request: pytest.FixtureRequest, provider: str) -> Shell:
+    """A shell on a machine with Docker, or without it."""
+    return request.getfixturevalue("with_docker" if provider == "kind" else "shell")
+
+
+@pytest.fixture
+def without_hanse(request: pytest.FixtureRequest, provider: str) -> None:
+    """Earlier tests have used the clusters on kind."""
+    if provider == "kind":
+        request.getfixturevalue("empty_clusters")
+
+
+@pytest.mark.usefixtures("without_hanse")
 @pytest.mark.promise("The quick starts of the manual work as written")
+@pytest.mark.release("kind")
 def test_the_quick_starts_work_as_written(reader: Shell) -> None:
     """Hub, edges and data scientist: from an empty machine to a model, a suspension, a refusal, a goodbye."""
     _, lab_up = blocks(PAGE, "1. Start the clusters")
@@ -51,7 +52,7 @@ def test_the_quick_starts_work_as_written(reader: Shell) -> None:
     apply, lower_and_fetch = blocks(PAGE, "4. Train")
     start_longer, suspend, resume = blocks(PAGE, "5. Suspend and resume")
     (journal,) = blocks("guide/troubleshooting.md", "What happened in each round")
-    change_of_mind, restore = blocks("edge/policies.md", "Stop a training")
+    change_of_mind, restore, _ = blocks("edge/policies.md", "Stop a training")
     (leave,) = blocks("edge/join.md", "Leave")
     assert "/.cache/hanse/lab/bin:" in lab_up
 
@@ -115,11 +116,11 @@ def test_the_quick_starts_work_as_written(reader: Shell) -> None:
 
 
 @pytest.mark.promise("The quick starts of the manual work as written")
-def test_the_tutorial_for_kind_works_as_written(reader: Shell, request: pytest.FixtureRequest) -> None:
+@pytest.mark.release("kind")
+def test_the_tutorial_for_kind_works_as_written(reader: Shell, provider: str) -> None:
     page = "guide/three-clusters.md"
     headings = re.findall(r"^## (.*)$", (ROOT / "docs" / page).read_text(), re.MULTILINE)
     _, *steps, clean_up = [block for heading in headings for block in blocks(page, heading)]
-    provider = request.node.callspec.params["reader"]
     printed = ""
     try:
         for commands in steps:
