@@ -47,7 +47,8 @@ async def pods_answer(scene: kubernetes_hub.Scene) -> None:
 
     async def deployed() -> dict[str, Any] | None:
         deployments = (await scene.api.list("Deployment", scene.namespace)).items
-        return deployments[0] if deployments else None
+        # The hub sets the replicas in a second step, which gives the Deployment another generation.
+        return next((deployment for deployment in deployments if deployment["spec"]["replicas"] == 2), None)
 
     deployment = await waiting.until_answer(deployed)
     counts = dict.fromkeys(("replicas", "updatedReplicas", "readyReplicas", "availableReplicas"), 2)
@@ -58,6 +59,7 @@ async def pods_answer(scene: kubernetes_hub.Scene) -> None:
 @pytest.mark.promise(
     "Flux reports a training as ready when its model is in service, and as failed if it fails"
 )
+@pytest.mark.release
 async def test_ready_follows_the_training(scene: kubernetes_hub.Scene, tmp_path: pathlib.Path) -> None:
     """With `wait: true`, as manifests/gitops/flux says. The next commit trains again, and that fails."""
     await asyncio.to_thread(foreign_kinds.apply, scene.plane, foreign_kinds.FLUX)

@@ -117,16 +117,17 @@ def test_both_apps_stop_in_the_terminal(tmp_path: Path) -> None:
 @pytest.mark.full
 @pytest.mark.promise("No deadline runs while an app waits at a breakpoint")
 @pytest.mark.parametrize("option", ["--no-pool", "--pool"])
+@pytest.mark.release("--no-pool")
 def test_no_deadline_runs_at_a_breakpoint(tmp_path: Path, option: str) -> None:
     """Those of the round, of a release and of --timeout. Afterwards the round's deadline runs again."""
     release = {
         "arrays": ["*"],
         "maximumArrayBytes": "1000",
         "replyIntervalSeconds": 0,
-        "replyDeadlineSeconds": 10,
+        "replyDeadlineSeconds": 22,
     }
     edit = "breakpoint() if number == 1 else time.sleep(600)"
-    spec = ONLY_TRAIN | {"round": {"deadlineSeconds": 8}}
+    spec = ONLY_TRAIN | {"round": {"deadlineSeconds": 20}}
     policies = {"edge-1": [federations.allow_all() | {"release": release}]}
     files = federations.SimulationFiles(
         federations.honest(1), spec, client_app=editing.client_app(edit), policies=policies
@@ -136,9 +137,9 @@ def test_no_deadline_runs_at_a_breakpoint(tmp_path: Path, option: str) -> None:
     document = yaml.safe_load(dataset.read_text())
     document["spec"]["declare"] = {"examples": 10}
     federations.write_yaml(dataset, document)
-    with simulating(tmp_path, option, "--timeout", "40s") as terminal:
+    with simulating(tmp_path, option, "--timeout", "100s") as terminal:
         terminal.read_until(PROMPT)
-        terminal.think(41)
+        terminal.think(101)
         terminal.type("c")
         assert "round 2" in terminal.read_until("results ")
         assert terminal.exit_code() == 1

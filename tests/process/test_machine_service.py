@@ -17,7 +17,7 @@ from safetensors.numpy import load_file
 
 from hanse.edge.membership import joining
 from tests.cluster import manual
-from tests.fakes import guests, waiting
+from tests.fakes import guests, release_files, waiting
 from tests.process import hubs, running, wheels
 from tests.process import machines as sites
 
@@ -77,6 +77,7 @@ def test_a_machine_without_bubblewrap_is_told_what_to_install_and_stays_as_it_is
 
 @pytest.mark.full
 @pytest.mark.promise("The service of a machine resumes a training after a restart and after an upgrade")
+@pytest.mark.release
 def test_the_service_from_joining_to_leaving(place: Path) -> None:
     guest = with_this_hanse(place)
     hub = sites.Hub(place / "hub", sites.write_training(place / "scenario", rounds=3, hold=2))
@@ -177,6 +178,7 @@ echo "outcomes: $(cat $state/limits/outcomes)"
 
 @pytest.mark.full
 @pytest.mark.promise("The tutorial takes an empty Debian to its first approval in ten commands")
+@pytest.mark.release
 def test_the_tutorial_works_as_written(place: Path) -> None:
     page = "edge/one-machine.md"
     headings = re.findall(r"^## (.*)$", (running.ROOT / "docs" / page).read_text(), re.MULTILINE)
@@ -188,7 +190,8 @@ def test_the_tutorial_works_as_written(place: Path) -> None:
     home = guest.path(f"/home/{guests.OWNER}")
     example = running.ROOT / "simulations" / "hospitals"
     shutil.copy(example / "edges" / "zurich" / "data" / "zurich.csv", home)
-    shutil.copy(wheels.build(place / "wheel"), home)
+    dist = release_files.find()
+    shutil.copy(dist.wheel if dist else wheels.build(place / "wheel"), home)
     others = {name: sites.Site(place / name) for name in ("budapest", "cleveland")}
     hub = sites.Hub(place / "hub", example, ("zurich", *others))
     hub.key = hub.key._replace(name="hospitals", namespace="cardiology")
@@ -221,6 +224,7 @@ def test_the_tutorial_works_as_written(place: Path) -> None:
 
 @pytest.mark.full
 @pytest.mark.promise("The service of a machine limits a client's memory, processors and processes")
+@pytest.mark.emulated
 def test_limits_under_cgroup_v2(place: Path) -> None:
     guest = with_this_hanse(place)
     invitation = joining.as_one_word("127.0.0.1:1", hubs.token("edge-1")[0], f"sha256:{'5c' * 32}", "edge-1")

@@ -82,6 +82,7 @@ def test_another_attempt_has_the_masks_of_its_round(tmp_path: Path) -> None:
 @pytest.mark.full
 @pytest.mark.promise("A client that hangs beyond its deadline is restarted")
 @pytest.mark.parametrize("options", [(), ("--pool",)], ids=["processes", "pool"])
+@pytest.mark.release("processes")
 def test_a_client_that_hangs_takes_part_again(tmp_path: Path, options: tuple[str, ...]) -> None:
     """The ServerApp asks again after each deadline, until the edge answers."""
     edges = {"edge-1": {"behaviour": "hangs"}}

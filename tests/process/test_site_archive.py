@@ -18,7 +18,7 @@ import yaml
 from safetensors.numpy import load_file
 
 from federation.apps import bundle
-from tests.fakes import earlier_releases, guests, private_data, trainers
+from tests.fakes import earlier_releases, guests, private_data, release_files, trainers
 from tests.process import federations
 from tests.process import machines as sites
 from tests.process import test_machine_service as services
@@ -33,6 +33,8 @@ RHEL_9_GLIBC_MINOR = 34
 
 @pytest.fixture(scope="module")
 def archive(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    if dist := release_files.find():
+        return dist.site_archive
     return site_archive.build(tmp_path_factory.mktemp("dist"))
 
 
@@ -110,6 +112,7 @@ def test_no_program_needs_a_newer_glibc_than_rhel_9_has(archive: Path) -> None:
 
 
 @pytest.mark.promise("One file installs a machine that has no Python and no package index")
+@pytest.mark.release
 def test_a_machine_without_python_joins_trains_and_leaves(place: Path, archive: Path) -> None:
     guest = guests.Guest(place, ("bubblewrap",))
     guest.variables = {}
