@@ -6,7 +6,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
 .PHONY: help simulate images install test test-all test-fast test-torch lint generate docs pictures flower-examples promises bench chaos sequences mutants fuzz lock clean
 .PHONY: test-slow test-conformance test-machine test-kubernetes lanes lint-alone docs-alone real-tables real-models
-.PHONY: dist dist-notes dist-wheel dist-site dist-manifests dist-charts dist-images test-dist push-images push-charts sign
+.PHONY: release-check dist dist-notes dist-wheel dist-site dist-manifests dist-charts dist-images test-dist push-images push-charts sign
 
 # Python keeps what it has compiled, whatever the shell says: a process that finds nothing compiled takes three times as
 # long to start.
@@ -24,7 +24,7 @@ LANES := $(filter test test-slow test-conformance test-machine test-kubernetes,$
 CHECKS := $(if $(LANES),$(filter lint docs,$(MAKECMDGOALS)))
 # 0 leaves the clusters out of test-kubernetes and test-all. Their tests on API servers still run.
 CLUSTERS ?=
-# One part of test-all, such as labs; tools/run_tests.py lists them.
+# One part of test-all or release-check, such as labs. docs/contribute/testing.md lists them.
 PART ?=
 SEQUENCES ?= 2000
 FAST := $(wildcard tests/unit tests/contract tests/golden tests/loopback)
@@ -73,6 +73,13 @@ test-all:  ## run every test, with torch and on the newest versions of Kubernete
 	@$(ENVIRONMENT) .venv-model-clients model-clients
 	@$(BIN)/python tools/run_tests.py --all --part "$(PART)" --clusters "$(CLUSTERS)" $(ARGS)
 	@$(if $(PART),,$(MAKE) test-torch)
+
+release-check:  ## check this commit for a release; a second call repeats what has not passed (Debian as root)
+	@$(ENVIRONMENT) .venv base dev
+	@$(ENVIRONMENT) .venv-s3-server s3-server
+	@$(ENVIRONMENT) .venv-real-tables base real-tables
+	@$(ENVIRONMENT) .venv-torch torch lora xgboost real-models
+	@$(BIN)/python -m tools.release_check --registry '$(REGISTRY)' --part '$(PART)'
 
 test-fast:  ## run the unit, contract, golden and loopback tests, without the slow ones
 	@$(ENVIRONMENT) .venv base dev

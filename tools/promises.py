@@ -1,15 +1,18 @@
 """List what Hanse promises its users, with the tests that show it and their lanes: `make promises`.
 
 A promise is written on its test: `@pytest.mark.promise("A killed aggregator resumes in the same round")`.
-Several tests may carry the same sentence.
+Several tests may carry the same sentence. The command fails if a release could break a promise unnoticed.
 """
 
 from __future__ import annotations
 
 import collections
 import contextlib
+import dataclasses
 import io
+import re
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
@@ -17,46 +20,108 @@ import pytest
 from tools import run_tests
 
 ROOT = Path(__file__).resolve().parents[1]
-LANES = (*run_tests.LANES, "test-all", "test-torch")
-"""A promise counts for the first of these that runs one of its tests."""
+WEEKLY_LANES = ("test-all", "test-torch")
+LANES = {
+    **dict.fromkeys(run_tests.LANES, "for each change"),
+    run_tests.RELEASE: "for each release",
+    **dict.fromkeys(WEEKLY_LANES, "each week"),
+}
+"""When each lane runs. A promise counts for the first of these that runs one of its tests."""
+MANUAL = "docs/stability.md"
+"""It names each promise that only a weekly test shows."""
 
 
-class Promises:
+@dataclasses.dataclass(frozen=True)
+class Case:
+    """A test with one set of parameters. node_id: its name for pytest."""
+
+    node_id: str
+    marks: frozenset[str]
+    promises: tuple[str, ...] = ()
+
+    @property
+    def lane(self) -> str:
+        return run_tests.lane_of(self.marks)
+
+    @property
+    def may_stay_weekly(self) -> bool:
+        return "emulated" in self.marks or {"torch", "cluster"} <= self.marks
+
+
+class _Collector:
     """A plugin for pytest. Only pytest knows all marks of a test: fixtures and parameters add some."""
 
     def __init__(self) -> None:
-        self.lanes: dict[str, dict[str, set[str]]] = collections.defaultdict(dict)
-        """By promise and test. The cases of one test may be in several lanes."""
+        self.cases: list[Case] = []
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         for item in session.items:
-            lane = run_tests.lane_of({mark.name for mark in item.iter_markers()})
-            for mark in item.iter_markers("promise"):
-                self.lanes[mark.args[0]].setdefault(item.nodeid.partition("[")[0], set()).add(lane)
+            marks = frozenset(mark.name for mark in item.iter_markers())
+            promises = tuple(mark.args[0] for mark in item.iter_markers("promise"))
+            self.cases.append(Case(item.nodeid, marks, promises))
 
 
-def main() -> int:
-    """Print every promise once, in alphabetical order, and then how many each lane has."""
+def collect() -> list[Case]:
+    """Return the cases of each file that has a promise or a test for releases. Exit if one does not load."""
     files = [
-        path for path in sorted((ROOT / "tests").rglob("test_*.py")) if "mark.promise" in path.read_text()
+        str(path)
+        for path in sorted((ROOT / "tests").rglob("test_*.py"))
+        if re.search(r"mark\.(promise|release)", path.read_text())
     ]
-    promises = Promises()
+    collector = _Collector()
     with contextlib.redirect_stdout(io.StringIO()) as printed:
-        status = pytest.main(["--collect-only", "-qq", *map(str, files)], plugins=[promises])
+        status = pytest.main(["--collect-only", "-qq", *files], plugins=[collector])
     if status:
-        print(printed.getvalue(), file=sys.stderr)
-        return int(status)
+        sys.exit(printed.getvalue())
+    return collector.cases
+
+
+def group_by_promise(cases: Sequence[Case]) -> dict[str, list[Case]]:
+    """Return the cases of each promise, beginning with the one that runs most often."""
+    by_promise = collections.defaultdict(list)
+    for case in sorted(cases, key=lambda case: list(LANES).index(case.lane)):
+        for promise in case.promises:
+            by_promise[promise].append(case)
+    return dict(sorted(by_promise.items()))
+
+
+def find_weekly(cases: Sequence[Case]) -> dict[str, list[Case]]:
+    """Return the promises that no test of a release shows, with their cases."""
+    by_promise = group_by_promise(cases)
+    return {promise: proofs for promise, proofs in by_promise.items() if proofs[0].lane in WEEKLY_LANES}
+
+
+def find_gaps(cases: Sequence[Case], manual: str) -> list[str]:
+    """Return a sentence for each promise that is weekly without a reason, or without a line in the manual."""
+    gaps = []
+    for promise, proofs in find_weekly(cases).items():
+        if not all(case.may_stay_weekly for case in proofs):
+            gaps.append(f'No release checks "{promise}"; give {proofs[0].node_id} the mark `release`.')
+        elif promise not in manual:
+            gaps.append(f'Only a weekly test checks "{promise}"; add this sentence to {MANUAL}.')
+    return gaps
+
+
+def exit_on_gaps(cases: Sequence[Case]) -> None:
+    if gaps := find_gaps(cases, (ROOT / MANUAL).read_text("utf-8")):
+        sys.exit("\n".join(gaps))
+
+
+def main() -> None:
+    """Print every promise once, in alphabetical order, and then how many each lane has."""
+    cases = collect()
     counts: collections.Counter[str] = collections.Counter()
-    for promise, tests in sorted(promises.lanes.items()):
-        first_lanes = {test: min(lanes, key=LANES.index) for test, lanes in tests.items()}
-        counts[min(first_lanes.values(), key=LANES.index)] += 1
+    for promise, proofs in group_by_promise(cases).items():
+        counts[proofs[0].lane] += 1
+        first_lanes: dict[str, str] = {}
+        for case in proofs:
+            first_lanes.setdefault(case.node_id.partition("[")[0], case.lane)
         print(promise, *(f"make {lane:<16} {test}" for test, lane in first_lanes.items()), sep="\n    ")
-    print(f"\n{len(promises.lanes)} promises, by the first lane that shows them:")
-    for lane in LANES:
-        when = "for each change" if lane in run_tests.LANES else "each week"
+    print(f"\n{counts.total()} promises, by the first lane that shows them:")
+    for lane, when in LANES.items():
         print(f"{counts[lane]:5}  make {lane:<16} {when}")
-    return 0
+    exit_on_gaps(cases)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

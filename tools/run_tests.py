@@ -29,6 +29,7 @@ from typing import IO
 ROOT = Path(__file__).resolve().parents[1]
 LANES = ("test", "test-slow", "test-conformance", "test-machine", "test-kubernetes")
 TEST, SLOW, CONFORMANCE, MACHINE, KUBERNETES = LANES
+RELEASE = "release-check"
 SHOW_SECONDS = 1.0
 ALWAYS = ("--durations=10", "--durations-min=10", "--maxfail=10")
 """Each part names the tests that took longest. A fault that makes many tests wait for ever ends it soon."""
@@ -105,6 +106,8 @@ class Plan:
 
 def lane_of(marks: Collection[str]) -> str:
     """Return the target of make that runs a test with these marks."""
+    if "release" in marks and ("full" in marks or "torch" in marks):
+        return RELEASE
     if "torch" in marks and "cluster" not in marks:
         return "test-torch"
     if "full" in marks or "torch" in marks:

@@ -1,5 +1,4 @@
-# To release: set the version in federation/system/version.py, give it a section in CHANGELOG.md, run `make generate test-all`,
-# and push the tag vVERSION. After the first release, make the packages public in GitHub's settings.
+# CONTRIBUTING.md has the steps under "Publish a version".
 name: release
 
 on:
@@ -33,40 +32,33 @@ jobs:
       - uses: azure/setup-kubectl@776406bce94f63e41d621b960d78ee25c8b76ede # v4.0.1
         with: {version: v1.34.3}
       - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
-      - run: make lint
-        if: matrix.python == '3.11'
       - run: make test test-slow test-conformance
 
-  kubernetes:
-    runs-on: ubuntu-24.04
-    # Tests fetch Debian's packages. Labs need the privileges.
-    container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr"]}
-    timeout-minutes: 120
+  # It also builds what is published, except the files for Arm.
+  check:
+    runs-on: ${{ vars.WEEKLY_RUNNER || 'ubuntu-24.04' }}
+    # Tests fetch Debian's packages. Labs need the privileges. Docker in a test cannot keep its layers on an overlay.
+    container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr", /tmp]}
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         # The tests of upgrades install earlier commits.
         with: {persist-credentials: false, fetch-depth: 0}
-      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
-        with: {version: v4.2.0}
-      - uses: azure/setup-kubectl@776406bce94f63e41d621b960d78ee25c8b76ede # v4.0.1
-        with: {version: v1.34.3}
-      - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
+      - run: apt-get update && apt-get install -y iproute2 lsof r-base-core && git config --global --add safe.directory "$PWD"
       - name: Make room on the runner's disk
         if: runner.environment == 'github-hosted'
         run: cd /runner/usr && rm -rf local/.ghcup local/lib/android share/dotnet share/swift && df -h .
-      # GitHub sets CI=true. So this fails if no lab can run, and if a test is skipped.
-      - run: make test-kubernetes
-
-  machine:
-    runs-on: ubuntu-24.04
-    container: {image: "python:3.11-bookworm", options: --init --privileged}
-    timeout-minutes: 45
-    steps:
-      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
-        with: {persist-credentials: false}
       - name: Lift Ubuntu's restriction of user namespaces, which holds in a container too
+        if: runner.environment == 'github-hosted'
         run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
-      - run: make test-machine
+      - run: make dist-notes ARGS="--git-tag $GITHUB_REF_NAME"
+      - run: make release-check
+      - name: Show the logs
+        if: failure()
+        run: tail -n 2000 build/release-check/*/*.log
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with: {name: files, path: dist, compression-level: 0, if-no-files-found: error}
 
   dockerfile:
     strategy:
@@ -80,25 +72,8 @@ jobs:
         with: {persist-credentials: false}
       - run: tools/try_dockerfile.sh ${{ matrix.builder }} --build-arg BASE=docker.io/library/python:3.11-slim-bookworm
 
-  files:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
-    steps:
-      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
-        with: {persist-credentials: false}
-      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
-        with: {version: v4.2.0}
-      - run: make dist-notes ARGS="--git-tag $GITHUB_REF_NAME"
-      - run: make dist-wheel dist-manifests dist-charts
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
-        with: {name: files, path: dist, if-no-files-found: error}
-
-  images:
-    needs: files
-    strategy:
-      matrix:
-        runner: [ubuntu-24.04, ubuntu-24.04-arm]
-    runs-on: ${{ matrix.runner }}
+  arm-images:
+    runs-on: ubuntu-24.04-arm
     # The images are made from the packages of the system that builds them.
     container: python:3.11-bookworm
     timeout-minutes: 45
@@ -109,16 +84,13 @@ jobs:
       - run: make dist-images
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
-          name: images-${{ matrix.runner }}
+          name: arm-images
           path: dist
           compression-level: 0
           if-no-files-found: error
 
-  site:
-    strategy:
-      matrix:
-        runner: [ubuntu-24.04, ubuntu-24.04-arm]
-    runs-on: ${{ matrix.runner }}
+  arm-site:
+    runs-on: ubuntu-24.04-arm
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
@@ -127,13 +99,13 @@ jobs:
       - run: make dist-site
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
-          name: site-${{ matrix.runner }}
+          name: arm-site
           path: dist
           compression-level: 0
           if-no-files-found: error
 
   dist:
-    needs: [files, images, site]
+    needs: check
     runs-on: ubuntu-24.04
     # The test starts its own Docker, and a Debian with systemd.
     container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr", /tmp]}
@@ -153,7 +125,7 @@ jobs:
       - run: make test-dist
 
   publish:
-    needs: [python, kubernetes, machine, dockerfile, dist]
+    needs: [python, check, dockerfile, arm-images, arm-site, dist]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:

@@ -24,6 +24,7 @@ from hanse.lab import programs
 from tests.cluster import labs
 from tests.fakes import controlplane, fast_yaml, helm
 from tools import conda, releasing
+from tools.release_check import parts
 from tools.releasing import ROOT, run
 
 pytestmark = pytest.mark.process
@@ -47,6 +48,7 @@ def make(target: str, directory: Path, options: str = "", registry: str = "own.e
 
 def test_the_workflow_runs_every_step_through_make() -> None:
     targets = " ".join(re.findall(r"run: make ([a-z -]+)", WORKFLOW.read_text())).split()
+    targets += parts.plan([], "own.example/hanse")[parts.DIST].command[1:]  # `make release-check` calls this
     assert set(re.findall(r"releasing (\S+)", run("make", "-nC", ROOT, *targets))) == set(releasing.STEPS)
 
 
@@ -54,7 +56,7 @@ def test_nothing_is_published_before_the_tests_have_passed() -> None:
     jobs = fast_yaml.load(WORKFLOW.read_text())["jobs"]
     assert [name for name, job in jobs.items() if "permissions" in job] == ["publish"]
     commands = [step.get("run", "") for name in jobs["publish"]["needs"] for step in jobs[name]["steps"]]
-    lanes = ("lint", "test test-slow test-conformance", "test-machine", "test-kubernetes", "test-dist")
+    lanes = ("release-check", "test test-slow test-conformance", "test-dist")
     assert {f"make {targets}" for targets in lanes} <= set(commands)
     assert not re.search(r"\bCI(=false|:)|CLUSTERS", WORKFLOW.read_text()), "it could pass without a pod"
     assert tuple(jobs["python"]["strategy"]["matrix"]["python"]) == contents.IMAGE_PYTHONS

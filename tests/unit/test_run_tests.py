@@ -103,9 +103,8 @@ def test_a_check_that_fails_beside_the_tests_fails_the_run() -> None:
     ]
 
 
-@pytest.mark.parametrize("workflow", ["pull-request", "release"])
-def test_a_workflow_runs_all_lanes(workflow: str) -> None:
-    jobs = yaml.safe_load((ROOT / f".github/workflows/{workflow}.yaml").read_text())["jobs"]
+def test_the_workflow_for_pull_requests_runs_all_lanes() -> None:
+    jobs = yaml.safe_load((ROOT / ".github/workflows/pull-request.yaml").read_text())["jobs"]
     commands = [step.get("run", "") for job in jobs.values() for step in job["steps"]]
     assert set(tool.LANES) <= {word for command in commands for word in command.partition("make ")[2].split()}
 

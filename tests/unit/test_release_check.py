@@ -1,0 +1,160 @@
+"""The check of a release, on a small repository whose parts write down each of their runs."""
+
+from __future__ import annotations
+
+import dataclasses
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tools import promises
+from tools.release_check import parts, record, running
+
+TESTS = """
+import os
+import pathlib
+
+import pytest
+
+
+@pytest.fixture
+def lab():
+    yield
+    assert os.environ.get("FAULT") != "cleanup"
+
+
+def test_first():
+    assert pathlib.Path(os.environ["HANSE_TEST_DIST"], "wheel").exists()
+    os.system("echo first >> runs")
+
+
+def test_second(lab):
+    os.system("echo second >> runs")
+    assert os.environ.get("FAULT") != "assertion"
+    if os.environ.get("FAULT") == "skip":
+        pytest.skip()
+    if os.environ.get("FAULT") == "exit":
+        os._exit(0)
+"""
+TEST_IDS = ("test_it.py::test_first", "test_it.py::test_second")
+
+
+@dataclasses.dataclass
+class Clone:
+    root: Path
+    ci: str = 'echo ci >> runs; [ "$FAULT" != ci ]'
+    dist: str = 'echo dist >> runs; mkdir -p dist; touch dist/wheel; [ "$FAULT" != dist ]'
+    summary: str = ""
+
+    def commit(self) -> None:
+        settings = "-c user.name=test -c user.email=test@example.org -c commit.gpgsign=false"
+        script = f"git init -q && git add . && git {settings} commit -q --allow-empty -m Change"
+        subprocess.run(["sh", "-c", script], cwd=self.root, check=True)
+
+    def check(self, *names: str) -> tuple[bool, set[str]]:
+        """Return whether the commit has passed, and what this call has run."""
+        plan = {
+            "ci": parts.Part("ci", ("sh", "-c", self.ci)),
+            "dist": parts.Part("dist", ("sh", "-c", self.dist)),
+            "local": parts.Part("local", (sys.executable, "-m", "pytest"), TEST_IDS),
+        }
+        (self.root / "runs").write_text("")
+        check = running.Check(plan, record.Record(self.root))
+        check.run(names or plan)
+        self.summary = check.summarize()
+        assert ("has passed the whole check" in self.summary) == check.has_passed(plan)
+        return check.has_passed(plan), set((self.root / "runs").read_text().split())
+
+
+@pytest.fixture
+def clone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Clone:
+    monkeypatch.setenv("PYTHONPATH", str(promises.ROOT))
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    (tmp_path / "test_it.py").write_text(TESTS)
+    (tmp_path / ".gitignore").write_text("build\ndist\nruns\n__pycache__\n")
+    Clone(tmp_path).commit()
+    return Clone(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("fault", "repeated"),
+    [
+        *((fault, {"second"}) for fault in ("assertion", "cleanup", "skip", "exit")),
+        ("ci", {"ci"}),
+        ("dist", {"dist", "first", "second"}),
+    ],
+)
+def test_a_second_call_repeats_only_what_has_not_passed(
+    clone: Clone, monkeypatch: pytest.MonkeyPatch, fault: str, repeated: set[str]
+) -> None:
+    monkeypatch.setenv("FAULT", fault)
+    has_passed, runs = clone.check()
+    assert not has_passed and ("first" in runs) == (fault != "dist")
+    (failure,) = (line for line in clone.summary.splitlines() if line.startswith("FAILED"))
+    assert (clone.root / failure.partition("; see ")[2]).is_file()
+
+    monkeypatch.delenv("FAULT")
+    assert clone.check() == (True, repeated)
+    assert "in 2 attempts" in clone.summary
+    assert clone.check() == (True, set())
+
+
+def test_results_hold_only_for_their_commit_and_their_files(clone: Clone) -> None:
+    with_files = {"dist", "first", "second"}
+    assert clone.check() == (True, {"ci", *with_files})
+    (clone.root / "dist/wheel").write_text("another")
+    assert clone.check() == (True, with_files)
+    clone.dist += " # another registry"
+    assert clone.check() == (True, with_files)
+    clone.commit()
+    assert clone.check() == (True, {"ci", *with_files})
+
+
+def test_a_release_passes_all_that_a_change_must_pass() -> None:
+    assert parts.plan([], "")[parts.CI].command == ("bash", ".ci/run")
+
+
+def test_one_part_is_not_the_whole_check(clone: Clone) -> None:
+    assert clone.check("ci") == (False, {"ci"})
+    assert "not run local" in clone.summary
+
+
+def test_nothing_passes_with_changes_that_the_commit_lacks(clone: Clone) -> None:
+    clone.ci += "; touch edited.py"
+    clone.check("ci")
+    assert clone.summary.startswith("FAILED  ci")
+    with pytest.raises(record.NotCommitted, match=r"edited\.py"):
+        clone.check()
+
+
+@pytest.mark.parametrize(
+    ("marks", "manual", "advice"),
+    [
+        ("slow", "", ""),
+        ("full release", "", ""),
+        ("torch release", "", ""),
+        ("full cluster", "It holds", "the mark `release`"),
+        ("torch", "It holds", "the mark `release`"),
+        ("full emulated", "", promises.MANUAL),
+        ("full emulated", "It holds", ""),
+        ("torch cluster", "It holds", ""),
+    ],
+)
+def test_a_promise_stays_weekly_only_with_a_reason_and_in_the_manual(
+    marks: str, manual: str, advice: str
+) -> None:
+    gaps = promises.find_gaps([promises.Case("test_it", frozenset(marks.split()), ("It holds",))], manual)
+    assert len(gaps) == bool(advice) and advice in "".join(gaps)
+
+
+@pytest.mark.slow
+def test_each_promise_is_checked_and_each_part_has_a_place() -> None:
+    """Otherwise only the next release would notice a promise without the mark `release`."""
+    program = (
+        "from tools import promises; from tools.release_check import parts; cases = promises.collect(); "
+        "promises.exit_on_gaps(cases); print(*parts.plan(cases, ''))"
+    )
+    done = subprocess.run([sys.executable, "-c", program], cwd=promises.ROOT, capture_output=True, text=True)
+    assert sorted(done.stdout.split()) == sorted(parts.NAMES), done.stderr

@@ -1,0 +1,87 @@
+"""Check the commit of this clone for a release. A second call repeats only what has not passed."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import shutil
+import sys
+
+from tools import promises, releasing
+from tools.release_check import parts, record, running
+
+DEFAULT_REGISTRY = "registry.test/hanse"
+"""Nothing is pushed, so the registry need not exist."""
+PROGRAMS = {
+    "ip": "apt-get install iproute2",
+    "lsof": "apt-get install lsof",
+    "Rscript": "apt-get install r-base-core",
+    "micromamba": "see https://mamba.readthedocs.io",
+}
+"""What the tests do not install themselves."""
+SELECTORS = ("ARGS", "CLUSTERS", "MAKEFLAGS", "PART", "PYTEST_ADDOPTS")
+"""These variables could leave tests out, as could those that begin with HANSE_TEST_."""
+
+
+def exit_on_unfit_machine() -> None:
+    if sys.platform != "linux" or os.geteuid() != 0:
+        sys.exit("The check starts clusters and containers; run it as root on Debian.")
+    missing = [f"The check needs {name}: {step}" for name, step in PROGRAMS.items() if not shutil.which(name)]
+    if missing:
+        sys.exit("\n".join(missing))
+
+
+def set_variables() -> None:
+    for name in list(os.environ):
+        if name in SELECTORS or name.startswith("HANSE_TEST_"):
+            del os.environ[name]
+    # With CI, the seed is fixed, and a test that skips itself fails.
+    os.environ.update(CI="true", PYTHONUNBUFFERED="1")
+
+
+def collect_cases() -> list[promises.Case]:
+    """The tests set variables when they load, which `make dist` must not see."""
+    variables = dict(os.environ)
+    cases = promises.collect()
+    os.environ.clear()
+    os.environ.update(variables)
+    return cases
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(prog="make release-check", description=__doc__)
+    parser.add_argument(
+        "--registry", default="", help=f"for the names of images (default: {DEFAULT_REGISTRY})"
+    )
+    parser.add_argument("--part", choices=("", *parts.NAMES), default="", help="one part (default: all)")
+    options = parser.parse_args()
+    registry = releasing.registry_of(options.registry or DEFAULT_REGISTRY)
+    exit_on_unfit_machine()
+    try:
+        commit_record = record.Record(promises.ROOT)
+    except record.NotCommitted as error:
+        sys.exit(str(error))
+
+    set_variables()
+    print("looking for a test of each promise", flush=True)
+    cases = collect_cases()
+    promises.exit_on_gaps(cases)
+    plan = parts.plan(cases, registry)
+    names = {options.part} if options.part else set(plan)
+    if any(plan[name].needs_dist for name in names):
+        names.add(parts.DIST)
+
+    check = running.Check(plan, commit_record)
+    try:
+        check.run(names)
+    except KeyboardInterrupt:
+        print("\nThe check was interrupted.")
+    print(f"\nOf {len(promises.group_by_promise(cases))} promises, only a weekly test checks these:")
+    for promise in promises.find_weekly(cases):
+        print(f"    {promise}")
+    print(f"\n{check.summarize()}")
+    return 0 if check.has_passed(names) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,62 @@
+"""The parts of the check, and their order."""
+
+from __future__ import annotations
+
+import collections
+import dataclasses
+import sys
+from collections.abc import Sequence
+
+from tools import promises, run_tests
+
+CI, DIST = "ci", "dist"
+ON_CLUSTERS = ("kind", "federation", "labs", "platforms")
+WITHOUT_CLUSTERS = ("local", "torch", "modes")
+STAGES = ([(CI, DIST)], [ON_CLUSTERS, WITHOUT_CLUSTERS])
+"""A stage begins when the one before has ended. Its queues run side by side."""
+PARTS_AT_ONCE = 2
+"""In each queue. A lab often waits, but each of its clusters takes a tenth of a core even then."""
+NAMES = tuple(name for stage in STAGES for queue in stage for name in queue)
+TIMEOUT_SECONDS = 3600
+"""The limit of a test that has no mark `timeout`. It may first have to build a program or start a lab."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Part:
+    """tests: if the command is pytest, the ids of the cases that it must pass."""
+
+    name: str
+    command: tuple[str, ...]
+    tests: tuple[str, ...] = ()
+
+    @property
+    def needs_dist(self) -> bool:
+        return self.name not in (CI, DIST)
+
+
+def plan(cases: Sequence[promises.Case], registry: str) -> dict[str, Part]:
+    """Return the parts by name. Each case of the lane `release-check` is in one of them."""
+    parts = [Part(CI, ("bash", ".ci/run")), Part(DIST, ("make", "dist", f"REGISTRY={registry}"))]
+    node_ids = collections.defaultdict(list)
+    for case in cases:
+        if case.lane == run_tests.RELEASE:
+            node_ids[_choose_part(case)].append(case.node_id)
+    for name, tests in node_ids.items():
+        python = ".venv-torch/bin/python" if name == "torch" else sys.executable
+        options = ("-v", "--capture=no", "--durations=0", "--durations-min=5", f"--timeout={TIMEOUT_SECONDS}")
+        parts.append(Part(name, (python, "-m", "pytest", *options), tuple(tests)))
+    return {part.name: part for part in parts}
+
+
+def _choose_part(case: promises.Case) -> str:
+    if case.node_id.startswith("tests/cluster/on_kind/"):
+        return "kind"
+    if "shared_lab" in case.marks:
+        return "federation"
+    if "cluster" in case.marks:
+        return "labs" if case.node_id.startswith(run_tests.FEDERATION) else "platforms"
+    if "torch" in case.marks:
+        return "torch"
+    if case.node_id.startswith("tests/conformance/test_modes.py"):
+        return "modes"
+    return "local"

@@ -1,0 +1,126 @@
+"""Runs the parts that have not passed, and says how each went."""
+
+from __future__ import annotations
+
+import concurrent.futures
+import contextlib
+import os
+import subprocess
+import threading
+import time
+from collections.abc import Collection, Mapping, Sequence
+
+from tools.release_check import passed_tests
+from tools.release_check.parts import DIST, PARTS_AT_ONCE, STAGES, Part
+from tools.release_check.record import NotCommitted, Record, read_commit
+
+PROGRESS_SECONDS = 300
+
+
+class Check:
+    def __init__(self, parts: Mapping[str, Part], record: Record) -> None:
+        self._parts, self._record = parts, record
+        self._began = time.monotonic()
+        self._running: set[Part] = set()
+        self._interrupted = threading.Event()
+
+    def run(self, names: Collection[str]) -> None:
+        """Run what is open of these parts. A failure ends only the parts that need its files."""
+        if not self._record.has_passed(self._parts[DIST]):
+            self._record.forget_dist()
+        for stage in STAGES:
+            queues = [[self._parts[name] for name in queue if name in names] for queue in stage]
+            self._run_stage(queues)
+
+    def has_passed(self, names: Collection[str]) -> bool:
+        return all(self._record.has_passed(self._parts[name]) for name in names)
+
+    def summarize(self) -> str:
+        commit = self._record.commit[:12]
+        verdict = f"{commit} has passed the whole check."
+        if not self.has_passed(self._parts):
+            verdict = f"{commit} has not passed yet. `make release-check` repeats only what is open."
+        lines = [self._describe(part) for part in self._parts.values()]
+        return "\n".join([*lines, f"This call took {_minutes_since(self._began):.1f} min. {verdict}"])
+
+    def _run_stage(self, queues: Sequence[Sequence[Part]]) -> None:
+        with contextlib.ExitStack() as stack:
+            futures = []
+            for queue in queues:
+                threads = stack.enter_context(concurrent.futures.ThreadPoolExecutor(PARTS_AT_ONCE))
+                futures += [threads.submit(self._run_if_open, part) for part in queue]
+            try:
+                while concurrent.futures.wait(futures, PROGRESS_SECONDS).not_done:
+                    progress = sorted(part.name + self._count_tests(part) for part in self._running.copy())
+                    self._print(f"still running: {'; '.join(progress)}")
+            except KeyboardInterrupt:
+                # The terminal has also interrupted the commands, which now remove their labs.
+                self._interrupted.set()
+                raise
+        for future in futures:
+            future.result()
+
+    def _run_if_open(self, part: Part) -> None:
+        if self._interrupted.is_set() or self._record.has_passed(part):
+            return
+        if part.needs_dist and not self.has_passed([DIST]):
+            self._print(f"{part.name} cannot run without the files of the part {DIST}")
+            return
+        self._print(f"{part.name} starts; its log is {self._name_log(part)}")
+        self._running.add(part)
+        self._run_part(part)
+        self._running.remove(part)
+        self._print(self._describe(part))
+
+    def _run_part(self, part: Part) -> None:
+        record, command, variables = self._record, list(part.command), dict(os.environ)
+        if part.tests:
+            plugin = ("-p", passed_tests.__name__, f"{passed_tests.OPTION}={record.passed_path(part)}")
+            command += [*plugin, *record.open_tests(part)]
+        if part.needs_dist:
+            variables["HANSE_TEST_DIST"] = str(record.root / "dist")
+        began = time.monotonic()
+        with record.log_path(part).open("a") as log:
+            status = subprocess.call(
+                command, cwd=record.root, env=variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
+        record.add_minutes(part, _minutes_since(began))
+        if not self._is_unchanged():
+            record.forget(part)
+            self._print(f"{part.name} does not count, because the clone has changed meanwhile")
+        elif status == 0 and not part.tests:
+            record.add_success(part)
+        elif status != 0 and record.has_passed(part):  # pytest has failed outside its tests
+            record.forget(part)
+
+    def _is_unchanged(self) -> bool:
+        try:
+            return read_commit(self._record.root) == self._record.commit
+        except NotCommitted:
+            return False
+
+    def _describe(self, part: Part) -> str:
+        attempts = self._record.read_minutes(part)
+        if not attempts:
+            return f"not run {part.name}"
+        figures = f"{part.name:<10} {sum(attempts):5.1f} min{self._count_tests(part)}"
+        if len(attempts) > 1:
+            figures += f", in {len(attempts)} attempts"
+        if self._record.has_passed(part):
+            return f"passed  {figures}"
+        return f"FAILED  {figures}; see {self._name_log(part)}"
+
+    def _count_tests(self, part: Part) -> str:
+        if not part.tests:
+            return ""
+        return f", {len(part.tests) - len(self._record.open_tests(part))} of {len(part.tests)} tests"
+
+    def _name_log(self, part: Part) -> str:
+        return str(self._record.log_path(part).relative_to(self._record.root))
+
+    def _print(self, line: str) -> None:
+        print(f"[{_minutes_since(self._began):3.0f} min] {line}\n", end="", flush=True)
+
+
+def _minutes_since(began: float) -> float:
+    return (time.monotonic() - began) / 60
