@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from coordinator.operator.model_services import edges
-from coordinator.operator.planning import served_models
+from coordinator.operator.planning import edge_serving, served_models
 from federation.api import reasons, server_pods, service
 from federation.kube import client
 from federation.wire import served_models as wire
@@ -71,11 +71,13 @@ class Scene:
         self.edges = edges.Edges(api, "", lambda: time.time() + self.passed)
         self.edges.agents = self.agents
         self.edges.clusters = {
-            name: {
-                "metadata": {"name": name},
-                "spec": {"acceptance": "Accepted"},
-                "status": {"datasets": [{"name": "heart"}]},
-            }
+            name: edge_serving.read_candidate(
+                {
+                    "metadata": {"name": name},
+                    "spec": {"acceptance": "Accepted"},
+                    "status": {"datasets": [{"name": "heart"}]},
+                }
+            )
             for name in names
         }
 
