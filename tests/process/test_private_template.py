@@ -172,9 +172,9 @@ def test_four_edges_learn_digits_at_epsilon_3(tmp_path: Path) -> None:
     }
     (tmp_path / "scratch").mkdir()
 
-    subprocess.run(
-        [sys.executable, "-c", REHEARSE, study, tmp_path / "scratch"], check=True, cwd=running.ROOT
-    )
+    # On a busy machine, torch's threads would wait for each other in each of many small steps.
+    command = ["env", "OMP_NUM_THREADS=1", sys.executable, "-c", REHEARSE, study, tmp_path / "scratch"]
+    subprocess.run(command, check=True, cwd=running.ROOT)
 
     middles, spreads = np.array([columns["numbers"][name] for name in names]).T
     accuracies = []

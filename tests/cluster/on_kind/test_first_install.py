@@ -100,7 +100,9 @@ def test_two_commands_install_a_hub_on_kind(
     )
     clone = tmp_path / "clone"
     subprocess.run(["git", "clone", "--quiet", ROOT, clone], check=True)
-    with_podman.pop("PYTHONPATH", None)
+    # Below another make, make would print its directory before the JSON.
+    for name in ("PYTHONPATH", "MAKELEVEL", "MAKEFLAGS"):
+        with_podman.pop(name, None)
     if not docker.enter:
         pytest.skip("the registry is wired to the tests' own Docker")
     # The registry is beside the node. Both this machine and the node reach it as `localhost`.
