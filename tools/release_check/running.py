@@ -5,16 +5,19 @@ from __future__ import annotations
 import concurrent.futures
 import contextlib
 import os
+import signal
 import subprocess
 import threading
 import time
 from collections.abc import Collection, Mapping, Sequence
+from pathlib import Path
 
 from tools.release_check import passed_tests
 from tools.release_check.parts import DIST, PARTS_AT_ONCE, STAGES, Part
 from tools.release_check.record import NotCommitted, Record, read_commit
 
 PROGRESS_SECONDS = 300
+POLL_SECONDS = 0.1
 
 
 class Check:
@@ -54,7 +57,6 @@ class Check:
                     progress = sorted(part.name + self._count_tests(part) for part in self._running.copy())
                     self._print(f"still running: {'; '.join(progress)}")
             except KeyboardInterrupt:
-                # The terminal has also interrupted the commands, which now remove their labs.
                 self._interrupted.set()
                 raise
         for future in futures:
@@ -80,10 +82,7 @@ class Check:
         if part.needs_dist:
             variables["HANSE_TEST_DIST"] = str(record.root / "dist")
         began = time.monotonic()
-        with record.log_path(part).open("a") as log:
-            status = subprocess.call(
-                command, cwd=record.root, env=variables, stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
+        status = self._call(command, variables, record.log_path(part))
         record.add_minutes(part, _minutes_since(began))
         if not self._is_unchanged():
             record.forget(part)
@@ -92,6 +91,28 @@ class Check:
             record.add_success(part)
         elif status != 0 and record.has_passed(part):  # pytest has failed outside its tests
             record.forget(part)
+
+    def _call(self, command: Sequence[str], variables: Mapping[str, str], log_path: Path) -> int:
+        """Run a command in its own session, and return its exit status.
+
+        Linux shares the processor among sessions. In one session, all parts together would get as much as
+        one process of a simulation.
+        """
+        with log_path.open("a") as log:
+            process = subprocess.Popen(
+                command,
+                cwd=self._record.root,
+                env=variables,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+        while process.poll() is None:
+            if self._interrupted.wait(POLL_SECONDS):
+                os.killpg(process.pid, signal.SIGINT)  # pytest then removes its labs
+                break
+        return process.wait()
 
     def _is_unchanged(self) -> bool:
         try:
