@@ -75,7 +75,9 @@ class Federation:
 
         def is_held(status: trainings.Manifest) -> bool:
             assert not trainings.over(status), status
-            return f"works on round {number} after {number - 1} calls" in self.injector.client.log()
+            client = self.injector.client
+            # A deleted pod keeps its log until its Job has noticed the deletion.
+            return bool(client.uid()) and f"works on round {number} after {number - 1} calls" in client.log()
 
         self.clusters.until(NAME, is_held, every=2)
 
@@ -108,9 +110,11 @@ def begin_on_the_version_before(federation: Federation) -> None:
     administrators, clusters, guest = federation.administrators, federation.clusters, federation.guest
     old = administrators.old
     administrators.install_old()
-    held = {f"held-{FIRST_EVENT_ROUND + index}": True for index in range(len(EVENTS))}
+    held_rounds = {f"held-{FIRST_EVENT_ROUND + index}": True for index in range(len(EVENTS))}
     rule = {"name": "asks", "datasets": [NAME], "approval": "Manual"}
-    clusters.offer(BY_JOIN, NAME, NODE_CONFIG | held, files={"data.csv": TABLES[BY_JOIN]}, rules=[rule])
+    clusters.offer(
+        BY_JOIN, NAME, NODE_CONFIG | held_rounds, files={"data.csv": TABLES[BY_JOIN]}, rules=[rule]
+    )
     federation.project.offer(clusters, BY_CHART)
     test_private.declare(clusters, test_private.NAME, test_private.TABLE)
     test_private.train(clusters, test_private.NAME)
