@@ -32,7 +32,7 @@ class Absence(enum.StrEnum):
     FILTERED = "its owner's rule has a release, privacy or masks, so the client's lines stay at the edge"
     PROTECTED = "the training has spec.privacy or spec.confidential, so the client's lines stay at the edge"
     OLDER = "its Hanse is older than 0.7.0, and sends no lines"
-    TOO_MANY = f"the log has the lines of only {MAXIMUM_CLUSTERS} clusters, and not of this one or later ones"
+    TOO_MANY = f"the log has the lines of only {MAXIMUM_CLUSTERS} clusters; this is the first one left out"
     TOO_MANY_SILENT = "the client's lines stay at the edge, and the log names no further such cluster"
     DAILY_LIMIT = "further lines of today stay at the edge, to spare its limits.egressBytesPerDay"
     RATE = f"it writes more than {LINES_PER_MINUTE:,} lines in a minute, and this log leaves out the others"
