@@ -7,6 +7,7 @@ import hashlib
 import json
 import pathlib
 import threading
+from collections.abc import Iterator
 from typing import Any
 
 import numpy as np
@@ -41,13 +42,21 @@ async def join(api: client.Client, cluster_name: str, region: str, **offer: Any)
     )
 
 
-def test_data_sets_are_listed_and_found(cluster: Terminal, tmp_path: pathlib.Path) -> None:
-    """`list` has one row a data set. `find` says for each cluster whether a training would reach it."""
+@pytest.fixture
+def two_members(cluster: Terminal) -> Iterator[None]:
+    """Other files use the same API server, and an EdgeCluster has no namespace."""
     cluster.do(
         lambda api: join(api, "ds-zurich", "europe", name="ecg", examples=123, labels={"modality": "ecg"}),
     )
     cluster.do(lambda api: join(api, "ds-boston", "america", name="ecg"))
+    yield
+    cluster.do(lambda api: api.delete("EdgeCluster", "ds-zurich"))
+    cluster.do(lambda api: api.delete("EdgeCluster", "ds-boston"))
 
+
+@pytest.mark.usefixtures("two_members")
+def test_data_sets_are_listed_and_found(cluster: Terminal, tmp_path: pathlib.Path) -> None:
+    """`list` has one row a data set. `find` says for each cluster whether a training would reach it."""
     listed = cluster.hanse("datasets", "list", "-l", "modality=ecg", "-o", "wide")
     assert [line.split() for line in listed.stdout.splitlines()] == [
         ["NAME", "CLUSTERS", "CONNECTED", "EXAMPLES", "SCHEMAS", "OFFERED-BY"],
