@@ -62,6 +62,9 @@ _ETCD = "tcp:127.0.0.1:2379"
 
 _CONTROL_PLANE = ("etcd", "apiserver", "controller-manager", "scheduler")
 
+ONE_CORE = {"GOMAXPROCS": "1"}
+"""A control plane then wakes fewer threads, which saves a fifth of an idle cluster's processor time."""
+
 
 def programs(
     cluster: layout.Cluster, credentials: pki.Pki, tools: Tools, *, python: str, keeper: Path
@@ -103,9 +106,10 @@ def _all_programs(
             "--unsafe-no-fsync",  # a lab's data need not survive a power failure
             "--log-level=warn",
         ),
+        environment=ONE_CORE,
     )
     yield Program("containerd", (tools.path("containerd"), "--config", str(configured / "containerd.toml")))
-    yield Program("apiserver", _apiserver(cluster, credentials, tools), after=(_ETCD,))
+    yield Program("apiserver", _apiserver(cluster, credentials, tools), after=(_ETCD,), environment=ONE_CORE)
     yield Program(
         "controller-manager",
         (
@@ -121,6 +125,7 @@ def _all_programs(
             "--concurrent-job-syncs=10",
         ),
         after=(_API_READY,),
+        environment=ONE_CORE,
     )
     yield Program(
         "scheduler",
@@ -131,6 +136,7 @@ def _all_programs(
             "--leader-elect=false",
         ),
         after=(_API_READY,),
+        environment=ONE_CORE,
     )
     yield Program(
         "keeper",

@@ -15,8 +15,9 @@ from pathlib import Path
 from hanse.distribution import cache, debian
 from hanse.distribution.images import archive as images
 from hanse.lab import programs, releases
+from hanse.lab.bare import components
 
-RECIPE = 2
+RECIPE = 3
 """Raised when the image is made in another way, so that a cached one is made again."""
 FILES = Path(__file__).with_name("files")
 CHANGES = ("--change", 'ENTRYPOINT ["/hanse/init"]', "--change", "ENV container=docker")
@@ -148,11 +149,11 @@ def _add_images(partial: Path, node: Path, installed: programs.Programs, kubeadm
     tar = partial / "layer.tar"
     images.pack(layer, tar)
     file = images.LayerFile(tar, images.file_digest(tar), tar.stat().st_size, "Kubernetes")
-    path = {"PATH": "/usr/local/bin:/usr/sbin:/usr/bin"}
+    variables = {"PATH": "/usr/local/bin:/usr/sbin:/usr/bin", **components.ONE_CORE}
 
     def image(name: str) -> images.Image:
         entrypoint = ("/usr/bin/sleep", "infinity") if "pause" in name else ()
-        return images.Image(name, (file,), programs.architecture(), entrypoint, path, "", {})
+        return images.Image(name, (file,), programs.architecture(), entrypoint, variables, "", {})
 
     image_names = [name for name in listed if "coredns" not in name and "pause" not in name]
     images.write([image(name) for name in (*image_names, *OWN)], partial / "images.tar")
