@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -119,6 +120,28 @@ def test_a_release_passes_all_that_a_change_must_pass() -> None:
 def test_one_part_is_not_the_whole_check(clone: Clone) -> None:
     assert clone.check("ci") == (False, {"ci"})
     assert "not run local" in clone.summary
+
+
+@pytest.mark.usefixtures("interruptible")
+def test_ctrl_c_stops_a_part_and_is_no_failure(clone: Clone) -> None:
+    program = """
+from pathlib import Path
+from tools.release_check import parts, record, running
+
+running.PROGRESS_SECONDS = 0.1
+plan = {name: parts.Part(name, ("sleep", "3600")) for name in ("ci", "dist")}
+check = running.Check(plan, record.Record(Path.cwd()))
+try:
+    check.run(["ci"])
+except KeyboardInterrupt:
+    print(check.summarize())
+"""
+    command = [sys.executable, "-c", program]
+    with subprocess.Popen(command, cwd=clone.root, stdout=subprocess.PIPE, text=True) as process:
+        assert any("still running: ci" in line for line in process.stdout)
+        process.send_signal(signal.SIGINT)
+        summary = process.stdout.read()
+    assert "stopped ci" in summary and "has not passed yet" in summary and "FAILED" not in summary
 
 
 def test_nothing_passes_with_changes_that_the_commit_lacks(clone: Clone) -> None:

@@ -38,6 +38,8 @@ def set_variables() -> None:
             del os.environ[name]
     # With CI, the seed is fixed, and a test that skips itself fails.
     os.environ.update(CI="true", PYTHONUNBUFFERED="1")
+    # torch's waiting threads would spin, while other parts need the cores.
+    os.environ["OMP_WAIT_POLICY"] = "PASSIVE"
 
 
 def collect_cases() -> list[promises.Case]:

@@ -10,13 +10,14 @@ from collections.abc import Sequence
 from tools import promises, run_tests
 
 CI, DIST = "ci", "dist"
-ON_CLUSTERS = ("kind", "federation", "labs", "platforms")
-WITHOUT_CLUSTERS = ("local", "torch", "modes")
-STAGES = ([(CI, DIST)], [ON_CLUSTERS, WITHOUT_CLUSTERS])
-"""A stage begins when the one before has ended. Its queues run side by side."""
-PARTS_AT_ONCE = 2
-"""In each queue. A lab often waits, but each of its clusters takes a tenth of a core even then."""
-NAMES = tuple(name for stage in STAGES for queue in stage for name in queue)
+STAGES = ((DIST,), ("kind", "federation", "local", "labs", "torch", "platforms", "modes"), (CI,))
+"""A stage begins when the one before has ended. In the second, mostly two labs run beside one other part.
+
+`ci` is last because it is the least likely to fail: each change must pass it.
+"""
+PARTS_AT_ONCE = 3
+"""A lab often waits, but its clusters use the processor even then. So more parts at once take longer."""
+NAMES = tuple(name for stage in STAGES for name in stage)
 TIMEOUT_SECONDS = 3600
 """The limit of a test that has no mark `timeout`. It may first have to build a program or start a lab."""
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import concurrent.futures
-import contextlib
 import os
 import signal
 import subprocess
@@ -25,6 +24,7 @@ class Check:
         self._parts, self._record = parts, record
         self._began = time.monotonic()
         self._running: set[Part] = set()
+        self._stopped: set[Part] = set()
         self._interrupted = threading.Event()
 
     def run(self, names: Collection[str]) -> None:
@@ -32,8 +32,7 @@ class Check:
         if not self._record.has_passed(self._parts[DIST]):
             self._record.forget_dist()
         for stage in STAGES:
-            queues = [[self._parts[name] for name in queue if name in names] for queue in stage]
-            self._run_stage(queues)
+            self._run_stage([self._parts[name] for name in stage if name in names])
 
     def has_passed(self, names: Collection[str]) -> bool:
         return all(self._record.has_passed(self._parts[name]) for name in names)
@@ -46,12 +45,9 @@ class Check:
         lines = [self._describe(part) for part in self._parts.values()]
         return "\n".join([*lines, f"This call took {_minutes_since(self._began):.1f} min. {verdict}"])
 
-    def _run_stage(self, queues: Sequence[Sequence[Part]]) -> None:
-        with contextlib.ExitStack() as stack:
-            futures = []
-            for queue in queues:
-                threads = stack.enter_context(concurrent.futures.ThreadPoolExecutor(PARTS_AT_ONCE))
-                futures += [threads.submit(self._run_if_open, part) for part in queue]
+    def _run_stage(self, parts: Sequence[Part]) -> None:
+        with concurrent.futures.ThreadPoolExecutor(PARTS_AT_ONCE) as threads:
+            futures = [threads.submit(self._run_if_open, part) for part in parts]
             try:
                 while concurrent.futures.wait(futures, PROGRESS_SECONDS).not_done:
                     progress = sorted(part.name + self._count_tests(part) for part in self._running.copy())
@@ -72,6 +68,8 @@ class Check:
         self._running.add(part)
         self._run_part(part)
         self._running.remove(part)
+        if self._interrupted.is_set():
+            self._stopped.add(part)
         self._print(self._describe(part))
 
     def _run_part(self, part: Part) -> None:
@@ -129,6 +127,8 @@ class Check:
             figures += f", in {len(attempts)} attempts"
         if self._record.has_passed(part):
             return f"passed  {figures}"
+        if part in self._stopped:
+            return f"stopped {figures}"
         return f"FAILED  {figures}; see {self._name_log(part)}"
 
     def _count_tests(self, part: Part) -> str:
