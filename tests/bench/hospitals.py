@@ -7,7 +7,7 @@ from tests.bench import figures, hanse, parts, stock
 
 def _measure(run: parts.Run) -> None:
     trainings, timings = [], {}
-    for _ in range(1 if run.quick else 2):
+    for _ in range(1 if run.quick else 3):
         with run.step("Hanse") as directory:
             trainings.append(hanse.hospitals(directory))
     if trainings:

@@ -7,9 +7,12 @@ import importlib.metadata
 import os
 import platform
 import re
+import time
 from pathlib import Path
 
 PACKAGES = ("flwr", "grpcio", "numpy", "protobuf", "ray", "torch", "nvflare")
+QUIET_CORES = 0.2
+"""A machine is quiet if other work takes no more cores than this."""
 
 
 def describe(now: dt.datetime) -> dict[str, str]:
@@ -20,12 +23,27 @@ def describe(now: dt.datetime) -> dict[str, str]:
         "cores": str(len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()),
         "memory": _memory(),
         "system": f"{platform.system()} {platform.release()}",
-        "load": f"{os.getloadavg()[0]:.1f}",
         "python": platform.python_version(),
         "hanse": _version("hanse"),
     }
     facts |= {name: _version(name) for name in PACKAGES}
     return {name: value for name, value in facts.items() if value}
+
+
+def wait_until_quiet(timeout_seconds: float = 60) -> float:
+    """Return the cores that other work takes in the end. The load average would still have the last part."""
+    deadline = time.monotonic() + timeout_seconds
+    while True:
+        began, before = time.monotonic(), _busy_seconds()
+        time.sleep(2)
+        cores = (_busy_seconds() - before) / (time.monotonic() - began)
+        if cores <= QUIET_CORES or time.monotonic() > deadline:
+            return cores
+
+
+def _busy_seconds() -> float:
+    user, nice, system = Path("/proc/stat").read_text().split()[1:4]
+    return (int(user) + int(nice) + int(system)) / os.sysconf("SC_CLK_TCK")
 
 
 def _memory() -> str:

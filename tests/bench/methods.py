@@ -16,10 +16,7 @@ BY_PART = {
         The method is that of the ResNet-18. The model is a classifier of 268 MB with random weights, and a
         round has 4 batches of 32 texts with 32 tokens.
     """,
-    "start": """
-        Each time begins with the command, and includes Python's imports. The command runs three times, and
-        the notebook once.
-    """,
+    "start": "Each time begins with the command, and includes Python's imports. All run three times.",
     "second-run": """
         A small network trains on three edges, and all packages are cached. The time runs from the command to
         the end of the first round. The floor is a script that imports the same modules, and trains the three
@@ -45,12 +42,11 @@ BY_PART = {
           on each side, updates to files, check and average.
         - **A relay** is the least that a gate must do: it ends TLS, begins it again, and hashes what leaves.
         - **The bare channel** is a gRPC server with mutual TLS that only sends and receives the models.
-        - **Stock Flower** is `flower-superlink`, two `flower-supernode` and `flwr run`, with TLS. Its figure
-          is that of a single round.
+        - **Stock Flower** is `flower-superlink`, two `flower-supernode` and `flwr run`, with TLS.
     """,
     "reconnect": """
         The time runs from when a local hub listens until 3,000 agents have their lists of assignments. The
-        hub has one core and no training. The agents' links share one process.
+        hub has one core and no training. The agents' links share one process. Each case runs once.
     """,
     "memory": """
         The peak is the kernel's high-water mark (VmHWM) after four rounds. A figure in models is how much
@@ -68,15 +64,21 @@ BY_PART = {
     """,
     "torch-packages": """
         Hub and edge begin with empty caches. The floor is the line's time for the wheels, and the time that
-        `uv pip install` needs for them.
+        `uv pip install` needs for them. Each runs once.
     """,
     "added-package": """
         An app with torch gets one small package. Hanse locks it again and builds its environment. `uv sync`
-        gets the same change, and both have warm caches. `du` counts the disk.
+        gets the same change, and both have warm caches. `du` counts the disk. Each runs once.
     """,
-    "hospitals": "The example of `make simulate` runs twice in Hanse, and once in Flower's simulation.",
-    "tables": "Hanse and pandas read the same generated CSV file.",
-    "study": "Hanse's three sites and statsmodels fit the same model to the same generated rows.",
+    "hospitals": """
+        The example of `make simulate` has 20 rounds. It runs three times in Hanse, and once in Flower's
+        simulation.
+    """,
+    "tables": "Hanse and pandas read the same generated CSV file three times. `hanse new` runs once.",
+    "study": """
+        Hanse's three sites and statsmodels fit the same model to the same generated rows. Each time begins
+        with the start of the process. Both run three times, in turns.
+    """,
     "many-edges": """
         `hanse simulate --pool` runs an app that only returns its model. The memory is the peak of all
         processes together (PSS), sampled once a second.

@@ -19,13 +19,18 @@ from tests.bench import figures
 
 @dataclasses.dataclass
 class Run:
-    """One measurement of a part. quick: in a size that only shows whether the part works."""
+    """One measurement of a part.
+
+    quick: in a size that only shows whether the part works.
+    is_disturbed: the machine had other work before or after it.
+    """
 
     quick: bool = False
     machine: dict[str, str] = dataclasses.field(default_factory=dict)
     targets: list[figures.Target] = dataclasses.field(default_factory=list)
     tables: list[list[list[str]]] = dataclasses.field(default_factory=list)
     failures: list[str] = dataclasses.field(default_factory=list)
+    is_disturbed: bool = False
 
     @contextlib.contextmanager
     def step(self, title: str) -> Iterator[Path]:

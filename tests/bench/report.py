@@ -21,6 +21,8 @@ _MARKER = re.compile(r"^<!-- part: (\S+) -->$", re.MULTILINE)
 def output(part: parts.Part, run: parts.Run) -> str:
     """Return what the benchmark prints for a part."""
     blocks = [f"## {part.title}"]
+    if run.is_disturbed:
+        blocks.append("The machine had other work, so these figures do not replace those in the manual.")
     if run.targets:
         blocks.append(_table([("target", "limit", "measured", ""), *map(_target_row, run.targets)]))
     return "\n\n".join([*blocks, *map(_table, run.tables), *_conditions(part, run)])
@@ -42,7 +44,7 @@ def updated(page: str, all_parts: Sequence[parts.Part], runs: Mapping[str, parts
     blocks = [_HEAD]
     for part in all_parts:
         run = runs.get(part.name, parts.Run())
-        is_new = run.has_figures and part.name in methods.BY_PART
+        is_new = run.has_figures and not run.is_disturbed and part.name in methods.BY_PART
         if text := section(part, run) if is_new else previous.get(part.name, "").strip():
             blocks.append(f"<!-- part: {part.name} -->\n{text}")
     return "\n\n".join(blocks) + "\n"

@@ -104,7 +104,7 @@ def _beside_others(run: parts.Run) -> None:
     timings = _time(run, (HANSE, NO_GATES, FLOOR), _ROUNDS_BY_SIZE, repetitions=2)
     try:
         timings |= _time(run, (NO_RELAY, CHANNEL), _ROUNDS_BY_SIZE)
-        timings |= _time(run, (FLOWER,), dict.fromkeys(_ROUNDS_BY_SIZE, 2))  # they vary by 1 %
+        timings |= _time(run, (FLOWER,), dict.fromkeys(_ROUNDS_BY_SIZE, 4))
     finally:
         judge(run, timings)
         _tabulate(run, timings)
@@ -115,9 +115,9 @@ def _recording(run: parts.Run) -> None:
 
 
 def _gigabyte(run: parts.Run) -> None:
-    _tabulate(run, _time(run, (HANSE, FLOOR), {1000 * MB: 3}))
+    _tabulate(run, _time(run, (HANSE, FLOOR), {1000 * MB: 4}))
 
 
-PART = parts.Part("rounds", "A round with two clients", 280, _beside_others)
+PART = parts.Part("rounds", "A round with two clients", 350, _beside_others)
 RECORDING_PART = parts.Part("recording", "The cost of journal and history", 200, _recording)
-GIGABYTE_PART = parts.Part("gigabyte", "A model of 1 GB", 160, _gigabyte)
+GIGABYTE_PART = parts.Part("gigabyte", "A model of 1 GB", 200, _gigabyte)

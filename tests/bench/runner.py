@@ -17,6 +17,17 @@ _CLEANUP_SECONDS = 15.0
 
 def measure(part: parts.Part, *, quick: bool, timeout_seconds: float) -> parts.Run:
     """Return what the part has recorded. After the timeout it is interrupted, as by Ctrl-C."""
+    if quick:
+        return _measure_in_process(part, quick, timeout_seconds)
+    cores_before = machine.wait_until_quiet()
+    run = _measure_in_process(part, quick, timeout_seconds)
+    cores = max(cores_before, machine.wait_until_quiet(_CLEANUP_SECONDS))
+    run.machine["other work"] = f"{cores:.2f} cores"
+    run.is_disturbed = cores > machine.QUIET_CORES
+    return run
+
+
+def _measure_in_process(part: parts.Part, quick: bool, timeout_seconds: float) -> parts.Run:
     run = parts.Run(quick, machine.describe(dt.datetime.now(dt.UTC)))
     receiver, sender = multiprocessing.Pipe(duplex=False)
     process = multiprocessing.get_context("spawn").Process(target=_measure_here, args=(part, run, sender))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 import json
 import subprocess
 import sys
@@ -40,19 +41,17 @@ def _notebook_seconds(directory: Path) -> list[float]:
 
 
 def _measure(run: parts.Run) -> None:
-    samples: dict[str, list[float]] = {_HELP: [], _HOSPITALS: []}
+    samples: dict[str, list[float]] = collections.defaultdict(list)
     for _ in range(1 if run.quick else 3):
         with run.step("the commands") as directory:
             directory.mkdir()
             samples[_HELP].append(_help_seconds(directory))
             samples[_HOSPITALS].append(hanse.hospitals(directory, rounds=1).first_round_seconds)
+        with run.step("a notebook") as directory:
+            for name, seconds in zip(("first", "second"), _notebook_seconds(directory), strict=True):
+                samples[f"the same for a notebook's {name} `hanse.simulate`"].append(seconds)
     rows = [(wait, *figures.spread(seconds).durations) for wait, seconds in samples.items() if seconds]
-    with run.step("a notebook") as directory:
-        for name, seconds in zip(("first", "second"), _notebook_seconds(directory), strict=True):
-            rows.append(
-                (f"the same for a notebook's {name} `hanse.simulate`", figures.duration(seconds), "", "")
-            )
     run.table(("", "median", "lowest", "highest"), rows)
 
 
-PART = parts.Part("start", "The start", 30, _measure)
+PART = parts.Part("start", "The start", 50, _measure)

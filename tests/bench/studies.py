@@ -36,16 +36,17 @@ def _measure(run: parts.Run) -> None:
         tables.python(
             *command, "new", study, "--partition", table, "--formula", _FORMULA, "--family", "binomial"
         )
-        seconds = {
-            "`hanse simulate`, three sites, with Table 1 and their own estimates": _seconds(
-                *command, "simulate", study, "--keep", directory / "run"
-            ),
-            "pandas and statsmodels' GLM": _seconds("-c", _STATSMODELS, table, _FORMULA),
-        }
-        ours, theirs = seconds.values()
-        run.target("a logistic regression, against statsmodels", 2, ours / theirs, "times")
-        lines = ((name, figures.duration(value)) for name, value in seconds.items())
-        run.table((f"{rows:,} rows, 20 terms", "from the start of the process"), lines)
+        of_hanse, of_statsmodels = [], []
+        for number in range(1 if run.quick else 3):
+            of_hanse.append(_seconds(*command, "simulate", study, "--keep", directory / f"run-{number}"))
+            of_statsmodels.append(_seconds("-c", _STATSMODELS, table, _FORMULA))
+        ours, theirs = figures.spread(of_hanse), figures.spread(of_statsmodels)
+        run.target("a logistic regression, against statsmodels", 2, ours.median / theirs.median, "times")
+        lines = [
+            ("`hanse simulate`, three sites, with Table 1 and their own estimates", *ours.durations),
+            ("pandas and statsmodels' GLM", *theirs.durations),
+        ]
+        run.table((f"{rows:,} rows, 20 terms", "median", "lowest", "highest"), lines)
 
 
-PART = parts.Part("study", "A study", 90, _measure)
+PART = parts.Part("study", "A study", 160, _measure)

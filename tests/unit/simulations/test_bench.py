@@ -86,6 +86,14 @@ def test_the_page_has_the_method_and_only_the_output_has_targets() -> None:
     assert "| a wait | 5 s | 6 s | not met |" in report.output(internal, run)
 
 
+def test_figures_of_a_busy_machine_are_printed_and_stay_out_of_the_page() -> None:
+    part = parts.Part("gate", "Gate", 1, print)
+    run = parts.Run(targets=[figures.Target("a wait", 5, 6, "s")], is_disturbed=True)
+
+    assert "a wait" not in report.updated("", [part], {"gate": run})
+    assert "a wait" in report.output(part, run) and "other work" in report.output(part, run)
+
+
 def fail_twice(run: parts.Run) -> None:
     with run.step("first"):
         raise KeyError("port")
