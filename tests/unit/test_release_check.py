@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import re
 import signal
 import subprocess
 import sys
@@ -10,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from tools import promises
+from tests.fakes import earlier_releases
+from tools import earlier_requirements, promises
 from tools.release_check import parts, record, running
 
 TESTS = """
@@ -111,6 +113,20 @@ def test_results_hold_only_for_their_commit_and_their_files(clone: Clone) -> Non
     assert clone.check() == (True, with_files)
     clone.commit()
     assert clone.check() == (True, {"ci", *with_files})
+
+
+def test_ci_with_another_registry_keeps_the_other_results(clone: Clone) -> None:
+    clone.check()
+    assert dataclasses.replace(clone, dist="true").check("ci") == (False, set())
+    assert clone.check() == (True, set())
+
+
+def test_the_last_earlier_release_is_the_version_before(tmp_path: Path) -> None:
+    """The long training begins on it."""
+    _, before, *_ = re.findall(r"(?m)^## (\d\S+)", (promises.ROOT / "CHANGELOG.md").read_text("utf-8"))
+    commit, module = earlier_releases.ALL[-1], "federation/system/version.py"
+    assert f'"{before}"' in (earlier_releases.checkout(commit, tmp_path, module) / module).read_text()
+    assert commit in earlier_requirements.COMMITS.values()
 
 
 def test_a_release_passes_all_that_a_change_must_pass() -> None:

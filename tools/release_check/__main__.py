@@ -6,6 +6,7 @@ import argparse
 import os
 import shutil
 import signal
+import subprocess
 import sys
 
 from tools import promises, releasing
@@ -28,6 +29,9 @@ def exit_on_unfit_machine() -> None:
     if sys.platform != "linux" or os.geteuid() != 0:
         sys.exit("The check starts clusters and containers; run it as root on Debian.")
     missing = [f"The check needs {name}: {step}" for name, step in PROGRAMS.items() if not shutil.which(name)]
+    is_shallow = ["git", "rev-parse", "--is-shallow-repository"]
+    if subprocess.check_output(is_shallow, cwd=promises.ROOT, text=True).strip() == "true":
+        missing.append("The check needs the earlier releases: git fetch --unshallow")
     if missing:
         sys.exit("\n".join(missing))
 

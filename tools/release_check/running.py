@@ -29,7 +29,9 @@ class Check:
 
     def run(self, names: Collection[str]) -> None:
         """Run what is open of these parts. A failure ends only the parts that need its files."""
-        if not self._record.has_passed(self._parts[DIST]):
+        if DIST in names and not self.has_passed([DIST]):
+            if self._record.passed_path(self._parts[DIST]).exists():
+                self._print("REGISTRY or dist/ has changed, so all parts but ci must pass again")
             self._record.forget_dist()
         for stage in STAGES:
             self._run_stage([self._parts[name] for name in stage if name in names])
@@ -41,7 +43,7 @@ class Check:
         commit = self._record.commit[:12]
         verdict = f"{commit} has passed the whole check."
         if not self.has_passed(self._parts):
-            verdict = f"{commit} has not passed yet. `make release-check` repeats only what is open."
+            verdict = f"{commit} has not passed yet. A call with the same REGISTRY repeats only what is open."
         lines = [self._describe(part) for part in self._parts.values()]
         return "\n".join([*lines, f"This call took {_minutes_since(self._began):.1f} min. {verdict}"])
 

@@ -319,7 +319,6 @@ def guest(docker: engine.Engine, place: Path) -> Iterator[guests.Guest]:
 @pytest.mark.promise("The files of a release train a model")
 @pytest.mark.promise("A training continues while its hub and edges are upgraded and rolled back")
 @pytest.mark.promise("On real clusters the model is the same, whichever process or pod is killed")
-@pytest.mark.promise("A client's state survives its pod and a suspension")
 @pytest.mark.promise("The CA is rotated during a training")
 @pytest.mark.promise("A hub that is imported after a disaster continues its trainings")
 def test_it_ends_with_the_model_of_a_simulation(

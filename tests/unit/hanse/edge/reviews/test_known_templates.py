@@ -221,12 +221,12 @@ def test_the_templates_of_release_040_are_recognised(tmp_path: Path) -> None:
     assert len(list(sources.glob("simulations/templates/*/app/pyproject.toml"))) == 6
 
 
-@pytest.mark.parametrize(
-    ("commit", "count"), [(earlier_releases.WITH_PLANS, 6), (earlier_releases.WITH_TEXTS, 7)]
-)
-def test_the_templates_of_later_releases_get_the_same_promise(
-    tmp_path: Path, commit: str, count: int
-) -> None:
+TEMPLATE_COUNTS = {earlier_releases.WITH_PLANS: 6, earlier_releases.WITH_TEXTS: 7}
+SINCE_050 = earlier_releases.ALL[earlier_releases.ALL.index(earlier_releases.WITH_PLANS) :]
+
+
+@pytest.mark.parametrize("commit", SINCE_050)
+def test_the_templates_of_later_releases_get_the_same_promise(tmp_path: Path, commit: str) -> None:
     sources = earlier_releases.checkout(commit, tmp_path, "simulations/templates")
     projects = list(sources.glob("simulations/templates/*/app/pyproject.toml"))
     for project in projects:
@@ -238,7 +238,7 @@ def test_the_templates_of_later_releases_get_the_same_promise(
         assert "changed code" not in text
         if name != "text":
             assert ("can compute single persons' values" in text) == (name != "private-torch")
-    assert len(projects) == count
+    assert len(projects) == TEMPLATE_COUNTS[commit]
 
 
 FEW_ARRAYS = {"release": {"arrays": ["*"], "maximumArrayBytes": "600"}}
