@@ -24,7 +24,7 @@ LANES := $(filter test test-slow test-conformance test-machine test-kubernetes,$
 CHECKS := $(if $(LANES),$(filter lint docs,$(MAKECMDGOALS)))
 # 0 leaves the clusters out of test-kubernetes and test-all. Their tests on API servers still run.
 CLUSTERS ?=
-# One part of test-all or release-check, such as labs. docs/contribute/testing.md lists them.
+# One part of test-all or release-check, such as labs. .github/workflows/weekly.yaml and docs/contribute/testing.md list them.
 PART ?=
 SEQUENCES ?= 2000
 FAST := $(wildcard tests/unit tests/contract tests/golden tests/loopback)
