@@ -13,7 +13,9 @@ _HEAD = """<!-- Made by `make bench`; do not edit. -->
 
 This page helps you to compare Hanse with other systems, and to size a hub. A floor is the least that any
 system needs for the same work. Compare figures only within one section: the cores were shared, and their
-speed varies twofold. [`make bench`](../contribute/benchmarks.md) measures them on your own machine."""
+speed varies twofold. [`make bench`](../contribute/benchmarks.md) measures them on your own machine.
+A section with "other work" in its last line is from a quiet machine. A section with "load" was not checked
+for that, and its load can include the measurement before it."""
 
 _MARKER = re.compile(r"^<!-- part: (\S+) -->$", re.MULTILINE)
 
