@@ -67,6 +67,7 @@ async def client_of(agent: asyncio.subprocess.Process) -> int:
     raise AssertionError("the agent's log ended")
 
 
+@pytest.mark.slow
 @pytest.mark.process
 @pytest.mark.parametrize("how", ["terminated", "killed", "lifeline closed", "sent away"])
 @pytest.mark.linux

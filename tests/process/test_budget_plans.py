@@ -12,7 +12,7 @@ from typer.testing import CliRunner
 
 from hanse.cli import root
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 OPTIONS = ("--epsilon", "3", "--runs", "1", "--set", "spec.app.runConfig.num-server-rounds=1")
 
@@ -55,7 +55,6 @@ def study(tmp_path: Path) -> Path:
     return tmp_path / "study"
 
 
-@pytest.mark.slow
 def test_a_plan_has_the_selected_clusters_and_the_hubs_data(study: Path) -> None:
     cluster = {"apiVersion": "hanse.dev/v1alpha1", "kind": "EdgeCluster", "spec": {"labels": {"ward": "a"}}}
     (study / "clusters.yaml").write_text(

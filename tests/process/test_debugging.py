@@ -22,7 +22,7 @@ from tests.cluster.federation import editing
 from tests.fakes import waiting
 from tests.process import federations, running
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.timeout(600), pytest.mark.slow]
 
 PROMPT = "(Pdb) "
 ONLY_TRAIN = {

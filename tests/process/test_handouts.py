@@ -13,7 +13,7 @@ import hanse
 from tests.fakes import handouts
 from tests.process import running
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 WITH_TORCH = [pytest.mark.torch, pytest.mark.full]
 

@@ -20,7 +20,7 @@ from hanse.session.session import Session
 from tests.fakes import earlier_releases, linear_model, mlflow, studies
 from tests.process import running
 
-pytestmark = pytest.mark.process
+pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 
 def rows(count: int, seed: int) -> str:
@@ -173,7 +173,6 @@ def test_the_first_sentence_names_each_edge_that_adds_no_row(study: Path, tmp_pa
     assert "the training rows of 1 edge together" in page
 
 
-@pytest.mark.slow
 @pytest.mark.promise("A small edge's few deaths never lower a model's risk in silence")
 def test_an_edge_with_a_rare_class_stays_out_and_masks_include_it(tmp_path: Path) -> None:
     lines = [

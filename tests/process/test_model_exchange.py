@@ -17,7 +17,7 @@ from aiohttp import abc
 from tests.fakes import controlplane, stored_models
 from tests.process import running
 
-pytestmark = [pytest.mark.process, pytest.mark.asyncio]
+pytestmark = [pytest.mark.process, pytest.mark.asyncio, pytest.mark.slow]
 
 CLIENTS = 8
 PATIENT = {

@@ -20,7 +20,7 @@ from tests.conformance import hanse_host
 from tests.fakes import s3, webhdfs
 from tests.process import federations
 
-pytestmark = [pytest.mark.process]
+pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 URL = f"s3://{s3.BUCKET}/group/{hanse_host.NAMESPACE}/{hanse_host.NAME}"
 TINY = {"rounds": 2}
