@@ -50,33 +50,33 @@ def locked(root: Path, name: str, on_progress: Progress) -> Iterator[None]:
 @contextlib.contextmanager
 def new_file(path: Path, mode: int = 0o644) -> Iterator[Path]:
     """Yield a temporary path beside `path`, and rename it to `path` if the block succeeds."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    partial = path.with_name(f"{PARTIAL}{os.getpid()}-{path.name}")
-    try:
-        yield partial
-        partial.chmod(mode)
-        partial.replace(path)
-    finally:
-        partial.unlink(missing_ok=True)
+    with _writing_in(path.parent):
+        partial = path.with_name(f"{PARTIAL}{os.getpid()}-{path.name}")
+        try:
+            yield partial
+            partial.chmod(mode)
+            partial.replace(path)
+        finally:
+            partial.unlink(missing_ok=True)
 
 
 @contextlib.contextmanager
 def new_directory(path: Path) -> Iterator[Path]:
     """Yield a temporary directory beside `path`, which replaces `path` if the block succeeds."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    partial = Path(tempfile.mkdtemp(prefix=PARTIAL, dir=path.parent))
-    partial.chmod(0o755)
-    try:
-        yield partial
-        if path.exists():
-            old = Path(tempfile.mkdtemp(prefix=PARTIAL, dir=path.parent))
-            path.rename(old / "old")
-            partial.rename(path)
-            shutil.rmtree(old, ignore_errors=True)
-        else:
-            partial.rename(path)
-    finally:
-        shutil.rmtree(partial, ignore_errors=True)
+    with _writing_in(path.parent):
+        partial = Path(tempfile.mkdtemp(prefix=PARTIAL, dir=path.parent))
+        partial.chmod(0o755)
+        try:
+            yield partial
+            if path.exists():
+                old = Path(tempfile.mkdtemp(prefix=PARTIAL, dir=path.parent))
+                path.rename(old / "old")
+                partial.rename(path)
+                shutil.rmtree(old, ignore_errors=True)
+            else:
+                partial.rename(path)
+        finally:
+            shutil.rmtree(partial, ignore_errors=True)
 
 
 def link(path: Path, target: Path) -> None:
@@ -84,7 +84,7 @@ def link(path: Path, target: Path) -> None:
     path.parent.mkdir(parents=True, exist_ok=True)
     if path.is_symlink() and path.readlink() == target:
         return
-    # `remove_partial` must not delete this name, because links are created without the lock.
+    # `remove_partial` must not delete this name, because links are created without a lock.
     partial = path.with_name(f".link-{os.getpid()}-{path.name}")
     partial.unlink(missing_ok=True)
     partial.symlink_to(target)
@@ -92,9 +92,16 @@ def link(path: Path, target: Path) -> None:
 
 
 def remove_partial(root: Path) -> None:
-    """Delete the temporary files of interrupted runs in `root`. The caller holds the lock."""
-    for path in root.glob(f"{PARTIAL}*"):
-        remove(path)
+    """Delete the temporary files of interrupted runs in `root`, unless somebody is writing there.
+
+    Writers with different locks share a directory. So a file can be in use although the caller holds a lock.
+    """
+    with (
+        contextlib.suppress(BlockingIOError, FileNotFoundError),
+        _directory_lock(root, fcntl.LOCK_EX | fcntl.LOCK_NB),
+    ):
+        for path in root.glob(f"{PARTIAL}*"):
+            remove(path)
 
 
 def remove(path: Path) -> None:
@@ -102,3 +109,21 @@ def remove(path: Path) -> None:
         shutil.rmtree(path, ignore_errors=True)
     else:
         path.unlink(missing_ok=True)
+
+
+@contextlib.contextmanager
+def _writing_in(parent: Path) -> Iterator[None]:
+    """Create this directory, and keep `remove_partial` out of it."""
+    parent.mkdir(parents=True, exist_ok=True)
+    with _directory_lock(parent, fcntl.LOCK_SH):
+        yield
+
+
+@contextlib.contextmanager
+def _directory_lock(path: Path, operation: int) -> Iterator[None]:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, operation)
+        yield
+    finally:
+        os.close(descriptor)

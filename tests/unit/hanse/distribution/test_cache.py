@@ -64,6 +64,18 @@ def test_what_an_interrupted_run_left_is_swept(tmp_path: Path) -> None:
     assert [path.name for path in tmp_path.iterdir()] == ["kubelet"]
 
 
+@pytest.mark.parametrize("new_entry", [cache.new_file, cache.new_directory])
+def test_what_another_writer_has_begun_is_not_swept(tmp_path: Path, new_entry) -> None:
+    """A lab's programs and its busybox have different locks, and one directory."""
+    with new_entry(tmp_path / "busybox") as partial:
+        partial.touch()
+        cache.remove_partial(tmp_path)
+        assert partial.exists()
+    (tmp_path / f"{cache.PARTIAL}x").mkdir()
+    cache.remove_partial(tmp_path)
+    assert [path.name for path in tmp_path.iterdir()] == ["busybox"]
+
+
 def _hold(root: Path, messages: multiprocessing.SimpleQueue[str]) -> None:
     with cache.locked(root, "programs", messages.put):
         messages.put("held")
