@@ -1,4 +1,7 @@
-"""The tutorial "Build a federation by hand" with kind, and the sizes of the images."""
+"""The tutorial "Build a federation by hand" with kind, once. The images are already built.
+
+The floor starts the same clusters, and imports the images with `kind load`.
+"""
 
 from __future__ import annotations
 
@@ -12,25 +15,12 @@ from pathlib import Path
 from hanse.distribution import images
 from hanse.lab import cluster_images, programs, releases
 from tests.bench import parts
-from tests.bench.figures import MB
 from tests.cluster import engine, manual
 
 LAB = "bench-kind"
 PAGE = "operate/first-hub.md"
 EDGES = ("zurich", "cleveland")
 HEADINGS = ("1. Start the clusters", "2. Install the hub", "3. Join the edges", "4. Train")
-
-
-def _build_images() -> dict[str, int]:
-    """Build the images into the cache, and return their sizes in bytes."""
-    built = {image.target: image for image in images.build([*images.DEFAULT, *images.WITH_SKLEARN], print)}
-    images.together([built[target] for target in images.DEFAULT])
-    sizes = {f"the image `{target}`": image.size_bytes for target, image in built.items()}
-    agent, client = (set(built[target].image.layers) for target in ("edge-agent", "client"))
-    for purpose, layers in (("to join", agent), ("for its first training", client - agent)):
-        fetched = sum(images.archive.compressed(layer, Path()).size for layer in layers)
-        sizes[f"an edge fetches {purpose}"] = fetched
-    return sizes
 
 
 @contextlib.contextmanager
@@ -77,31 +67,20 @@ def _time_steps(directory: Path, steps: Mapping[str, str]) -> dict[str, float]:
     return seconds | {"all steps": sum(seconds.values())}
 
 
-def _tabulate(run: parts.Run, columns: Mapping[str, Mapping[str, float]], unit: str, divisor: int) -> None:
-    titles = max(columns.values(), key=len, default={})
-    rows = [
-        [
-            title,
-            *(f"{cells[title] / divisor:.0f} {unit}" if title in cells else "" for cells in columns.values()),
-        ]
-        for title in titles
-    ]
-    run.table(("", *columns), rows)
-
-
 def _measure(run: parts.Run) -> None:
-    sizes: dict[str, dict[str, int]] = {}
-    seconds: dict[str, dict[str, float]] = {}
-    with run.step("images") as directory:
-        directory.mkdir()
-        with contextlib.chdir(directory):
-            sizes["size"] = _build_images()
+    floor: dict[str, float] = {}
+    tutorial: dict[str, float] = {}
+    with run.step("images"):
+        images.together(images.build(images.DEFAULT, print))
     with run.step("floor") as directory:
-        seconds["floor"] = _time_steps(directory, _floor_steps())
+        floor = _time_steps(directory, _floor_steps())
     with run.step("tutorial") as directory:
-        seconds["Hanse"] = _time_steps(directory, _read_steps())
-    _tabulate(run, seconds, "s", 1)
-    _tabulate(run, sizes, "MB", MB)
+        tutorial = _time_steps(directory, _read_steps())
+    rows = [
+        (title, *(f"{seconds[title]:.0f} s" if title in seconds else "" for seconds in (floor, tutorial)))
+        for title in tutorial or floor
+    ]
+    run.table(("", "floor", "Hanse"), rows)
 
 
 PART = parts.Part("kind", "Three clusters with kind", 450, _measure)

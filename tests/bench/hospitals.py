@@ -18,7 +18,6 @@ def _measure(run: parts.Run) -> None:
         with run.step("Flower's own simulation (Ray)") as directory:
             lines = stock.simulation(directory, hanse.HOSPITALS, nodes=4, rounds=20, timeout_seconds=120)
             timings["one round in Flower's own simulation (Ray)"] = figures.after_the_first(lines)
-            timings["the first round there, which starts workers"] = figures.spread([lines[0]["seconds"]])
     run.table(
         ("", "median", "lowest", "highest"), ((text, *timing.durations) for text, timing in timings.items())
     )

@@ -1,4 +1,7 @@
-"""How each part of docs/reference/benchmarks.md is measured. A part without a method is not on that page."""
+"""How each part of docs/reference/benchmarks.md is measured.
+
+A part without a method is not on that page. Give none to a part that times a single run.
+"""
 
 BY_PART = {
     "realistic": """
@@ -22,11 +25,9 @@ BY_PART = {
         the end of the first round. The floor is a script that imports the same modules, and trains the three
         parts in a loop. Both run five times, in turns.
     """,
-    "kind": """
-        The commands of [the tutorial](../operate/first-hub.md) run once, up to the model. The images are
-        already built, and the node image is present. The floor starts the same clusters, and imports the
-        images with `kind load`. An image's size is that of its layers without compression. An edge fetches
-        each layer once, compressed.
+    "images": """
+        An image's size is that of its layers without compression. An edge fetches each layer once,
+        compressed.
     """,
     "edit": """
         A lab has a hub and one edge. The time runs from the start of `hanse apply` with changed code until
@@ -46,7 +47,8 @@ BY_PART = {
     """,
     "reconnect": """
         The time runs from when a local hub listens until 3,000 agents have their lists of assignments. The
-        hub has one core and no training. The agents' links share one process. Each case runs once.
+        hub has one core and no training. The agents' links share one process. The figures are medians of
+        three runs.
     """,
     "memory": """
         The peak is the kernel's high-water mark (VmHWM) after four rounds. A figure in models is how much
@@ -56,25 +58,18 @@ BY_PART = {
     "sandbox": "The same clients run as plain processes, and in the sandbox that a machine's agent makes.",
     "slow-lines": """
         Synthetic models pass a proxy between gate and aggregator, with 60 ms each way and no packet loss. A
-        share of the bytes or of the time compares with the plain model.
+        share of the bytes or of the time compares with the plain model. With `NextRound`, one edge downloads
+        for two rounds, and the figure counts the rounds until the hub uses that edge's update.
     """,
     "packages": """
         A lab has a hub and one edge. The app brings one small wheel and a file of random bytes. The edge's
-        router limits the line and counts the bytes.
-    """,
-    "torch-packages": """
-        Hub and edge begin with empty caches. The floor is the line's time for the wheels, and the time that
-        `uv pip install` needs for them. Each runs once.
-    """,
-    "added-package": """
-        An app with torch gets one small package. Hanse locks it again and builds its environment. `uv sync`
-        gets the same change, and both have warm caches. `du` counts the disk. Each runs once.
+        router limits the line and counts the bytes. A negative figure for memory means that it did not grow.
     """,
     "hospitals": """
-        The example of `make simulate` has 20 rounds. It runs three times in Hanse, and once in Flower's
-        simulation.
+        The example of `make simulate` has 20 rounds. It runs three times in Hanse. Flower's simulation runs
+        it once, and its first round does not count because it starts the workers.
     """,
-    "tables": "Hanse and pandas read the same generated CSV file three times. `hanse new` runs once.",
+    "tables": "Hanse and pandas read the same generated CSV file three times.",
     "study": """
         Hanse's three sites and statsmodels fit the same model to the same generated rows. Each time begins
         with the start of the process. Both run three times, in turns.
@@ -82,10 +77,6 @@ BY_PART = {
     "many-edges": """
         `hanse simulate --pool` runs an app that only returns its model. The memory is the peak of all
         processes together (PSS), sampled once a second.
-    """,
-    "many-torch": """
-        `hanse simulate --pool` and Flower's simulation engine each run `simulations/digits-torch` once, with
-        200 edges.
     """,
     "growth": """
         Each figure compares the median of the last tenth of the rounds with that of the second tenth. The

@@ -6,14 +6,17 @@ The coordinator is the real process, on one core. The agents' links share this p
 from __future__ import annotations
 
 import asyncio
+import collections
 import contextlib
 import datetime as dt
 import os
 import random
+import statistics
 import sys
 import time
 from collections.abc import AsyncIterator
 from pathlib import Path
+from typing import NamedTuple
 
 from coordinator.operator import config, server
 from coordinator.operator.enrollment import authority
@@ -26,6 +29,14 @@ from tests.fakes import written
 
 LIMIT_SECONDS = 60.0
 _PATIENCE_SECONDS = 90.0
+
+
+class _Cost(NamedTuple):
+    """How long the agents have waited, and what the hub has used meanwhile."""
+
+    seconds: float
+    processor_seconds: float
+    memory_bytes: float
 
 
 class _Agents:
@@ -98,22 +109,22 @@ async def _hub(settings: config.CoordinatorConfig, core: int) -> AsyncIterator[t
         await process.wait()
 
 
-async def storm(run: parts.Run, directory: Path, count: int) -> None:
+async def storm(directory: Path, count: int, cores: list[int]) -> dict[str, _Cost]:
+    """Return the cost of both cases. Raises: BenchError if an agent stays away."""
     logs.configure("bench", "ERROR")
     open_files.raise_limit()
-    hub_core, *other_cores = sorted(os.sched_getaffinity(0))
+    hub_core, *other_cores = cores
     os.sched_setaffinity(0, other_cores or [hub_core])
-    agents, rows = _Agents(count), []
+    agents, costs = _Agents(count), {}
     settings = _enroll(directory, agents.names)
 
     async def wait_for_all(text: str, pid: int) -> None:
         began, used_before = time.monotonic(), machine.processor_seconds(pid)
         await tasks.at_most(_PATIENCE_SECONDS, agents.all_assigned.wait())
-        run.target(f"{count:,} agents {text}", LIMIT_SECONDS, time.monotonic() - began, "s")
-        used = figures.duration(machine.processor_seconds(pid) - used_before)
-        rows.append((text, len(agents.assigned), used, f"{machine.memory_bytes(pid) / figures.MB:.0f} MB"))
         if missing := count - len(agents.assigned):
-            run.failures.append(f"{text}: {missing} agents were missing after {_PATIENCE_SECONDS:g} s")
+            raise hanse.BenchError(f"{text}: {missing} agents were missing after {_PATIENCE_SECONDS:g} s")
+        used = machine.processor_seconds(pid) - used_before
+        costs[text] = _Cost(time.monotonic() - began, used, machine.memory_bytes(pid))
 
     async with asyncio.TaskGroup() as group:
         async with _hub(settings, hub_core) as (pid, endpoints):
@@ -124,13 +135,23 @@ async def storm(run: parts.Run, directory: Path, count: int) -> None:
             await wait_for_all("are back after a restart", pid)
             for link in links:
                 link.cancel()
-    run.table(("agents", "connected", "hub's processor time", "hub's memory"), rows)
+    return costs
 
 
 def _measure(run: parts.Run) -> None:
     count = 20 if run.quick else 3000
-    with run.step(f"{count} agents") as directory:
-        asyncio.run(storm(run, directory, count))
+    cores, samples = sorted(os.sched_getaffinity(0)), collections.defaultdict(list)
+    for _ in range(1 if run.quick else 3):
+        with run.step(f"{count} agents") as directory:
+            for text, cost in asyncio.run(storm(directory, count, cores)).items():
+                samples[text].append(cost)
+    rows = []
+    for text, costs in samples.items():
+        median = _Cost(*map(statistics.median, zip(*costs, strict=True)))
+        run.target(f"{count:,} agents {text}", LIMIT_SECONDS, median.seconds, "s")
+        memory = f"{median.memory_bytes / figures.MB:.0f} MB"
+        rows.append((text, figures.duration(median.processor_seconds), memory))
+    run.table(("agents", "hub's processor time", "hub's memory"), rows)
 
 
-PART = parts.Part("reconnect", "Many agents on one hub", 100, _measure)
+PART = parts.Part("reconnect", "Many agents on one hub", 300, _measure)

@@ -14,8 +14,7 @@ _HEAD = """<!-- Made by `make bench`; do not edit. -->
 This page helps you to compare Hanse with other systems, and to size a hub. A floor is the least that any
 system needs for the same work. Compare figures only within one section: the cores were shared, and their
 speed varies twofold. [`make bench`](../contribute/benchmarks.md) measures them on your own machine.
-A section with "other work" in its last line is from a quiet machine. A section with "load" was not checked
-for that, and its load can include the measurement before it."""
+The last line of each section names the machine, and says how much other work it had."""
 
 _MARKER = re.compile(r"^<!-- part: (\S+) -->$", re.MULTILINE)
 
@@ -45,8 +44,10 @@ def updated(page: str, all_parts: Sequence[parts.Part], runs: Mapping[str, parts
     previous = dict(zip(pieces[1::2], pieces[2::2], strict=True))
     blocks = [_HEAD]
     for part in all_parts:
+        if part.name not in methods.BY_PART:
+            continue
         run = runs.get(part.name, parts.Run())
-        is_new = run.has_figures and not run.is_disturbed and part.name in methods.BY_PART
+        is_new = run.has_figures and not run.is_disturbed
         if text := section(part, run) if is_new else previous.get(part.name, "").strip():
             blocks.append(f"<!-- part: {part.name} -->\n{text}")
     return "\n\n".join(blocks) + "\n"

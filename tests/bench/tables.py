@@ -1,10 +1,9 @@
-"""Hanse's reader of tables beside `pandas.read_csv`, and `hanse new` for the same file."""
+"""Hanse's reader of tables beside `pandas.read_csv`."""
 
 from __future__ import annotations
 
 import json
 import subprocess
-import time
 from pathlib import Path
 
 from tests.bench import figures, hanse, parts
@@ -66,11 +65,6 @@ def _measure(run: parts.Run) -> None:
                 lines.append(
                     [f"{name}, {rows:,} rows", figures.duration(seconds), f"{memory / figures.MB:.0f} MB"]
                 )
-            began = time.monotonic()
-            python("-m", "hanse.cli.main", "new", directory / "study", "--partition", table)
-            lines.append(
-                [f"all of `hanse new`, {rows:,} rows", figures.duration(time.monotonic() - began), ""]
-            )
     run.table(
         ("11 columns of numbers with missing values, texts and dates", "time", "memory beyond the imports"),
         lines,
