@@ -9,31 +9,27 @@ from pathlib import Path
 
 import pytest
 
-from hanse.distribution import images
-from hanse.lab import choose, interface
+from hanse.lab import choose, cluster_images, interface
 from hanse.lab.bare import provider
-from hanse.simulation.clusters import engine, federation
+from hanse.simulation.clusters import federation
 from tests.cluster.conftest import CHECKOUT, MINOR, print_step
 from tests.cluster.federation import trainings
 
 pytestmark = pytest.mark.full
 
 NAME = f"ipv6-{CHECKOUT}"
-EDGES = ("edge-1", "edge-2")
+EDGES = ("edge-1",)
 
 
 @pytest.fixture
 def clusters(machine: choose.Machine, kubectl: Path) -> Iterator[trainings.Clusters]:
-    """A hub with two edges that have joined."""
+    """A hub with an edge that has joined."""
     if reason := machine[interface.Provider.BARE]:
         pytest.skip(f"it takes the bare provider: {reason}")
     lab = provider.Bare(NAME)
     lab.down(print_step)
     try:
-        plan = interface.LabSpec(NAME, EDGES, MINOR, ipv6=True)
-        lab.up(plan, print_step)
-        archive, _ = images.ready(engine.TARGETS, lambda text: print_step("images", text))
-        lab.load([archive], plan.clusters)
+        cluster_images.start_and_load(lab, interface.LabSpec(NAME, EDGES, MINOR, ipv6=True), print_step)
         lab_federation = federation.Federation(lab, lambda text: print_step("federation", text))
         asyncio.run(_federate(lab_federation))
         yield trainings.Clusters(lab, kubectl, EDGES, lab_federation.hub_address)

@@ -28,14 +28,14 @@ import json, pathlib, sys
 from hanse.simulation.local import scenario
 from hanse.simulation.dry_run.__main__ import Federation
 
-def main(study, scratch):
+def main(study, scratch, runs):
     federation = Federation(scenario.read(study), scratch)
-    for run in range(10):
+    for run in range(runs):
         model = federation.train(3.0).content["arrays"]
         lists = {name: array.numpy().tolist() for name, array in model.items()}
         (scratch / f"model-{run}.json").write_text(json.dumps(lists))
 
-main(*map(pathlib.Path, sys.argv[1:3]))
+main(*map(pathlib.Path, sys.argv[1:3]), int(sys.argv[3]))
 """
 
 
@@ -156,9 +156,14 @@ def test_a_regression_trains_under_masks_through_a_crash_and_answers(tmp_path: P
 @pytest.mark.full
 @pytest.mark.timeout(1800)
 @pytest.mark.promise("The private template reaches an accuracy of 0.87 on digits at epsilon 3")
-@pytest.mark.release
-def test_four_edges_learn_digits_at_epsilon_3(tmp_path: Path) -> None:
-    """Policy, division, app, and the gate's step with its ledger are the real ones. Scales are public."""
+@pytest.mark.parametrize("runs", [4, 10])
+@pytest.mark.release("4")
+def test_four_edges_learn_digits_at_epsilon_3(tmp_path: Path, runs: int) -> None:
+    """Policy, division, app, and the gate's step with its ledger are the real ones. Scales are public.
+
+    A run reaches 0.898 with a standard deviation of 0.012 (tests/bench/private_ways.py, 60 seeds).
+    So the mean of four runs is 4.5 standard errors above the promise.
+    """
     private, public, test = digits.split()
     names = [f"pixel{number:02}" for number in range(64)]
     for name, rows in (("private", private), ("public", public)):
@@ -174,11 +179,11 @@ def test_four_edges_learn_digits_at_epsilon_3(tmp_path: Path) -> None:
 
     # On a busy machine, torch's threads would wait for each other in each of many small steps.
     command = ["env", "OMP_NUM_THREADS=1", sys.executable, "-c", REHEARSE, study, tmp_path / "scratch"]
-    subprocess.run(command, check=True, cwd=running.ROOT)
+    subprocess.run([*command, str(runs)], check=True, cwd=running.ROOT)
 
     middles, spreads = np.array([columns["numbers"][name] for name in names]).T
     accuracies = []
-    for run in range(10):
+    for run in range(runs):
         model = json.loads((tmp_path / f"scratch/model-{run}.json").read_text())
         scores = (test[:, :64] - middles) / spreads @ np.array(model["weight"])[:, ::2].T + model["bias"]
         accuracies.append(float(np.mean(scores.argmax(axis=1) == test[:, 64])))

@@ -49,6 +49,7 @@ class Clone:
     root: Path
     ci: str = 'echo ci >> runs; [ "$FAULT" != ci ]'
     dist: str = 'echo dist >> runs; mkdir -p dist; touch dist/wheel; [ "$FAULT" != dist ]'
+    tests: dict[str, tuple[str, ...]] = dataclasses.field(default_factory=lambda: {"local": TEST_IDS})
     summary: str = ""
 
     def commit(self) -> None:
@@ -61,8 +62,9 @@ class Clone:
         plan = {
             "ci": parts.Part("ci", ("sh", "-c", self.ci)),
             "dist": parts.Part("dist", ("sh", "-c", self.dist)),
-            "local": parts.Part("local", (sys.executable, "-m", "pytest"), TEST_IDS),
         }
+        for name, tests in self.tests.items():
+            plan[name] = parts.Part(name, (sys.executable, "-m", "pytest"), tests)
         (self.root / "runs").write_text("")
         check = running.Check(plan, record.Record(self.root))
         check.run(names or plan)
@@ -113,6 +115,14 @@ def test_results_hold_only_for_their_commit_and_their_files(clone: Clone) -> Non
     assert clone.check() == (True, with_files)
     clone.commit()
     assert clone.check() == (True, {"ci", *with_files})
+
+
+def test_the_modes_need_no_files_of_a_release(clone: Clone, monkeypatch: pytest.MonkeyPatch) -> None:
+    clone.tests = {"local": TEST_IDS[:1], "modes": TEST_IDS[1:]}
+    monkeypatch.setenv("FAULT", "dist")
+    assert clone.check() == (False, {"ci", "dist", "second"})
+    monkeypatch.delenv("FAULT")
+    assert clone.check() == (True, {"dist", "first"})
 
 
 def test_ci_with_another_registry_keeps_the_other_results(clone: Clone) -> None:

@@ -9,12 +9,15 @@ from collections.abc import Sequence
 
 from tools import promises, run_tests
 
-CI, DIST = "ci", "dist"
-STAGES = ((DIST,), ("kind", "federation", "local", "labs", "torch", "platforms", "modes"), (CI,))
+CI, DIST, MODES = "ci", "dist", "modes"
+STAGES = ((DIST, MODES), ("kind", "federation", "local", "labs", "torch", "platforms"), (CI,))
 """A stage begins when the one before has ended. In the second, mostly two labs run beside one other part.
 
-`ci` is last because it is the least likely to fail: each change must pass it.
+`dist` leaves a core to `modes`. `ci` is last because it is the least likely to fail: each change must
+pass it. It cannot overlap with `federation`, whose lab has the same name.
 """
+WITHOUT_DIST = (CI, DIST, MODES)
+"""These parts use no file of `make dist`."""
 PARTS_AT_ONCE = 3
 """A lab often waits, but its clusters use the processor even then. So more parts at once take longer."""
 NAMES = tuple(name for stage in STAGES for name in stage)
@@ -32,7 +35,7 @@ class Part:
 
     @property
     def needs_dist(self) -> bool:
-        return self.name not in (CI, DIST)
+        return self.name not in WITHOUT_DIST
 
 
 def plan(cases: Sequence[promises.Case], registry: str) -> dict[str, Part]:
@@ -59,5 +62,5 @@ def _choose_part(case: promises.Case) -> str:
     if "torch" in case.marks:
         return "torch"
     if case.node_id.startswith("tests/conformance/test_modes.py"):
-        return "modes"
+        return MODES
     return "local"

@@ -6,7 +6,7 @@ import hashlib
 import subprocess
 from pathlib import Path
 
-from tools.release_check.parts import CI, DIST, Part
+from tools.release_check.parts import DIST, WITHOUT_DIST, Part
 
 
 class NotCommitted(Exception):
@@ -55,7 +55,7 @@ class Record:
     def forget_dist(self) -> None:
         """Forget all that has passed with earlier files in dist/."""
         for path in self.directory.glob("*.passed"):
-            if path.stem != CI:
+            if path.stem == DIST or path.stem not in WITHOUT_DIST:
                 path.unlink()
 
     def add_minutes(self, part: Part, minutes: float) -> None:

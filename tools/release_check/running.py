@@ -31,7 +31,7 @@ class Check:
         """Run what is open of these parts. A failure ends only the parts that need its files."""
         if DIST in names and not self.has_passed([DIST]):
             if self._record.passed_path(self._parts[DIST]).exists():
-                self._print("REGISTRY or dist/ has changed, so all parts but ci must pass again")
+                self._print("REGISTRY or dist/ has changed, so the parts that use its files must pass again")
             self._record.forget_dist()
         for stage in STAGES:
             self._run_stage([self._parts[name] for name in stage if name in names])
