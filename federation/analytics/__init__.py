@@ -2,6 +2,7 @@
 
 It runs in the app's process, from the installation of that edge or hub. An owner then reviews 500 lines and
 not 2,000, and a fix reaches every app. Apps import it by the stable paths in `federation.tables`.
+It is below `federation`, because a package at the top level would hide one more name from apps.
 
 - `reader` turns one file into columns. The platform may import only this package.
 - `reading` makes one table of all files of an edge. `settings` has what training.yaml says about its columns.
