@@ -1,6 +1,6 @@
 """The programs of the hub, the cluster that coordinates trainings and aggregates models.
 
-- `operator`: the Kubernetes operator (`python -m coordinator`). It plans trainings, and issues certificates.
+- `operator`: the coordinator (`python -m coordinator`). It plans trainings, and issues certificates.
 - `aggregator`: one process per training (`python -m coordinator.aggregator`). It runs the ServerApp.
 - `tracker`: logs a training in an experiment tracker.
 

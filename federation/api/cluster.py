@@ -218,7 +218,10 @@ class EdgeClusterStatus(StatusModel):
         tuple[TrainingReference, ...],
         Field(max_length=1000),
         meta.keyed(
-            "is empty, because every team can read it. See teams.", Change.BY_HUB, "namespace", "name"
+            "has no use, and is empty because every team could read it. See teams.",
+            Change.BY_HUB,
+            "namespace",
+            "name",
         ),
     ] = ()
     teams: Annotated[

@@ -11,7 +11,6 @@ import asyncio
 import base64
 import contextlib
 import hashlib
-import json
 import secrets
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
@@ -21,8 +20,7 @@ from typing import Any, BinaryIO
 from federation.api import training as training_api
 from federation.apps import pretrained_files, written_files
 from federation.kube import client, containers, errors
-from federation.models import model_store, stored_models
-from federation.models.cards import Card
+from federation.models import cards, model_store, stored_models
 from federation.models.training_view import Training
 from federation.runtime import pods as workload_pods
 from hanse import pods
@@ -64,7 +62,7 @@ async def fetch(session: Session, training: Training, where: Path, hub_namespace
         await asyncio.to_thread(_verify_and_move, session, staging, where, training.model)
 
 
-async def card_of(api: client.Client, training: Training, hub_namespace: str) -> Card:
+async def card_of(api: client.Client, training: Training, hub_namespace: str) -> cards.Card:
     """Return the card of a training's last model.
 
     training: as `trained` returns it. Raises: Refused.
@@ -116,8 +114,8 @@ async def _copy_files(staging: Path, copy: Callable[[str], Awaitable[None]]) -> 
 def app_files_of(card: Path) -> list[str]:
     """Return the names of the files that the ServerApp wrote; none in the cards of older versions."""
     try:
-        files = json.loads(card.read_bytes()).get("files")
-    except (OSError, ValueError, AttributeError):
+        files = cards.parse(card.read_bytes()).get("files")
+    except (OSError, ValueError):
         return []
     # the store may belong to others, and a name must not lead out of the directory
     return [name for name in files or () if not name.startswith("/") and ".." not in name.split("/")]

@@ -374,8 +374,8 @@ spec:
                 format: date-time
                 type: string
               trainings:
-                description: trainings is empty, because every team can read it. See teams. At most 1000 items.
-                  Set by the hub.
+                description: trainings has no use, and is empty because every team could read it. See teams. At
+                  most 1000 items. Set by the hub.
                 items:
                   properties:
                     namespace:

@@ -53,7 +53,7 @@ NOISE_SECRET = "noise-secret"  # noqa: S105  (the name of the fact)
 """The fact from which privacy noise is derived. `reader` omits it, so that no command can show it."""
 
 PLAIN_IDS = "plain-ids"
-"""The fact with the number of ids of a masked training from before its replies had stand-ins."""
+"""The fact with the number of ids of a masked training from before its replies had placeholders."""
 
 RETRY = "retry"
 """The fact with the last `spec.retry` for which the failed phase was opened again."""

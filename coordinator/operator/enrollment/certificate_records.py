@@ -1,16 +1,16 @@
 """What the hub records of a cluster's certificate, in `status.certificate` of its EdgeCluster. Pure.
 
 Whoever has the CA's key can forge a cluster's certificate, and renew it for a key of their own. So the newest
-key proves nothing after a leak. A cluster's *own keys* descend from the key with which it redeemed its token:
+key proves nothing after a leak. The *cluster's keys* descend from the key with which it redeemed its token:
 each was requested over a connection that the one before had opened. There are two, because the answer to a
-renewal may be lost.
+renewal may be lost. The record stores them as `ownKeys`.
 
 Any valid certificate may still connect, because a restored hub's record is older than the edges' keys. A key
-that is not an own key loses only its right to a certificate after a leak.
+that is not the cluster's loses only its right to a certificate after a leak.
 
 Releases up to 0.2.0 replace the whole record, so no field outlives the certificate that it describes.
 
-Law: only a token, or a caller with an own key, changes the own keys.
+Law: only a token, or a caller with one of the cluster's keys, changes these keys.
 """
 
 from __future__ import annotations
@@ -46,8 +46,8 @@ class Standing(enum.StrEnum):
     UNCONFIRMED = "Unconfirmed"
 
 
-def own_keys(record: Record | None) -> tuple[str, ...]:
-    """Return the SHA-256 of each own key, the newest first. An earlier release's record is believed."""
+def read_cluster_keys(record: Record | None) -> tuple[str, ...]:
+    """Return the SHA-256 of the cluster's keys, the newest first. An earlier release's record is believed."""
     if record is None:
         return ()
     if record.own_keys is not None:
@@ -62,13 +62,13 @@ def knows(record: Record | None, key_sha256: str) -> bool:
     """
     if record is None:
         return False
-    keys = own_keys(record) if record.revoked_at else own_keys(record)[:1]
+    keys = read_cluster_keys(record) if record.revoked_at else read_cluster_keys(record)[:1]
     return key_sha256 == record.key_sha256 or key_sha256 in keys
 
 
 def is_proven(record: Record | None) -> bool:
-    """Whether the newest certificate is for an own key, so that the cluster needs no token after a leak."""
-    return record is not None and record.key_sha256 in own_keys(record)
+    """Whether the newest certificate is for one of the cluster's keys, which need no token after a leak."""
+    return record is not None and record.key_sha256 in read_cluster_keys(record)
 
 
 def issued(
@@ -84,7 +84,7 @@ def issued(
     caller_key_sha256: the key with which the caller has identified itself; None if it has used a token.
     client_lifetime: after this time, the cluster's clients have no earlier certificates either.
     """
-    cluster_keys = own_keys(before)
+    cluster_keys = read_cluster_keys(before)
     is_of_first_release = before is not None and before.key_sha256 is None and before.own_keys is None
     if caller_key_sha256 is None:
         cluster_keys = (certificate.key_sha256,)
@@ -122,14 +122,14 @@ def _has_followed(record: Record, bundle_sha256: str, now: datetime) -> bool:
 
 def vouch(status: Status, key_sha256: str) -> None:
     """Record that the holder of this key had a token for the cluster's name."""
-    if (record := status.certificate) is not None and key_sha256 not in own_keys(record):
+    if (record := status.certificate) is not None and key_sha256 not in read_cluster_keys(record):
         status.certificate = record.model_copy(update={"own_keys": (key_sha256,)})
 
 
 def revoke(status: Status, now: datetime) -> None:
     """Keep only what a leaked CA key cannot have forged."""
     if (record := status.certificate) is not None:
-        cluster_keys = own_keys(record)
+        cluster_keys = read_cluster_keys(record)
         status.certificate = Record(
             sha256=record.sha256,
             expires_at=record.expires_at,

@@ -240,7 +240,7 @@ def check_name_available(edge_cluster: stores.Object | None, used: tokens.TokenR
     name = used.used_by
     status = api.read_status(edge_cluster)
     if edge_cluster is not None and edge_cluster["spec"].get("acceptance") == api.Acceptance.EXPELLED:
-        old_keys = certificate_records.own_keys(status.certificate)
+        old_keys = certificate_records.read_cluster_keys(status.certificate)
         if used.cluster != name or used.is_certified or used.used_key_sha256 in old_keys:
             raise denials.Denied(denials.Reason.EXPELLED, cluster=name)
     certified = status.certificate.key_sha256 if status.certificate else None

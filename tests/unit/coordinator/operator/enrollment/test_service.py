@@ -107,7 +107,7 @@ class Hub:
     async def zurich(self) -> dict[str, Any]:
         return await self.store.get("EdgeCluster", "zurich")
 
-    async def own_keys(self) -> list[str]:
+    async def cluster_keys(self) -> list[str]:
         return (await self.zurich())["status"]["certificate"]["ownKeys"]
 
 
@@ -141,7 +141,7 @@ async def test_a_join_is_recorded(hub: Hub, approves: bool, acceptance: str, rea
     joined = conditions.get(status, "Joined")
     assert joined["reason"] == reason and ("approve zurich" in joined["message"]) != approves
     assert status["certificate"]["expiresAt"] in conditions.get(status, "CertificateValid")["message"]
-    assert await hub.own_keys() == [member.summary.key_sha256]
+    assert await hub.cluster_keys() == [member.summary.key_sha256]
     assert status["certificate"]["followedAt"] == "2026-03-01T12:11:00Z", "its clients' certificates end then"
 
 
@@ -194,7 +194,7 @@ async def test_a_member_returns_with_its_newest_key_only(hub: Hub) -> None:
     token = await hub.token()
     first = await hub.join(token)
     second = await hub.renew(first)
-    assert await hub.own_keys() == [second.summary.key_sha256, first.summary.key_sha256]
+    assert await hub.cluster_keys() == [second.summary.key_sha256, first.summary.key_sha256]
     assert await refusal(hub.join("", first.key)) is Reason.KEY_UNKNOWN
     assert await refusal(hub.join(token, first.key)) is Reason.TOKEN_USED
     back = await hub.join("", second.key, labels={"region": "jura"})
@@ -207,26 +207,26 @@ async def test_a_forged_certificate_gives_no_own_key_until_its_holder_shows_a_to
     owner = await hub.join(await hub.token())
     stranger = await hub.renew(hub.forge(owner.summary.identity))
     await hub.join("", stranger.key)
-    assert await hub.own_keys() == [owner.summary.key_sha256]
+    assert await hub.cluster_keys() == [owner.summary.key_sha256]
     for token in ("no token", await hub.token(), await hub.token("basel")):
         await hub.service.ReturnToken(pb.ReturnTokenRequest(token=token), stranger)
-        assert await hub.own_keys() == [owner.summary.key_sha256]
+        assert await hub.cluster_keys() == [owner.summary.key_sha256]
     await hub.service.ReturnToken(pb.ReturnTokenRequest(token=await hub.token("zurich")), stranger)
-    assert await hub.own_keys() == [stranger.summary.key_sha256]
+    assert await hub.cluster_keys() == [stranger.summary.key_sha256]
 
 
 async def test_a_returned_token_is_used_up_and_changes_no_own_key(hub: Hub) -> None:
     used, spare = await hub.token("zurich"), await hub.token("zurich")
     first = await hub.join(used)
     latest = await hub.renew(await hub.renew(first))
-    own_keys = await hub.own_keys()
+    cluster_keys = await hub.cluster_keys()
     await hub.service.ReturnToken(pb.ReturnTokenRequest(token=used), first)
     await hub.service.ReturnToken(pb.ReturnTokenRequest(token=spare), latest)
-    assert await hub.own_keys() == own_keys
+    assert await hub.cluster_keys() == cluster_keys
     assert await refusal(hub.join(spare)) is Reason.TOKEN_USED
 
 
-async def test_after_a_leak_of_the_ca_only_own_keys_return(hub: Hub) -> None:
+async def test_after_a_leak_of_the_ca_only_the_clusters_keys_return(hub: Hub) -> None:
     first = await hub.join(await hub.token())
     await hub.renew(first)  # the answer is lost
     stranger = await hub.renew(hub.forge(first.summary.identity))
@@ -237,8 +237,8 @@ async def test_after_a_leak_of_the_ca_only_own_keys_return(hub: Hub) -> None:
 
 def test_the_key_in_the_record_of_an_earlier_release_is_believed() -> None:
     read = certificate_records.Record.model_validate
-    assert certificate_records.own_keys(read({"keySha256": "a"})) == ("a",)
-    assert certificate_records.own_keys(read({"sha256": "b"})) == ()
+    assert certificate_records.read_cluster_keys(read({"keySha256": "a"})) == ("a",)
+    assert certificate_records.read_cluster_keys(read({"sha256": "b"})) == ()
 
 
 async def test_a_cluster_that_has_left_needs_a_new_token_for_its_name(hub: Hub) -> None:
@@ -307,7 +307,7 @@ async def test_a_member_renews_again_if_the_answer_is_lost(hub: Hub, tmp_path: p
         pytest.raises(OSError, match="Input/output"),
     ):
         await hub.renew(member)
-    assert (await hub.renew(member)).summary.key_sha256 in await hub.own_keys()
+    assert (await hub.renew(member)).summary.key_sha256 in await hub.cluster_keys()
 
 
 async def test_a_request_that_arrives_twice_at_once_is_answered_twice(hub: Hub) -> None:
