@@ -17,7 +17,6 @@ import pathlib
 import shutil
 import sys
 import time
-from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
 from flwr.app import Context, Message
@@ -46,7 +45,7 @@ from federation.apps import bundle, data_links, environment, tracebacks
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.flower import averages, host, kept_rounds, node_ids, noise_sources, scripts, watch
-from federation.models import data_changes, divergence, round_history
+from federation.models import cards, data_changes, divergence, round_history
 from federation.runtime import interface
 from federation.system import allocator, durable, failpoints
 from federation.telemetry import logs, trace_ids
@@ -94,7 +93,7 @@ class Aggregator:
         self._run_id = node_ids.run_id(config.namespace, config.name)
         self._run_config: dict[str, Any] = {}
         self._node_config = {"data": str(config.data_directory)} if config.data_directory else {}
-        self._parent: Mapping[str, Any] = {}
+        self._parent = cards.Parent()
         """The model with which the training started, for the model card."""
         self._masked_grid: masked_grid.MaskedGrid | None = None
         self._lists_torch = False

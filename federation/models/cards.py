@@ -24,6 +24,29 @@ class Protection(TypedDict, total=False):
     noise_at: Sequence[str]
 
 
+class Parent(TypedDict, total=False):
+    """Names the model with which a training started: by its training and round, or by its url."""
+
+    training: str
+    round: int | None
+    url: str
+    sha256: str
+
+
+class KeptRound(TypedDict, total=False):
+    """Says which round's model was stored, and why.
+
+    rounds: how many the training had. metric, mode: those of spec.model.keep. value: that round's metric.
+    """
+
+    round: int
+    rounds: int
+    why: str
+    metric: str
+    mode: str
+    value: float
+
+
 class Card(TypedDict, total=False):
     """Says where a model comes from.
 
@@ -31,9 +54,7 @@ class Card(TypedDict, total=False):
     files: the files that the ServerApp wrote, with their sizes. They are beside the card in one archive.
     uid: the training's uid, which distinguishes trainings with the same name.
     configuration: what the run consisted of, see federation/apps/run_record.py.
-    parent: the model with which the training started: its sha256, and its training and round, or its url;
-        empty if it was the app's own.
-    kept: the chosen round, the number of rounds, and why this one was chosen.
+    parent: empty if the training started with the app's own model.
     kept_metrics: that round's metrics by phase, as in rounds.jsonl: with lists and each cluster's evaluation.
     metrics_left_out: a sentence about metrics that the history lacks.
     data_use: the task, columns and files, if the app names them; see federation/models/data_use.py.
@@ -61,8 +82,8 @@ class Card(TypedDict, total=False):
     hanse_version: str
     uid: str
     configuration: Mapping[str, Any]
-    parent: Mapping[str, Any]
-    kept: Mapping[str, Any]
+    parent: Parent
+    kept: KeptRound
     kept_metrics: Mapping[str, Any]
     metrics_left_out: str
     data_use: Mapping[str, Any]

@@ -10,7 +10,7 @@ from typing import Any
 
 from federation.api import sentences
 from federation.models import data_use, round_history, same_clusters
-from federation.models.cards import Card
+from federation.models.cards import Card, Parent
 from federation.models.runs import flat
 from hanse.display import tables
 
@@ -197,7 +197,7 @@ def describe_base_models(card: Card) -> str:
     return ", ".join(f"{name} at {commit}" for name, commit in (card.get("base_models") or {}).items())
 
 
-def _parent(parent: Mapping[str, Any]) -> str:
+def _parent(parent: Parent) -> str:
     if not parent:
         return ""
     round_note = f", round {parent['round']}" if "round" in parent else ""

@@ -12,8 +12,7 @@ import pathlib
 import shutil
 import threading
 import urllib.parse
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 import numpy as np
 from flwr.app import Array, ArrayRecord
@@ -22,7 +21,7 @@ from coordinator.aggregator import config as aggregator_config
 from federation.api import sentences
 from federation.flower import messages as flower_messages
 from federation.flower import model_files
-from federation.models import model_store, stored_models
+from federation.models import cards, model_store, stored_models
 from federation.system import durable
 from federation.telemetry import logs
 
@@ -46,7 +45,7 @@ class Copy:
     """A copied model, and where it came from, for the new model's card."""
 
     model: stored_models.StoredModel
-    origin: Mapping[str, Any]
+    origin: cards.Parent
 
     @property
     def title(self) -> str:
@@ -109,9 +108,9 @@ def _copy(first_model: aggregator_config.FirstModel, place: pathlib.Path) -> Non
                 (unfinished / stored_models.CARD).unlink(missing_ok=True)
         card = stored_models.read_card(unfinished) if (unfinished / stored_models.CARD).exists() else {}
         if training := card.get("training") or first_model.training:
-            parent = {"training": training, "round": card.get("round"), "sha256": sha256}
+            parent = cards.Parent(training=training, round=card.get("round"), sha256=sha256)
         else:
-            parent = {"url": first_model.name or url, "sha256": sha256}
+            parent = cards.Parent(url=first_model.name or url, sha256=sha256)
         (unfinished / ORIGIN).write_text(json.dumps(parent), encoding="utf-8")
 
 

@@ -58,8 +58,8 @@ class Origin:
     """
 
     run_config: Mapping[str, Any]
-    parent: Mapping[str, Any] = dataclasses.field(default_factory=dict)
-    kept: Mapping[str, Any] = dataclasses.field(default_factory=dict)
+    parent: cards.Parent = dataclasses.field(default_factory=cards.Parent)
+    kept: cards.KeptRound = dataclasses.field(default_factory=cards.KeptRound)
     kept_metrics: Mapping[str, Any] = dataclasses.field(default_factory=dict)
     is_torch: bool = False
 

@@ -17,7 +17,7 @@ from typing import Any
 from flwr.app import ArrayRecord
 
 from federation.api import metric_directions, sentences, training
-from federation.models import round_history, same_clusters
+from federation.models import cards, round_history, same_clusters
 
 _PHASES = (training.MetricPhase.SERVER_EVALUATE, training.MetricPhase.EVALUATE)
 """The phases whose metrics count. If both have the metric, that of the clients is used."""
@@ -154,12 +154,12 @@ class RoundChoice:
         """Return the metrics of the kept round by phase, with lists and clusters, for the model card."""
         return _documents(self._newest_phases if self.best is None else self.best.phases)
 
-    def record(self, last: int) -> dict[str, Any]:
+    def record(self, last: int) -> cards.KeptRound:
         """Return which round is kept and why, for the model card. last: the round of the newest model."""
         if self._keep is None:
             return {"round": last, "why": "It is the last model."}
         metric, mode = self._keep.metric, self._keep.mode
-        criterion = {"metric": metric, "mode": mode.value}
+        criterion = cards.KeptRound(metric=metric, mode=mode.value)
         if self.best is None:
             return {
                 "round": last,
