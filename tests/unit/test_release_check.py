@@ -148,6 +148,15 @@ def test_one_part_is_not_the_whole_check(clone: Clone) -> None:
     assert "not run local" in clone.summary
 
 
+def test_a_call_reports_no_failure_of_a_part_that_it_has_not_run(
+    clone: Clone, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("FAULT", "assertion")
+    clone.check()
+    assert clone.check("ci") == (False, set())
+    assert "open    local" in clone.summary and "FAILED" not in clone.summary
+
+
 @pytest.mark.usefixtures("interruptible")
 def test_ctrl_c_stops_a_part_and_is_no_failure(clone: Clone) -> None:
     program = """

@@ -24,6 +24,7 @@ class Check:
         self._parts, self._record = parts, record
         self._began = time.monotonic()
         self._running: set[Part] = set()
+        self._started: set[Part] = set()
         self._stopped: set[Part] = set()
         self._interrupted = threading.Event()
 
@@ -67,6 +68,7 @@ class Check:
             self._print(f"{part.name} cannot run without the files of the part {DIST}")
             return
         self._print(f"{part.name} starts; its log is {self._name_log(part)}")
+        self._started.add(part)
         self._running.add(part)
         self._run_part(part)
         self._running.remove(part)
@@ -131,6 +133,8 @@ class Check:
             return f"passed  {figures}"
         if part in self._stopped:
             return f"stopped {figures}"
+        if part not in self._started:  # an earlier call has failed, or was interrupted
+            return f"open    {figures}"
         return f"FAILED  {figures}; see {self._name_log(part)}"
 
     def _count_tests(self, part: Part) -> str:
