@@ -209,6 +209,8 @@ def test_the_kept_round_does_not_depend_on_a_lost_cluster_or_a_restart(tmp_path:
     with fakes.Federation(tmp_path) as federation:
         for resumes in (False, True):
             if resumes:
+                # The last replies reach the disk in the background, and no client returns to repeat them.
+                federation.journal.commit()
                 federation.dies()
             run = strategy_runs.StrategyRun(federation, output)
             if not resumes:
