@@ -20,7 +20,7 @@ MESSAGE_TYPE = "query.hanse_masks"
 
 RECORD = "hanse.masks"
 FIELD = "json"
-ABILITY_FIELD = "ability"
+CAPABILITY_FIELD = "ability"  # the key that earlier versions read and write
 """A second field beside an Identity. Release 0.2.0 neither sends nor reads it."""
 
 PLAN_RECORD = "hanse.plan"
@@ -42,7 +42,7 @@ class StepRefused(Exception):
     """A step cannot be taken. The text says why, and holds nothing of an update."""
 
 
-class Ability(enum.IntEnum):
+class Capability(enum.IntEnum):
     """What a gate masks, as its owner allows. Each value includes the lower ones."""
 
     UNKNOWN = 0  # as AVERAGES, but the gate drops other arrays without a word
@@ -150,8 +150,8 @@ class Plan(Message):
         return self.has_own_arrays and not self.has_model
 
     @property
-    def needed_ability(self) -> Ability:
-        return Ability.OWN_ARRAYS if self.has_own_arrays else Ability.SUMS
+    def needed_capability(self) -> Capability:
+        return Capability.OWN_ARRAYS if self.has_own_arrays else Capability.SUMS
 
 
 class PlannedReceipt(Receipt):

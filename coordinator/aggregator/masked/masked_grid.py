@@ -31,9 +31,9 @@ _Answer = TypeVar("_Answer", bound=messages.Message)
 _NO_REPLY = "no reply before the deadline"
 _OF_THE_HUB = (instructions.NODE_UNAVAILABLE, instructions.MESSAGE_EXPIRED)
 _WHY_NO_OWN_ARRAYS = {
-    messages.Ability.UNKNOWN: "the gate had version 0.2.0 at the start",
-    messages.Ability.AVERAGES: "the data set is private",
-    messages.Ability.SUMS: "the owner's rule has a release",
+    messages.Capability.UNKNOWN: "the gate had version 0.2.0 at the start",
+    messages.Capability.AVERAGES: "the data set is private",
+    messages.Capability.SUMS: "the owner's rule has a release",
 }
 
 
@@ -89,7 +89,7 @@ class MaskedGrid(grid.HanseGrid):
             self._give_up(attempt, f"it needs {gate_terms.MINIMUM_MEMBERS} gates, and has {len(identities)}")
         self._member_nodes = [self._member_nodes[index] for index in identities]
         self._members = tuple(identities.values())
-        self._abilities = [updates.ability_in(attempt.answers[index]) for index in identities]
+        self._capabilities = [updates.capability_in(attempt.answers[index]) for index in identities]
 
     def _check_strategy(self, strategy: object) -> None:
         strategies.check(strategy)
@@ -107,9 +107,9 @@ class MaskedGrid(grid.HanseGrid):
     def notes(self) -> list[str]:
         """Return sentences about what masks have changed, for the end of the training."""
         causes = collections.defaultdict(list)
-        for node, ability in zip(self._member_nodes, self._abilities, strict=True):
-            if ability in _WHY_NO_OWN_ARRAYS:
-                causes[_WHY_NO_OWN_ARRAYS[ability]].append(self._clusters[node])
+        for node, capability in zip(self._member_nodes, self._capabilities, strict=True):
+            if capability in _WHY_NO_OWN_ARRAYS:
+                causes[_WHY_NO_OWN_ARRAYS[capability]].append(self._clusters[node])
         limits = [
             f"At {api_sentences.listed(sorted(clusters), 3)}, any arrays beside the model or in replies to "
             f"queries stay at the edge, because {cause}."
@@ -156,30 +156,32 @@ class MaskedGrid(grid.HanseGrid):
             except messages.StepRefused as refusal:
                 self._give_up(attempt, str(refusal))
 
-    def _ability(self, headers: Sequence[pb.MessageHeader]) -> messages.Ability:
+    def _capability(self, headers: Sequence[pb.MessageHeader]) -> messages.Capability:
         """Return what the gates of all of these messages can do."""
-        abilities = dict(zip(self._member_nodes, self._abilities, strict=True))
-        return min(abilities.get(header.destination_node_id, messages.Ability.UNKNOWN) for header in headers)
+        capabilities = dict(zip(self._member_nodes, self._capabilities, strict=True))
+        return min(
+            capabilities.get(header.destination_node_id, messages.Capability.UNKNOWN) for header in headers
+        )
 
     def _train_plan(self, headers: Sequence[pb.MessageHeader]) -> messages.Plan | None:
         """A message without floats asks for counts, unless Flower's own code will average the replies."""
-        ability = self._ability(headers)
+        capability = self._capability(headers)
         types = (
             npy.dtype_of(entry.dtype) for record in headers[0].records for entry in record.arrays.entries
         )
         has_model = self._has_flowers_aggregation or any(
             dtype is None or dtype.kind == "f" for dtype in types
         )
-        if ability < (messages.Ability.OWN_ARRAYS if has_model else messages.Ability.SUMS):
+        if capability < (messages.Capability.OWN_ARRAYS if has_model else messages.Capability.SUMS):
             return None
-        return messages.Plan(has_model=has_model, has_own_arrays=ability is messages.Ability.OWN_ARRAYS)
+        return messages.Plan(has_model=has_model, has_own_arrays=capability is messages.Capability.OWN_ARRAYS)
 
     def _query_plan(self, headers: Sequence[pb.MessageHeader]) -> messages.Plan | None:
         """Return None if the replies cannot be summed."""
         nodes = {header.destination_node_id for header in headers}
         is_one_question = len({messages.question_of(header) for header in headers}) == 1
         is_summable = is_one_question and len(headers) == len(nodes) >= gate_terms.MINIMUM_MEMBERS
-        if not is_summable or self._ability(headers) < messages.Ability.OWN_ARRAYS:
+        if not is_summable or self._capability(headers) < messages.Capability.OWN_ARRAYS:
             return None
         return messages.Plan(has_model=False, has_own_arrays=True)
 

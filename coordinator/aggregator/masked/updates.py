@@ -60,12 +60,12 @@ def answer_in(reply: Message, kind: type[_Answer]) -> _Answer:
     return messages.parse(kind, None if record is None else record.get(messages.FIELD))
 
 
-def ability_in(reply: Message) -> messages.Ability:
+def capability_in(reply: Message) -> messages.Capability:
     """Return what a gate states beside its Identity. A newer gate may be able to do more."""
     record = reply.content.get(messages.RECORD)
-    stated = None if record is None else record.get(messages.ABILITY_FIELD)
+    stated = None if record is None else record.get(messages.CAPABILITY_FIELD)
     number = stated if isinstance(stated, int) else 0
-    return messages.Ability(min(max(number, 0), max(messages.Ability)))
+    return messages.Capability(min(max(number, 0), max(messages.Capability)))
 
 
 def read(reply: Message, sent: codec.OutgoingMessage, current: rules.Round, gate_key: bytes) -> Update:

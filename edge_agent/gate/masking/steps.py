@@ -33,7 +33,7 @@ class Masking:
         self._route, self._demands, self._state_directory = route, route.masks, state_directory
         self._path = routes.locate_state(state_directory, route.name) / "masks.json"
         self._lock = threading.Lock()
-        self._ability = _describe_ability(route)
+        self._capability = _describe_capability(route)
         self._compute_needed_noise = inner.compute_needed_noise
         self.steps = dataclasses.replace(
             inner,
@@ -96,7 +96,9 @@ class Masking:
         header = drafts.make_reply_header(message)
         messages.attach(header, answer)
         if isinstance(answer, messages.Identity):
-            header.records[-1].config.entries.add(name=messages.ABILITY_FIELD).value.integer = self._ability
+            header.records[-1].config.entries.add(
+                name=messages.CAPABILITY_FIELD
+            ).value.integer = self._capability
         return drafts.Draft(header)
 
     def _prepare(self, request: reading.Request) -> reading.Request:
@@ -128,7 +130,7 @@ class Masking:
     def _add_plan(self, request: reading.Request, plan: messages.Plan | None) -> reading.Request:
         """Return the request with the hub's plan, if the owner's rule allows that. Raises: Refused."""
         header = request.message.header
-        if plan is not None and plan.needed_ability > self._ability:
+        if plan is not None and plan.needed_capability > self._capability:
             raise messages.StepRefused("the owner's rule does not allow these sums; start another training")
         if plan is not None and plan.has_only_own_arrays:
             unchanged = dataclasses.replace(request.unchanged, arrays=())
@@ -174,9 +176,9 @@ class Masking:
             )
 
 
-def _describe_ability(route: routes.Route) -> messages.Ability:
+def _describe_capability(route: routes.Route) -> messages.Capability:
     """A `release` names the hub's arrays only. A private data set averages its copies, so it has no sums."""
     if route.privacy is not None:
-        return messages.Ability.AVERAGES
+        return messages.Capability.AVERAGES
     has_release = route.masks is None or not route.masks.has_all_metrics
-    return messages.Ability.SUMS if has_release else messages.Ability.OWN_ARRAYS
+    return messages.Capability.SUMS if has_release else messages.Capability.OWN_ARRAYS

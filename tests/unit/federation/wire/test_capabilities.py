@@ -1,4 +1,4 @@
-"""The table of abilities agrees with the greetings of the protocol."""
+"""The table of capabilities agrees with the greetings of the protocol."""
 
 import pathlib
 import re
@@ -13,14 +13,14 @@ STATES = {"is_duplicate", "has_datasets"}
 """Flags that describe this session, and not the release."""
 
 
-def test_each_flag_of_a_greeting_is_an_ability_or_a_state() -> None:
+def test_each_flag_of_a_greeting_is_a_capability_or_a_state() -> None:
     fields = [*pb.AgentHello.DESCRIPTOR.fields, *pb.AgentWelcome.DESCRIPTOR.fields]
     listed = {capability.field for capability in Capability}
     assert {field.name for field in fields if field.type == field.TYPE_BOOL} - STATES <= listed
     assert listed <= {field.name for field in fields}
 
 
-def test_this_release_has_all_abilities_and_the_first_has_none() -> None:
+def test_this_release_has_all_capabilities_and_the_first_has_none() -> None:
     hello = pb.AgentHello(bundle_sha256="5c", python="3.11", **capabilities.flags(pb.AgentHello))
     welcome = pb.AgentWelcome(**capabilities.flags(pb.AgentWelcome))
     assert capabilities.named_in(hello) | capabilities.named_in(welcome) == set(Capability)
