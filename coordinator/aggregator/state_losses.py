@@ -12,6 +12,7 @@ import enum
 from collections.abc import Callable, Iterable
 
 from federation.api import sentences
+from federation.models import cards
 from federation.wire import outbox
 
 JOURNAL = "journal"
@@ -28,12 +29,15 @@ class Kind(enum.StrEnum):
 
 @dataclasses.dataclass(frozen=True, order=True)
 class Loss:
-    """One part of one cluster's state that did not fit. A model's card has these fields."""
+    """One part of one cluster's state that did not fit."""
 
     round: int
     part: str
     kind: Kind
     cluster: str
+
+    def to_card(self) -> cards.StateLoss:
+        return cards.StateLoss(cluster=self.cluster, round=self.round, part=self.part, kind=self.kind)
 
 
 def compare(found: str, expected: str, answered: str, is_recorded: Callable[[str], bool]) -> Kind | None:

@@ -47,6 +47,22 @@ class KeptRound(TypedDict, total=False):
     value: float
 
 
+class DataChange(TypedDict):
+    """Names a cluster whose owner changed its data, and the first round that had the change."""
+
+    cluster: str
+    round: int
+
+
+class StateLoss(TypedDict):
+    """Names the part of a cluster's state that was out of step in a round. kind: Lost, Older or Later."""
+
+    cluster: str
+    round: int
+    part: str
+    kind: str
+
+
 class Card(TypedDict, total=False):
     """Says where a model comes from.
 
@@ -60,11 +76,9 @@ class Card(TypedDict, total=False):
     data_use: the task, columns and files, if the app names them; see federation/models/data_use.py.
     packages: the versions in the app's lock, by name; empty if it has none.
     base_models: the commit of each pretrained model in that lock, by its name.
-    data_changes: each `cluster` whose owner changed its data, with the first `round` that had the change.
     gate_notices: by cluster, what its gate has done in any round, as words of `api.release.Notice`.
     protection: `masks`: the hub could read only sums of updates. `noise_at`: the clusters that added noise
         for a private data set.
-    state_losses: each `cluster` whose state was out of step in a `round`, with the `part` and the `kind`.
     Units: examples are those that a cluster reported for its last round.
     lineage: see `model_versions.Lineage`.
     """
@@ -89,10 +103,10 @@ class Card(TypedDict, total=False):
     data_use: Mapping[str, Any]
     packages: Mapping[str, str]
     base_models: Mapping[str, str]
-    data_changes: Sequence[Mapping[str, Any]]
+    data_changes: Sequence[DataChange]
     gate_notices: Mapping[str, Sequence[str]]
     protection: Protection
-    state_losses: Sequence[Mapping[str, Any]]
+    state_losses: Sequence[StateLoss]
     lineage: Mapping[str, Any]
 
 

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Iterable, Sequence
 
 from federation.api import sentences
-from federation.models import round_history
+from federation.models import cards, round_history
 
 MOST_CHANGES = 1000
 """An edge chooses its revisions, and a card must stay small."""
@@ -33,11 +32,11 @@ def extend(changes: tuple[Change, ...], record: round_history.Round) -> tuple[Ch
     return changes
 
 
-def to_card(changes: Iterable[Change]) -> list[dict[str, Any]]:
+def to_card(changes: Iterable[Change]) -> list[cards.DataChange]:
     return [{"cluster": change.cluster, "round": change.round} for change in changes]
 
 
-def describe(on_card: Sequence[Mapping[str, Any]]) -> list[str]:
+def describe(on_card: Sequence[cards.DataChange]) -> list[str]:
     """Return a sentence about the changes on a card; none without any."""
     if not on_card:
         return []

@@ -13,7 +13,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from flwr.app import Message
 
@@ -21,7 +21,7 @@ from coordinator.aggregator.recording import assembly, rounds_file
 from coordinator.aggregator.rounds import instructions
 from coordinator.aggregator.serverapp import round_metrics
 from federation.api import release_words
-from federation.models import app_metrics, data_changes, round_history
+from federation.models import app_metrics, cards, data_changes, round_history
 from federation.telemetry import logs
 
 log = logs.get_logger(__name__)
@@ -124,7 +124,7 @@ class Recorder:
         return by_cluster
 
     @property
-    def data_changes(self) -> list[dict[str, Any]]:
+    def data_changes(self) -> list[cards.DataChange]:
         """Each cluster and round in which an owner's data changed, as a card lists them."""
         return data_changes.to_card(() if self.file is None else self.file.data_changes)
 

@@ -289,7 +289,7 @@ class ModelSaver:
             data_changes=self._progress.recorder.data_changes,
             gate_notices=notices,
             protection={"masks": self._spec.masks_updates, "noise_at": noisy},
-            state_losses=[dataclasses.asdict(loss) for loss in self._progress.state_losses],
+            state_losses=[loss.to_card() for loss in self._progress.state_losses],
         )
 
     def _url(self) -> str:
