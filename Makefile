@@ -152,7 +152,7 @@ chaos:  ## run small federations with random faults (ARGS='--seed 17 --runs 1'; 
 	@$(ENVIRONMENT) .venv base
 	$(BIN)/python -m tests.chaos $(ARGS)
 
-sequences:  ## try sequences of operations on the operator, with a virtual clock (SEQUENCES=2000)
+sequences:  ## try sequences of operations on the coordinator, with a virtual clock (SEQUENCES=2000)
 	@$(ENVIRONMENT) .venv base dev
 	HANSE_TEST_SEQUENCES=$(SEQUENCES) $(PYTEST) $(ARGS) tests/sequences
 

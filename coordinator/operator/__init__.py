@@ -1,4 +1,4 @@
-"""The operator, also called the coordinator: the process on the hub that manages trainings and clusters.
+"""The coordinator manages trainings and clusters on the hub. It follows Kubernetes' operator pattern.
 
 Data passes through its packages in this order:
 

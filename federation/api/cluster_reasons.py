@@ -13,7 +13,7 @@ class ClusterReason(Documented):
     CA_REPLACED = "CaReplaced", "The hub has replaced its CA, and the owner has to confirm the new one."
     NOT_CONNECTED = (
         "NotConnected",
-        "Its agent is not connected to the hub. Its operator finds the cause with `kubectl -n hanse logs "
+        "Its agent is not connected to the hub. Its owner finds the cause with `kubectl -n hanse logs "
         "deployment/hanse-agent`.",
     )
     GATE_MISSING = (
@@ -29,7 +29,7 @@ class ClusterReason(Documented):
         "spec.maximumWaitingPerTeam, or until its aggregator can work. The message says what it waits for.",
     )
     EXPELLED = "Expelled", "The hub's operator expelled it."
-    CLUSTER_LEFT = "ClusterLeft", "Its operator ran `hanse leave`."
+    CLUSTER_LEFT = "ClusterLeft", "Its owner ran `hanse leave`."
     # decided by the edge
     NO_POLICY = (
         "NoPolicy",
@@ -78,7 +78,7 @@ class ClusterReason(Documented):
     UNSCHEDULABLE = (
         "Unschedulable",
         "No node of the edge has room for the client, or none matches its requirements. Lower "
-        "spec.client.resources.requests, or ask the edge's operator for room.",
+        "spec.client.resources.requests, or ask the edge's owner for room.",
     )
     IMAGE_NOT_PULLED = "ImageNotPulled", "The edge cannot pull the client's image."
     VOLUME_NOT_MOUNTED = "VolumeNotMounted", "A volume that the client needs cannot be mounted."

@@ -424,7 +424,7 @@ class EdgeClusterReason(Documented):
         "The hub has replaced its CA, and the owner has to confirm the new one.",
     )
     EXPELLED = "Expelled", "spec.acceptance is Expelled; the certificate is revoked."
-    LEFT = "Left", "The edge's operator ran `hanse leave`."
+    LEFT = "Left", "The edge's owner ran `hanse leave`."
 
 
 class EdgeDatasetCondition(Documented):

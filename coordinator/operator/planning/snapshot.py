@@ -395,7 +395,7 @@ def way_back(name: str) -> str:
 def left_message(name: str) -> str:
     """Return the message about a cluster that has left: what happened, and how it can return."""
     return (
-        "Its operator left the federation with `hanse leave`. To come back, it joins again with a token from "
+        "Its owner left the federation with `hanse leave`. To come back, it joins again with a token from "
         f"`hanse token create --cluster {name}`."
     )
 

@@ -36,7 +36,7 @@ CASES = {
         scene.cluster("zurich", left=True, connected=False),
         "Left",
         "ClusterLeft",
-        "Its operator left the federation with `hanse leave`. To come back, it joins again with a token from "
+        "Its owner left the federation with `hanse leave`. To come back, it joins again with a token from "
         "`hanse token create --cluster zurich`.",
     ),
     "left and expelled": (
