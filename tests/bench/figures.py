@@ -51,13 +51,17 @@ def after_the_first(rounds: Sequence[dict[str, float]]) -> Spread:
 
 @dataclasses.dataclass(frozen=True)
 class Target:
-    """A goal and the measured value. `value` is None if it was not measured."""
+    """A goal and the measured value. `value` is None if it was not measured.
+
+    is_single: it is the time of one run, which the manual leaves out.
+    """
 
     text: str
     limit: float
     value: float | None
     unit: str
     at_least: bool = False
+    is_single: bool = False
 
     @property
     def verdict(self) -> str:

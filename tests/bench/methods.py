@@ -54,16 +54,23 @@ BY_PART = {
         The peak is the kernel's high-water mark (VmHWM) after four rounds. A figure in models is how much
         higher the peak is with 100 MB than with 1 MB, divided by that difference.
     """,
-    "gate": "The app only returns the model. The gates report their processor time, without their imports.",
-    "sandbox": "The same clients run as plain processes, and in the sandbox that a machine's agent makes.",
+    "gate": """
+        The app only returns the model. The gates report their processor time, without their imports.
+        Each time is the mean of 60 rounds with 1 MB, or of 8 rounds with 100 MB.
+    """,
+    "sandbox": """
+        The same clients run as plain processes, and in the sandbox that a machine's agent makes.
+        Each way has 40 starts, and two trainings of 100 rounds.
+    """,
     "slow-lines": """
         Synthetic models pass a proxy between gate and aggregator, with 60 ms each way and no packet loss. A
         share of the bytes or of the time compares with the plain model. With `NextRound`, one edge downloads
         for two rounds, and the figure counts the rounds until the hub uses that edge's update.
+        Each time is the median of three measurements.
     """,
     "packages": """
         A lab has a hub and one edge. The app brings one small wheel and a file of random bytes. The edge's
-        router limits the line and counts the bytes. A negative figure for memory means that it did not grow.
+        router counts the bytes. A negative figure for memory means that it did not grow.
     """,
     "hospitals": """
         The example of `make simulate` has 20 rounds. It runs three times in Hanse. Flower's simulation runs

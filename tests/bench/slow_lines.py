@@ -10,6 +10,7 @@ import contextlib
 import dataclasses
 import functools
 import pathlib
+import statistics
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -30,6 +31,7 @@ from tests.fakes import exchange, fine_tuning, gated_edge
 
 MB = 1_000_000
 LATENCY_SECONDS = 0.06
+REPETITIONS = 3
 CLUSTERS = 32
 """From this many expected clusters on, windows and chunks have their smallest size."""
 
@@ -88,9 +90,15 @@ def second_round(
         return seconds, down, up
 
 
-def speeds(megabits: int) -> Iterator[Target]:
-    """The model takes the line three seconds."""
-    model, arrivals = fine_tuning.weights(3 * megabits * MB // 8), []
+def take_medians(measure: Callable[[], tuple[float, ...]]) -> list[float]:
+    """Repeat a measurement, and return the median of each of its figures."""
+    results = [measure() for _ in range(REPETITIONS)]
+    return [statistics.median(values) for values in zip(*results, strict=True)]
+
+
+def plain_round(megabits: int, model: fine_tuning.Values) -> tuple[float, float]:
+    """Return the seconds of its download and of its upload."""
+    arrivals = []
 
     def echo(values: fine_tuning.Values) -> fine_tuning.Values:
         arrivals.append(time.monotonic())
@@ -99,8 +107,14 @@ def speeds(megabits: int) -> Iterator[Target]:
     with line(megabits, echo, encoding=training.Encoding.PLAIN) as (federation, _):
         began = time.monotonic()
         fine_tuning.one_round(federation, model)
-        ended = time.monotonic()
-    for way, seconds in (("download", arrivals[-1] - began), ("upload", ended - arrivals[-1])):
+        return arrivals[-1] - began, time.monotonic() - arrivals[-1]
+
+
+def speeds(megabits: int) -> Iterator[Target]:
+    """The model takes the line three seconds."""
+    model = fine_tuning.weights(3 * megabits * MB // 8)
+    plain_seconds = take_medians(lambda: plain_round(megabits, model))
+    for way, seconds in zip(("download", "upload"), plain_seconds, strict=True):
         ratio = (seconds - LATENCY_SECONDS) / 3
         yield Target(
             f"{megabits} Mbit/s: plain {way} at {megabits / ratio:.1f} Mbit/s",
@@ -108,11 +122,11 @@ def speeds(megabits: int) -> Iterator[Target]:
             ratio,
             "times the line's time",
         )
-    seconds, down, up = second_round(megabits, model, fine_tuning.tuned)
+    seconds, down, up = take_medians(lambda: second_round(megabits, model, fine_tuning.tuned))
     yield Target(f"{megabits} Mbit/s: fine-tuning, down", 57, down, "% of the bytes")
     yield Target(f"{megabits} Mbit/s: fine-tuning, up", 57, up, "% of the bytes")
     yield Target(
-        f"{megabits} Mbit/s: fine-tuning, a round", 65, 100 * seconds / (ended - began), "% of the time"
+        f"{megabits} Mbit/s: fine-tuning, a round", 65, 100 * seconds / sum(plain_seconds), "% of the time"
     )
 
 
@@ -155,19 +169,24 @@ def slow_cluster() -> Iterator[Target]:
     yield Target("a download of two rounds, NextRound: the update counts after", 4, rounds, "rounds")
 
 
-def processor_time() -> Iterator[Target]:
+def encode_and_decode() -> tuple[float, float]:
+    """Return the processor's seconds for each."""
     model = fine_tuning.weights(100 * MB)
     request, reply = (
         messages.content_to_wire(fine_tuning.content(values)) for values in (model, fine_tuning.tuned(model))
     )
     reply.request, began = request, time.process_time()
     chunks = list(transfers.Outgoing(reply).chunks(encoders=encoders.for_reply(reply)))
-    yield Target("encoding 100 MB", 0.3, time.process_time() - began, "processor seconds")
-    began = time.process_time()
+    encoded_at = time.process_time()
     for chunk in chunks:
         if chunk.decoded_bytes:
             delta_encoding.decode(chunk.data, chunk.decoded_bytes, request.arrays.get)
-    yield Target("decoding 100 MB", 0.3, time.process_time() - began, "processor seconds")
+    return encoded_at - began, time.process_time() - encoded_at
+
+
+def processor_time() -> Iterator[Target]:
+    for work, seconds in zip(("encoding", "decoding"), take_medians(encode_and_decode), strict=True):
+        yield Target(f"{work} 100 MB", 0.3, seconds, "processor seconds")
 
 
 def _measure(run: parts.Run) -> None:
@@ -186,4 +205,4 @@ def _measure(run: parts.Run) -> None:
             run.targets.extend(targets)
 
 
-PART = parts.Part("slow-lines", "Slow lines", 60, _measure)
+PART = parts.Part("slow-lines", "Slow lines", 130, _measure)

@@ -77,11 +77,11 @@ def test_a_part_without_new_figures_keeps_its_figures_and_their_date() -> None:
 
 def test_the_page_has_the_method_and_only_the_output_has_targets() -> None:
     run = parts.Run(targets=[figures.Target("a wait", 5, 6, "s")])
-    public, internal = (parts.Part(name, name.title(), 1, print) for name in ("gate", "planning"))
+    public, internal = (parts.Part(name, name.title(), 1, print) for name in ("tables", "planning"))
 
-    page = report.updated("", [public, internal], {"gate": run, "planning": run})
+    page = report.updated("", [public, internal], {"tables": run, "planning": run})
 
-    assert methods.BY_PART["gate"] in page and "| a wait | 6 s |" in page
+    assert methods.BY_PART["tables"] in page and "| a wait | 6 s |" in page
     assert "not met" not in page and "Planning" not in page
     assert "| a wait | 5 s | 6 s | not met |" in report.output(internal, run)
 
@@ -92,6 +92,17 @@ def test_figures_of_a_busy_machine_are_printed_and_stay_out_of_the_page() -> Non
 
     assert "a wait" not in report.updated("", [part], {"gate": run})
     assert "a wait" in report.output(part, run) and "other work" in report.output(part, run)
+
+
+def test_the_time_of_a_single_run_is_printed_and_stays_out_of_the_page() -> None:
+    part = parts.Part("gate", "Gate", 1, print)
+    single = figures.Target("a transfer", 5, 6, "s", is_single=True)
+    run = parts.Run(targets=[figures.Target("a wait", 5, 6, "s"), single])
+
+    page = report.updated("", [part], {"gate": run})
+
+    assert "a wait" in page and "a transfer" not in page
+    assert "a transfer" in report.output(part, run)
 
 
 def fail_twice(run: parts.Run) -> None:
