@@ -362,8 +362,7 @@ def fetch(url: str, name: str, to: pathlib.Path, key: Key = NO_KEY) -> None:
 def prune(
     url: str, keep_rounds: int, key: Key = NO_KEY, *, latest: int | None = None, in_use: Collection[str] = ()
 ) -> list[int]:
-    """Delete the models below ``training_url``, except the ``keep_rounds`` that were stored last. Return the
-    deleted rounds.
+    """Delete the models below ``training_url`` that `model_versions.surplus` names. Return their rounds.
 
     latest: models of higher rounds stay, and do not count.
     in_use: the names of directories that stay as well, such as `20-2`.

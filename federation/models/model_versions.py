@@ -7,6 +7,7 @@ place among the models of this training's name, and the names that earlier model
 
 from __future__ import annotations
 
+import bisect
 import dataclasses
 import re
 from collections.abc import Collection, Sequence
@@ -46,6 +47,14 @@ class Version:
     @property
     def name(self) -> str:
         return name_of(self.round, self.copy)
+
+    @property
+    def trained_rounds(self) -> int:
+        """The length of its training. With `spec.model.keep`, the model may be that of an earlier round."""
+        kept = self.card.get("kept")
+        if isinstance(kept, dict) and "metric" in kept and isinstance(kept.get("rounds"), int):
+            return max(self.round, kept["rounds"])
+        return self.round
 
     @property
     def lineage(self) -> Lineage:
@@ -91,11 +100,24 @@ def place(versions: Collection[Version], card: Card) -> tuple[str, Card]:
 def surplus(
     versions: Collection[Version], keep_rounds: int, in_use: Collection[str], up_to_round: int | None
 ) -> list[Version]:
-    """Return the models beyond the newest `keep_rounds` that are not in use. The newest always stays.
+    """Return the models to delete now that the newest one is stored, oldest first.
+
+    A model is deleted when `keep_rounds` newer ones have trained at least as long, unless it is in use. So
+    the newest always stays, a short try displaces no longer training, and at most `keep_rounds` unused
+    models of each length remain.
 
     up_to_round: models of later rounds stay, and do not count; None if the round does not matter.
     """
-    counted = [version for version in versions if up_to_round is None or version.round <= up_to_round]
-    return [
-        version for version in oldest_first(counted)[: -max(keep_rounds, 1)] if version.name not in in_use
-    ]
+    counted = oldest_first(
+        [version for version in versions if up_to_round is None or version.round <= up_to_round]
+    )
+    newer_lengths: list[int] = []
+    displaced = []
+    for version in reversed(counted):
+        if version.trained_rounds > counted[-1].trained_rounds:
+            continue  # the try's own keepRounds may be lower than that of the longer training
+        successors = len(newer_lengths) - bisect.bisect_left(newer_lengths, version.trained_rounds)
+        if successors >= max(keep_rounds, 1) and version.name not in in_use:
+            displaced.append(version)
+        bisect.insort(newer_lengths, version.trained_rounds)
+    return oldest_first(displaced)

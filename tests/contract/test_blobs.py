@@ -132,17 +132,27 @@ def test_each_other_model_of_a_round_gets_another_name(place: Place) -> None:
 
 
 def test_prune_deletes_what_was_stored_first_and_its_name_is_not_used_again(place: Place) -> None:
-    assert [place.add(40, "a"), place.add(40, "b"), place.add(3, "c"), place.add(2, "d")] == [
-        "40",
-        "40-2",
-        "3",
-        "2",
-    ]
-    assert model_store.prune(place.url, 2, place.key, in_use={"40"}) == [40]
-    assert model_store.list_rounds(place.url, place.key) == [40, 3, 2]
-    assert place.add(1, "e") == "1"
-    assert model_store.prune(place.url, 1, place.key) == [40, 3, 2]
-    assert [place.add(40, "f"), place.add(3, "g")] == ["40-3", "3-2"]
+    names = [place.add(3, "a"), place.add(3, "b"), place.add(40, "c"), place.add(40, "d")]
+    assert names == ["3", "3-2", "40", "40-2"]
+    assert model_store.prune(place.url, 2, place.key, in_use={"3"}) == [3]
+    assert model_store.list_rounds(place.url, place.key) == [3, 40, 40]
+    assert place.add(1, "e", kept={"metric": "loss", "rounds": 40}) == "1"
+    assert model_store.prune(place.url, 1, place.key) == [3, 40, 40]
+    assert [place.add(40, "f"), place.add(3, "g")] == ["40-3", "3-3"]
+
+
+def test_short_tries_displace_no_longer_training(place: Place) -> None:
+    """The second long training has kept its first round as the best."""
+    place.add(20, "long")
+    place.add(1, "best", kept={"metric": "loss", "rounds": 20})
+    for name in "abc":
+        place.add(2, name)
+        model_store.prune(place.url, 1, place.key)
+    assert model_store.list_rounds(place.url, place.key) == [20, 1, 2]
+    place.add(20, "third")
+    assert model_store.prune(place.url, 3, place.key) == []
+    place.add(20, "fourth")
+    assert model_store.prune(place.url, 3, place.key) == [20]
 
 
 def test_nothing_saved_is_an_empty_list(place: Place) -> None:
