@@ -129,6 +129,8 @@ class Aggregator:
             self._write_exit_detail(str(error))
             if isinstance(error, errors.DiskFull) or durable.is_full(error):
                 return final_report.NO_ROOM
+            if isinstance(error, errors.JournalGoneError):
+                return final_report.JOURNAL_GONE
             if isinstance(error, errors.JournalDamaged):
                 return final_report.DAMAGED
             if isinstance(error, errors.JournalOfAnotherApp):
@@ -299,11 +301,17 @@ class Aggregator:
         directory = self._config.journal_path
         facts = {"training": self._name, "uid": self._config.uid, "app": self._config.app_digest}
         try:
-            return database.Journal(directory, facts)
+            journal = database.Journal(directory, facts)
         except errors.JournalObsolete as error:
+            if self._config.must_resume:
+                raise errors.JournalGoneError(str(error)) from error
             log.warning("journal not used, the training restarts at round 1", detail=str(error))
             lock.empty(directory)
             return database.Journal(directory, facts)
+        if self._config.must_resume and not journal.recovered:
+            journal.close()
+            raise errors.JournalGoneError("the journal is empty")
+        return journal
 
     def _write_result(self, finished: final_report.Finished) -> None:
         """Write the result to the termination log, where the next coordinator reads it if none is connected

@@ -85,6 +85,8 @@ class AggregatorConfig(pydantic.BaseModel):
     """The round that the training's status shows."""
     retry: int = 0
     """The `spec.retry` with which the training was last continued after a failure."""
+    must_resume: bool = False
+    """Whether a retry has promised `reached_round`, so that the training must not begin again."""
     expected_clusters: Annotated[int, pydantic.Field(ge=1)] = 1
     """How many clusters take part at the start. The memory for connections is divided by it."""
     transferred: dict[str, tuple[int, int]] = {}

@@ -20,6 +20,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.recording import rounds_file
+from federation.system import version
 from federation.telemetry import logs
 from federation.trust import calls, credentials, directory, following, keys
 from federation.wire import addresses, denials, keepalive, protocol, texts
@@ -258,6 +259,7 @@ def hello(exchange_address: str, server_name: str) -> pb.AggregatorHello:
         protocol=pb.ProtocolRange(oldest=protocol.OLDEST, newest=protocol.NEWEST),
         exchange_address=exchange_address,
         server_name=server_name,
+        version=version.version(),
     )
 
 

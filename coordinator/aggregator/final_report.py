@@ -39,6 +39,9 @@ REPLAY_FAILED = 83
 statuses above, this one counts as a crash.
 """
 
+JOURNAL_GONE = 84
+"""A retry has no journal to resume from. The training fails again, and nothing has changed."""
+
 NOT_NOW = "NotNow"
 """The reason in the termination message of an aggregator that ends with one of these statuses. The message
 has the details.

@@ -204,6 +204,18 @@ def restart_on_hub(training: str) -> str:
     return f"delete the training (kubectl -n {namespace or 'default'} delete ft {name}) and apply it again"
 
 
+def split_restart_advice(text: str) -> tuple[str, str]:
+    """Split `CAUSE; REMEDY, then delete the training…` into the cause, as a sentence, and the rest.
+
+    The rest is empty if the message does not advise `restart_on_hub`.
+    """
+    restart = _RESTART_ON_HUB.search(text)
+    if restart is None:
+        return text, ""
+    cause, _, remedy = text[: restart.start()].rpartition("; ")
+    return sentences.sentence(cause), f"{remedy}{text[restart.start() :]}"
+
+
 def replace_restart(text: str, step: str) -> str:
     """Return a message with another step in place of that of `restart_on_hub`."""
     return _RESTART_ON_HUB.sub(step, text)

@@ -73,6 +73,7 @@ class TrainingCondition(Documented):
         "After a restart, the ServerApp did something else than before and continued from there, or its "
         "journal was gone or older, or a client's state did not fit. Only present if this happened.",
     )
+    UP_TO_DATE = "UpToDate", "False if the aggregator runs an older version than the hub. Absent otherwise."
     MASKED = "Masked", "The hub learns only sums of updates. Absent without spec.privacy.secureAggregation."
     TRACKED = (
         "Tracked",
@@ -231,6 +232,21 @@ class TrainingReason(Documented):
         "JournalDamaged",
         "The journal is damaged; the training waits until it is restored. Or create the training again, "
         "with spec.model.from if you have a model.",
+    )
+    JOURNAL_GONE = (
+        "JournalGone",
+        "A retry has found no journal to resume from, and has trained nothing. Create another training, "
+        "with spec.model.from if you have a model.",
+    )
+    ROUNDS_NOT_STORED = (
+        "RoundsNotStored",
+        "The spec has changed, but the next run would delete the only copy of the failed run's rounds. Undo "
+        "the change and retry the training, or delete the training to discard them.",
+    )
+    OLDER_AGGREGATOR = (
+        "OlderAggregator",
+        "The aggregator was started before an upgrade, or from an older spec.server.image. Suspend and "
+        "resume the training to replace it.",
     )
     JOURNAL_OF_ANOTHER_APP = (
         "JournalOfAnotherApp",

@@ -501,7 +501,7 @@ class Server(ApiModel):
         OnDivergence,
         Doc(
             "specifies what happens if the ServerApp runs again after a crash and does something else than "
-            "before: the training fails, or it repeats that phase of the round.",
+            "before: the training fails, or it repeats its work from the first call that differs.",
             Change.NEXT_START,
         ),
     ] = OnDivergence.FAIL_TRAINING
@@ -608,7 +608,8 @@ class ModelOutput(ApiModel):
         int,
         Field(ge=1, le=10_000),
         Doc(
-            "is how many models are kept under the training's name, those of earlier trainings included.",
+            "is how many models are kept under the training's name, those of earlier trainings included. "
+            "A model never displaces that of a training with more rounds.",
             Change.NEXT_ROUND,
         ),
     ] = 3
@@ -1253,6 +1254,10 @@ class FederatedTrainingStatus(StatusModel):
         ),
     ] = ()
     model: Annotated[ModelStatus | None, Doc("is the last stored model.", Change.BY_HUB)] = None
+    earlier_model: Annotated[
+        ModelStatus | None,
+        Doc("is the model from before the current run or retry, until that stores its own.", Change.BY_HUB),
+    ] = None
     app: Annotated[AppStatus | None, Doc("describes the app that the training uses.", Change.BY_HUB)] = None
     transfer: Annotated[
         Transfer | None, Doc("is how much data was transferred since the start.", Change.BY_HUB)

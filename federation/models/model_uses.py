@@ -67,6 +67,8 @@ def _of_training(training: Training) -> frozenset[Use]:
         f"the status of training {training.name} names it": training.model_uri or "",
         f"training {training.name} starts from it": _first_model(training).get("url", ""),
     }
+    if (earlier_model := training.status.earlier_model) is not None and training.model is None:
+        urls[f"training {training.name} keeps it if its retry fails"] = earlier_model.uri
     uses = set()
     for sentence, url in urls.items():
         if match := _MODEL_URL.fullmatch(url):

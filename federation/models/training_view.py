@@ -100,7 +100,8 @@ class Training:
     @property
     def trains_again(self) -> bool:
         """Whether the spec starts another run or a retry, which the status does not show yet."""
-        if self.may_retry and self.spec.get("retry", 0) > (self.status.retry or 0):
+        is_blocked = self.status.condition(training_status.Condition.BLOCKED).status == "True"
+        if self.may_retry and not is_blocked and self.spec.get("retry", 0) > (self.status.retry or 0):
             return True
         is_observed = self.status.observed_generation == self._field("metadata", "generation")
         return self._field("spec", "retrainPolicy") == "OnChange" and not is_observed

@@ -502,16 +502,18 @@ class AggregatorMessage(_message.Message):
     def __init__(self, hello: _Optional[_Union[AggregatorHello, _Mapping]] = ..., report: _Optional[_Union[ProgressReport, _Mapping]] = ..., finished: _Optional[_Union[TrainingFinished, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., rounds: _Optional[_Union[RoundHistory, _Mapping]] = ..., bundle: _Optional[_Union[TrustBundle, _Mapping]] = ...) -> None: ...
 
 class AggregatorHello(_message.Message):
-    __slots__ = ("protocol", "exchange_address", "server_name", "bundle_sha256")
+    __slots__ = ("protocol", "exchange_address", "server_name", "bundle_sha256", "version")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     EXCHANGE_ADDRESS_FIELD_NUMBER: _ClassVar[int]
     SERVER_NAME_FIELD_NUMBER: _ClassVar[int]
     BUNDLE_SHA256_FIELD_NUMBER: _ClassVar[int]
+    VERSION_FIELD_NUMBER: _ClassVar[int]
     protocol: ProtocolRange
     exchange_address: str
     server_name: str
     bundle_sha256: str
-    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., exchange_address: _Optional[str] = ..., server_name: _Optional[str] = ..., bundle_sha256: _Optional[str] = ...) -> None: ...
+    version: str
+    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., exchange_address: _Optional[str] = ..., server_name: _Optional[str] = ..., bundle_sha256: _Optional[str] = ..., version: _Optional[str] = ...) -> None: ...
 
 class ProgressReport(_message.Message):
     __slots__ = ("round", "rounds_total", "phase", "message", "round_started_at", "clusters", "metrics", "disk_free_bytes", "disk_total_bytes", "bytes_sent", "bytes_received", "phase_seconds", "reason", "diverged", "asked", "reported", "awaited", "unevaluated_round", "unused_clusters")

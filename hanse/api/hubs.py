@@ -56,8 +56,8 @@ class Hub:
     ) -> Run:
         """Start the training of a directory or a manifest, and `watch` it. See `hanse.simulate`.
 
-        After a change of the app, the training starts again. replace: also if that ends a running training,
-        or deletes finished rounds.
+        After a change of the app, the training starts again. replace: also if that ends a running training.
+        It is refused if it would delete the only copy of finished rounds.
         """
         with calls.session(self._cluster, quiet=quiet) as session:
             place, options, seconds = calls.path(directory), calls.settings(settings), calls.seconds(timeout)
@@ -73,6 +73,7 @@ class Hub:
             packed = packing.submission_of(session, place, options, self._namespace, signature_paths)
             submission.check(session, packed, place)
             needed = session.run(restarts.needed, packed.objects)
+            restarts.refuse_lost_rounds(session, needed)
             if (concerns := restarts.concerns_of(needed)) and not replace:
                 raise Refused(
                     f"the change needs a new start. {' '.join(concerns)} Pass replace=True to agree"

@@ -21,15 +21,30 @@ from coordinator.operator.storage import previous_logs
 from federation.api import reasons, sentences
 from federation.api import training as training_api
 from federation.kube import client, errors, stores
-from federation.models import model_uses
+from federation.models import last_copy, model_uses
 from federation.models.training_view import KIND, Training
 from hanse.api_server import kube_api, users
 from hanse.hub import aggregator_logs, applying, trainings
-from hanse.session.errors import Failed
+from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
 
 STOP_SECONDS = 180.0
 """How long a training may take to stop. The hub gives its aggregator a minute to store the model."""
+
+_RECOVERING = frozenset(
+    {
+        reasons.TrainingReason.AGGREGATOR_LOST,
+        reasons.TrainingReason.JOURNAL_DAMAGED,
+        reasons.TrainingReason.JOURNAL_OF_ANOTHER_APP,
+        reasons.TrainingReason.PACKAGES_MISSING,
+        reasons.TrainingReason.RESUMING,
+        reasons.TrainingReason.STORAGE_FULL,
+        reasons.TrainingReason.STORAGE_UNAVAILABLE,
+        reasons.TrainingReason.UNPACKING_PACKAGES,
+        reasons.TrainingReason.WAITING_FOR_QUOTA,
+    }
+)
+"""Reasons of a running training whose aggregator may be absent, or unable to store its newest model."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -43,6 +58,11 @@ class Restart:
     earlier: Training
     is_by_hub: bool
     concerns: tuple[str, ...]
+
+    @property
+    def loses_rounds(self) -> bool:
+        """Whether it deletes the last copy of finished rounds. Only a person at a terminal can agree."""
+        return _loses_rounds(self.earlier)
 
 
 async def needed(session: Session, objects: Iterable[client.Object]) -> list[Restart]:
@@ -71,6 +91,8 @@ async def _needed(session: Session, manifest: client.Object) -> Restart | None:
         is_by_hub = _hub_trains_again(changed)
         if not is_by_hub and changed.spec["app"] == earlier.spec["app"]:
             return None
+    if _loses_rounds(earlier):
+        is_by_hub = False  # the hub would keep the failed run
     concerns = [*_about_rounds(session, earlier)]
     if not is_by_hub:
         concerns += await _about_others(session, earlier)
@@ -86,29 +108,52 @@ def _hub_trains_again(changed: Training) -> bool:
 
 def _stores_model_at_stop(training: Training) -> bool:
     """Whether it has an aggregator. Without one, only the journal has the finished rounds."""
-    return training.phase == reasons.TrainingPhase.RUNNING
+    running = training.status.condition(reasons.TrainingCondition.RUNNING)
+    return training.phase == reasons.TrainingPhase.RUNNING and running.reason not in _RECOVERING
 
 
-def _may_lack_model(training: Training) -> bool:
-    """In a later run, the model in the status may be that of an earlier one."""
-    return training.model is None or training.status.run is not None
+def _loses_rounds(training: Training) -> bool:
+    spec = training_api.read_spec(training.spec)[0]
+    return last_copy.must_keep_journal(spec, training.status) and not _stores_model_at_stop(training)
+
+
+def refuse_lost_rounds(session: Session, restarts: Iterable[Restart]) -> None:
+    """Raise Refused if a restart would delete finished rounds. A script's consent does not cover that."""
+    for restart in restarts:
+        if restart.loses_rounds:
+            raise Refused(f"nothing was applied: {_advise_on_rounds(session, restart.earlier)}")
+
+
+def _advise_on_rounds(session: Session, training: Training) -> str:
+    name = training.full_name
+    if training.may_retry:
+        step = f"continue it with `{session.command('trainings', 'retry', name)}`"
+    elif training.is_suspended:
+        step = f"resume it with `{session.command('trainings', 'resume', name)}`"
+    else:
+        step = f"remove the cause that `{session.command('trainings', 'describe', name)}` names"
+    return (
+        f"{name} is {training.phase} in round {training.current_round}, and only its journal has its "
+        f"finished rounds. To store their model, {step}, and repeat this command when it runs. To keep both "
+        "trainings, change metadata.name. To discard the rounds, run "
+        f"`{session.command('trainings', 'delete', name)}`"
+    )
 
 
 def _about_rounds(session: Session, earlier: Training) -> list[str]:
     name, number = earlier.full_name, earlier.current_round
     if earlier.has_ended:
-        if not (earlier.may_retry and number > 1 and _may_lack_model(earlier)):
+        if not _loses_rounds(earlier):
             return []
-        where = "are in no stored model" if earlier.model is None else "may be in no stored model"
         retry = session.command("trainings", "retry", name)
         return [
-            f"{name} has failed in round {number}. Its finished rounds {where}, and are deleted with its "
-            f"journal. `{retry}` would continue it with its earlier app."
+            f"{name} has failed in round {number}. Its finished rounds are in no stored model, and are "
+            f"deleted with its journal. `{retry}` would continue it with its earlier app."
         ]
     state = f"{name} is {earlier.phase}" + (f" in round {number}" if number else "")
     if _stores_model_at_stop(earlier):
         return [f"{state}. It is stopped, and stores the model of its last finished round, if it has one."]
-    if number > 1:
+    if _loses_rounds(earlier):
         return [f"{state}, and cannot store a model now. Its finished rounds are deleted with its journal."]
     return [f"{state}. It is stopped."]
 
@@ -141,6 +186,10 @@ async def end(session: Session, restart: Restart) -> str:
     """
     earlier = restart.earlier
     if not earlier.has_ended:
+        # A question and downloads lie between `needed` and now, and a stop cannot be undone.
+        current = await trainings.get(session, earlier.full_name)
+        if _loses_rounds(current) and not restart.loses_rounds:
+            raise Failed(_advise_on_rounds(session, current))
         earlier = await _stop(session, earlier)
     place = earlier.namespace, earlier.name
     lines = await aggregator_logs.existing_lines(session, earlier)
@@ -167,10 +216,12 @@ async def _stop(session: Session, running: Training) -> Training:
     change = {"metadata": {"uid": running.uid}, "spec": {"stop": True}}
     await session.api.patch(KIND, running.name, running.namespace, change)
     stopped = await _await_end(session, running)
-    if _stores_model_at_stop(running) and stopped.current_round > 1 and stopped.model is None:
+    spec = training_api.read_spec(stopped.spec)[0]
+    is_completed = stopped.phase == reasons.TrainingPhase.COMPLETED
+    if not _loses_rounds(running) and not is_completed and last_copy.lacks_stored_model(spec, stopped.status):
         raise Failed(
-            f"{name} has ended without a stored model, so it is not replaced: {stopped.message} "
-            "To start again without its rounds, repeat the command"
+            f"{name} has ended without a stored model of its last rounds, so it is not replaced: "
+            f"{stopped.message} To start again without its rounds, repeat the command"
         )
     return stopped
 

@@ -8,7 +8,7 @@ import dataclasses
 import difflib
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 
-from federation.api import failures
+from federation.api import failures, reasons
 from federation.kube import errors, object_watch
 from federation.models import training_status
 from federation.models.training_view import KIND, Training
@@ -164,6 +164,9 @@ async def retry(session: Session, training: str) -> Training:
             f"`{session.command('trainings', 'delete', training)}` and apply it again, with spec.model.from "
             "to start from a stored model"
         )
+    blocked = current.status.condition(reasons.TrainingCondition.BLOCKED)
+    if blocked.reason == reasons.TrainingReason.ROUNDS_NOT_STORED:
+        raise Refused(f"{training} has failed with another spec; undo the change, and repeat the command")
     number = max(current.spec.get("retry", 0), (current.status.retry or 0) + 1)
     change = {"spec": {"retry": number}}
     return Training(await session.api.patch(KIND, current.name, current.namespace, change))

@@ -43,6 +43,9 @@ def ended(phase: str, **fields: Any) -> dict[str, Any]:
     return RUNNING | {"phase": phase, "completedAt": THEN, "conditions": [condition]} | fields
 
 
+AGGREGATOR_LOST = ended("Running")["conditions"][0] | {"reason": "AggregatorLost"}
+
+
 class Tries:
     """A scientist's project, whose training is applied once."""
 
@@ -102,18 +105,20 @@ def test_an_edit_starts_an_ended_training_again_and_keeps_its_log(tries: Tries) 
 
 @pytest.mark.promise("hanse apply asks before it ends a training, or deletes finished rounds")
 @pytest.mark.parametrize(
-    ("status", "words"),
+    ("status", "options", "words"),
     [
-        (RUNNING, "is Running in round 3. It is stopped"),
-        (RUNNING | {"phase": "Waiting"}, "Its finished rounds are deleted"),
-        (ended("Failed", retry=0), "Its finished rounds are in no stored model"),
+        (RUNNING, (), ("is Running in round 3. It is stopped", "--yes")),
+        (RUNNING | {"phase": "Waiting"}, (), ("only its journal has", "trainings delete")),
+        (RUNNING | {"phase": "Suspended"}, ("--yes",), ("only its journal has", "trainings delete")),
+        (RUNNING | {"conditions": [AGGREGATOR_LOST]}, ("--yes",), ("only its journal has",)),
+        (ended("Failed", retry=0), ("--yes",), ("only its journal has", "trainings retry")),
     ],
 )
-def test_nothing_is_lost_without_consent(tries: Tries, status: dict[str, Any], words: str) -> None:
+def test_nothing_is_lost_without_consent(tries: Tries, status: dict, options: tuple, words: tuple) -> None:
     before, app = tries.reach(status), tries.hub.get("ConfigMap", "tides-app", TEAM)
     tries.project.edit("print(1)")
-    refusal = tries.apply(code=2)
-    assert words in refusal and "--yes" in refusal
+    refusal = tries.apply(*options, code=2)
+    assert all(word in refusal for word in words), refusal
     assert (tries.stored(), tries.hub.get("ConfigMap", "tides-app", TEAM)) == (before, app)
 
 
@@ -154,7 +159,8 @@ def test_with_on_change_the_object_stays_for_the_hubs_next_run(tries: Tries) -> 
     digest = runs.digest(training_api.read_spec(tries.stored()["spec"])[0])
     uid = tries.reach(ended("Failed", retry=0, specDigest=digest))["metadata"]["uid"]
     tries.project.edit("print(1)")
-    assert "hanse trainings retry" in tries.apply(*on_change, code=2)
-    tries.apply(*on_change, "--yes")
+    assert "hanse trainings retry" in tries.apply(*on_change, "--yes", code=2)
+    tries.reach(ended("Failed", retry=0, specDigest=digest, model=MODEL))
+    tries.apply(*on_change)
     assert tries.stored()["metadata"]["uid"] == uid
     assert "the first try" in tries.hanse("logs", f"{TEAM}/tides", "--previous")

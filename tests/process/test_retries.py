@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from coordinator.aggregator.journal import database, lock, schema
+from tests.fakes import waiting
 from tests.process import counting, federations, hubs, masked, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -103,6 +106,32 @@ async def test_a_retry_ends_with_the_undisturbed_model(tmp_path: Path, undisturb
     status = await fail_and_retry(tmp_path, federations.SERVER_APP, CLIENT_APP, failures=1)
 
     assert status["model"]["sha256"] == undisturbed["model"]["sha256"]
+
+
+async def test_a_retry_that_cannot_resume_trains_nothing_and_keeps_the_model(tmp_path: Path) -> None:
+    """An aggregator of 0.6.0 drops the arrays at a failure. Only large arrays are in files of their own."""
+    directory = scenario(tmp_path, federations.SERVER_APP.replace("(4, 3)", "(1000, 1000)"), CLIENT_APP)
+    (tmp_path / "signals/edge-1.broken").touch()
+    async with hubs.of_scenario(tmp_path, directory, retries_failed_trainings=True) as federation:
+        before = await federation.failed()
+        (index,) = (tmp_path / "state").rglob(schema.INDEX)
+        await waiting.until_async(lambda: drop_arrays(index.parent))
+        (tmp_path / "signals/edge-1.broken").unlink()
+        calls = counting.calls(tmp_path / "signals", "edge-1")
+        await federation.retry(1)
+        after = await federation.failed()
+
+    assert after["summary"]["reason"] == "JournalGone"
+    assert (after["model"], after["round"]["current"]) == (before["model"], 3)
+    assert counting.calls(tmp_path / "signals", "edge-1") == calls
+
+
+def drop_arrays(directory: Path) -> bool:
+    """Return False while the aggregator still holds the journal."""
+    with contextlib.suppress(lock.Held), contextlib.closing(database.Journal(directory, {})) as journal:
+        journal.drop_arrays()
+        return True
+    return False
 
 
 @pytest.mark.full

@@ -608,9 +608,9 @@ spec:
                     format: int32
                   onDivergence:
                     description: 'onDivergence specifies what happens if the ServerApp runs again after a crash
-                      and does something else than before: the training fails, or it repeats that phase of the round.
-                      Default "FailTraining". One of FailTraining, RestartRound. May change at any time; applies
-                      to processes that start afterwards.'
+                      and does something else than before: the training fails, or it repeats its work from the first
+                      call that differs. Default "FailTraining". One of FailTraining, RestartRound. May change at
+                      any time; applies to processes that start afterwards.'
                     enum:
                     - FailTraining
                     - RestartRound
@@ -661,8 +661,8 @@ spec:
                     type: object
                   keepRounds:
                     description: keepRounds is how many models are kept under the training's name, those of earlier
-                      trainings included. Default 3. Range 1 to 10000. May change at any time; applies from the
-                      next round.
+                      trainings included. A model never displaces that of a training with more rounds. Default 3.
+                      Range 1 to 10000. May change at any time; applies from the next round.
                     default: 3
                     maximum: 10000
                     minimum: 1
@@ -1332,6 +1332,30 @@ spec:
                 x-kubernetes-list-type: map
               model:
                 description: model is the last stored model. Set by the hub.
+                properties:
+                  uri:
+                    description: uri is where the model is. At most 2048 characters. Set by the hub.
+                    maxLength: 2048
+                    type: string
+                  sha256:
+                    description: sha256 is the SHA-256 of the model's file. At most 64 characters. Set by the hub.
+                    maxLength: 64
+                    pattern: ^[0-9a-f]{64}$
+                    type: string
+                  round:
+                    description: round is the round that made it. Range 0 to 2147483647. Set by the hub.
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                    format: int32
+                required:
+                - uri
+                - sha256
+                - round
+                type: object
+              earlierModel:
+                description: earlierModel is the model from before the current run or retry, until that stores its
+                  own. Set by the hub.
                 properties:
                   uri:
                     description: uri is where the model is. At most 2048 characters. Set by the hub.

@@ -28,6 +28,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from coordinator.aggregator.journal import (
+    backups,
     disk_space,
     entries,
     errors,
@@ -68,6 +69,7 @@ class Journal:
             JournalUnusable if it has a newer format, or the disk cannot be read or written; OSError.
         """
         durable.make_directory(directory, mode=0o700)
+        self._directory = directory
         self.disk_space = disk_space.DiskSpace(directory)
         self._waits_for_space = False
         self._retries_stopped = threading.Event()
@@ -301,6 +303,15 @@ class Journal:
 
         return self._write(work)
 
+    def back_up(self, current_round: int) -> None:
+        """Copy the journal before `cut` removes finished rounds. Raises: JournalUnusable."""
+
+        def work() -> None:
+            with self._failures():
+                backups.create(self._directory, self._connection, current_round)
+
+        self._flushed(work)
+
     def cut(self, entries_kept: int) -> None:
         """Keep only the first `entries_kept` entries in `recovered`. Raises: JournalUnusable."""
 
@@ -359,6 +370,7 @@ class Journal:
         # write this first, because a journal that lacks files without a recorded reason is damaged
         self._record_dropped()
         self.segments.drop(self.segments.numbers())
+        backups.delete(self._directory)
         self._record_dropped()  # if there was no space for it before, there is now
 
     def _record_dropped(self) -> None:

@@ -21,3 +21,7 @@ class JournalDamaged(JournalUnusable):
 
 class JournalOfAnotherApp(JournalUnusable):
     """The journal belongs to this training, but to another version of its app. It is kept."""
+
+
+class JournalGoneError(JournalUnusable):
+    """The journal lacks the rounds from which a retry was to continue."""

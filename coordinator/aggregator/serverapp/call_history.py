@@ -20,6 +20,7 @@ from flwr.app import Array, Message
 from coordinator.aggregator import client_ledger
 from coordinator.aggregator import driver as driver_module
 from coordinator.aggregator.journal import (
+    backups,
     database,
     entries,
     errors,
@@ -32,6 +33,7 @@ from coordinator.aggregator.rounds import events
 from federation.api import reasons
 from federation.flower import arrays as flower_arrays
 from federation.flower import messages as flower_messages
+from federation.models import last_copy
 from federation.system import failpoints
 from federation.telemetry import logs
 from federation.wire import codec, digests
@@ -51,6 +53,10 @@ ENDS = (
 GOES_ON = (
     "What it did from that call on is discarded and repeated, as spec.server.onDivergence says, and the "
     "model may differ from that of a run without a restart."
+)
+BACKED_UP = (
+    f"The journal's directory {backups.DIRECTORY} keeps the discarded rounds until the training has stored "
+    "its final model."
 )
 
 
@@ -372,9 +378,18 @@ class History:
             if not self._restarts_round:
                 self._driver.end(reasons.TrainingReason.RESUME_DIVERGED, f"{difference} {ENDS}")
             log.warning("app diverged", detail=str(error))
-            self._on_divergence(self._journal.fact(schema.DIVERGED, lambda: f"{difference} {GOES_ON}"))
+            kept_entries = [entry for entry, _ in self._journal.recovered[: error.position]]
+            kept, message = replay.Replay(kept_entries), f"{difference} {GOES_ON}"
+            cuts_a_round = any(
+                isinstance(entry, entries.Pushed) and entry.round == kept.round
+                for entry, _ in self._journal.recovered[error.position :]
+            )
+            surviving_round = kept.round - 1 if cuts_a_round else kept.round
+            if last_copy.is_last_copy(current_round=self.round, surviving_round=surviving_round):
+                self._journal.back_up(self.round)
+                message += f" {BACKED_UP}"
+            self._on_divergence(self._journal.fact(schema.DIVERGED, lambda: message))
             # do this first: removed entries have used numbers, and the next process may not know it
-            kept = replay.Replay(entry for entry, _ in self._journal.recovered[: error.position])
             self._ids.discard_after(kept.messages)
             self._journal.cut(error.position)
             self._late = _late_in(self._journal.recovered)

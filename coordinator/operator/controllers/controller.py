@@ -447,8 +447,11 @@ class Controller:
         """Plan one training and apply the plan, except the assignments. Return None if it was deleted
         meanwhile, or deferred.
         """
-        if (before := await self._ttl_controller.recall(self._trainings[key])) is not None:
-            await self._write_status(key, self._trainings[key], before)
+        resource = self._trainings[key]
+        final_status = await self._ttl_controller.recall(resource)
+        if final_status is not None and not await self._write_status(key, resource, final_status):
+            self._due_trainings.add_at(resource["metadata"]["uid"], self._now() + CONFLICT_SECONDS)
+            return None
         if key not in self._trainings:
             return None
         snap = await self._gather_snapshot(self._trainings[key])

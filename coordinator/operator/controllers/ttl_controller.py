@@ -14,13 +14,13 @@ import json
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
-from coordinator.operator.planning import retries, runs, snapshot
+from coordinator.operator.planning import runs, snapshot
 from coordinator.operator.storage import cluster_objects, finished_records, previous_logs, record_expiry
 from coordinator.operator.trainings import aggregator_workloads, exports
 from federation.api import reasons
 from federation.api import training as api
 from federation.kube import errors, round_history, stores
-from federation.models import model_uses
+from federation.models import last_copy, model_uses
 from federation.models.training_view import Training
 from federation.runtime import pods
 from federation.telemetry import logs
@@ -107,17 +107,19 @@ class TtlController:
         if config_map:
             with contextlib.suppress(errors.NotFound):
                 await record_expiry.mark_used(self._store, config_map)
-        self._asked.add(uid)
         with contextlib.suppress(KeyError, TypeError, ValueError):  # there is no record, or it was edited
             record = json.loads(config_map["data"][finished_records.KEY])
             status = api.read_status(record["status"])
             if snapshot.is_over(status) and _task(record["spec"]) == _task(resource["spec"]):
                 return _restored(status, resource["metadata"]["generation"])
+        self._asked.add(uid)  # only now, because the write of a recorded status may fail
         return None
 
     async def keep(self, resource: stores.Object, status: api.FederatedTrainingStatus) -> None:
         """Record a training that is about to be completed. If the API server rejects the record, this is only
         logged.
+
+        Raises: KubernetesError after a transient error. Without its record, the training could run again.
         """
         before = Training(resource).phase
         completed = reasons.TrainingPhase.COMPLETED
@@ -133,7 +135,7 @@ class TtlController:
             with contextlib.suppress(errors.NotFound):
                 await self._store.delete(*record_key)
             await self._store.create(cluster_objects.manifest(record_key, "record") | {"data": data})
-        except errors.KubernetesError as error:
+        except (errors.Forbidden, errors.Invalid, errors.NotFound) as error:
             _log.warning("completed training not recorded", uid=resource["metadata"]["uid"], error=str(error))
 
     async def clear(self, training: snapshot.Training) -> None:
@@ -182,7 +184,10 @@ class TtlController:
 
     def _is_needed(self, key: stores.Key) -> bool:
         """Return whether only its journal has its rounds, or another training may yet start from it."""
-        if retries.has_last_copy(Training(self._trainings.get(key, {}))):
+        training = Training(self._trainings.get(key, {}))
+        if training.may_retry and last_copy.must_keep_journal(
+            api.read_spec(training.spec)[0], training.status
+        ):
             return True
         return any(
             other.namespace == key.namespace and model_uses.first_training(resource) == key.name

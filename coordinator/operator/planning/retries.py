@@ -9,17 +9,22 @@ can continue. Version 0.6.0 wrote none, and has deleted the journal's arrays and
 
 from __future__ import annotations
 
-from coordinator.operator.planning import runs, snapshot
+from coordinator.operator.planning import older_aggregators, runs, snapshot
 from federation.api import conditions, failures, meta, reasons
 from federation.api import training as training_api
 from federation.models import training_status
-from federation.models.training_view import Training
 
 Condition = reasons.TrainingCondition
 Reason = reasons.TrainingReason
 
 _OF_THE_APP = frozenset(
-    {Reason.APP_NOT_LOADABLE, Reason.CLIENT_APP_FAILED, Reason.SERVER_APP_EXITED, Reason.SERVER_APP_FAILED}
+    {
+        Reason.APP_NOT_LOADABLE,
+        Reason.CLIENT_APP_FAILED,
+        Reason.NO_CLUSTER_ASKED,
+        Reason.SERVER_APP_EXITED,
+        Reason.SERVER_APP_FAILED,
+    }
 )
 """Failures whose cause may be in the app. A retry cannot change the app."""
 
@@ -41,15 +46,18 @@ def is_awaited(training: snapshot.Training) -> bool:
     return training_status.may_retry(training.status) and not training.spec.stop
 
 
-def has_last_copy(training: Training) -> bool:
-    """Return whether a failed training has finished rounds that only its journal holds."""
-    return training.may_retry and training.current_round > 1 and training.model is None
+def must_resume(status: training_api.FederatedTrainingStatus) -> bool:
+    """Return whether a retry has promised a round that no aggregator has reached since."""
+    if not status.retry or status.round is None or status.current_round <= 1:
+        return False
+    not_failed, round_began_at = status.condition(Condition.FAILED), status.round.started_at
+    return not not_failed.type or round_began_at is None or round_began_at <= not_failed.last_transition_time
 
 
 def is_due(training: snapshot.Training) -> bool:
     """Return whether a user has asked to continue. A spec that trains something else begins a new run."""
     is_requested = (training.spec.retry or 0) > (training.status.retry or 0)
-    return is_awaited(training) and is_requested and not runs.is_due(training)
+    return is_awaited(training) and is_requested and not runs.is_requested(training)
 
 
 def count(snap: snapshot.Snapshot, *, has_failed: bool) -> int | None:
@@ -61,19 +69,27 @@ def count(snap: snapshot.Snapshot, *, has_failed: bool) -> int | None:
 
 
 def with_advice(snap: snapshot.Snapshot, failure: snapshot.Problem) -> snapshot.Problem:
-    """Return a failure whose sentence names the retry, if the training has rounds to lose."""
+    """Return a failure whose sentence names the retry before any step that deletes the training."""
+    if not is_possible(snap) or failure.reason == Reason.JOURNAL_GONE:
+        return failure
     training, is_of_app = snap.training, failure.reason in _OF_THE_APP
     number = max(snap.aggregator.progress.round, training.status.current_round)
-    if not is_possible(snap) or number < (2 if is_of_app else 1):
-        return failure
-    step = f"continue in round {number} with `hanse trainings retry {training.namespace}/{training.name}`"
+    place = f" in round {number}" if number else ""
+    step = f"continue{place} with `hanse trainings retry {training.namespace}/{training.name}`"
     sentence, newline, details = failure.message.partition("\n")
+    cause, restart_advice = failures.split_restart_advice(sentence)
+    if not restart_advice and number < (2 if is_of_app else 1):
+        return failure
     if is_of_app:
-        sentence = f"{sentence} If the cause is outside the app, remove it, and {step}."
-    elif (replaced := failures.replace_restart(sentence, step)) != sentence:
-        sentence = replaced
+        sentence = f"{cause} If the cause is outside the app, remove it, and {step}."
+        if restart_advice:
+            sentence += f" Otherwise {restart_advice}"
+    elif restart_advice:
+        sentence = failures.replace_restart(sentence, step)
     else:
         sentence = f"{sentence} When the cause is removed, {step}."
+    if number > 1 and older_aggregators.may_have_dropped_journal(snap):
+        sentence += f" {older_aggregators.RETRY_CAVEAT}"
     return snapshot.Problem(failure.reason, f"{sentence}{newline}{details}")
 
 
@@ -110,6 +126,7 @@ def next_status(training: snapshot.Training, now: float) -> training_api.Federat
             ),
             # Another training must not start from the model of an unfinished one.
             "model": status.model if status.run else None,
+            "earlier_model": status.model,
             "retry": training.spec.retry,
             "summary": None,
         }

@@ -19,6 +19,7 @@ from typing import Any
 from coordinator.operator.planning import snapshot
 from federation.api import meta
 from federation.api import training as api
+from federation.models import last_copy
 from federation.models.training_view import Training
 
 OBJECT_UID = "objectUid"
@@ -108,7 +109,12 @@ def counts(spec: api.FederatedTrainingSpec) -> bool:
 
 
 def is_due(training: snapshot.Training) -> bool:
-    """Return whether a training has ended and must train again, because its spec has changed since."""
+    """Return whether the next run begins now. That deletes the journal of the last one."""
+    return is_requested(training) and not last_copy.must_keep_journal(training.spec, training.status)
+
+
+def is_requested(training: snapshot.Training) -> bool:
+    """Return whether a training has ended and should train again, because its spec has changed since."""
     trained = training.status.spec_digest
     if not counts(training.spec) or trained is None or training.spec.stop:
         return False
@@ -122,6 +128,7 @@ def next_status(status: api.FederatedTrainingStatus, now: float) -> api.Federate
         observed_generation=meta.NOT_OBSERVED,
         run=run,
         model=status.model,
+        earlier_model=status.model,
         original_uid=status.original_uid,
         original_created_at=status.original_created_at,
     )

@@ -269,6 +269,7 @@ class Aggregator:
     restart_at: when it is restarted.
     renew_at: when it gets a new certificate, while its pod waits.
     began_at: when it was last started, in Unix seconds.
+    version: that of its Hanse; empty up to 0.7.0, and None until it has connected.
     """
 
     started: bool = False
@@ -281,6 +282,7 @@ class Aggregator:
     address: str = ""
     server_name: str = ""
     progress: hub_messages.Progress = NO_PROGRESS
+    version: str | None = None
 
     @property
     def waits_for_quota(self) -> bool:

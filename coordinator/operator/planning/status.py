@@ -12,6 +12,7 @@ from coordinator.aggregator import hub_messages
 from coordinator.operator.planning import (
     desired,
     obstacles,
+    older_aggregators,
     prerequisites,
     retries,
     runs,
@@ -74,7 +75,11 @@ def render(snap: snapshot.Snapshot, plan: desired.DesiredState) -> Status:
     if desired.keeps_suspended_clients(snap, plan.stage) or desired.is_paused(snap, plan.stage):
         started_at = started_at or now  # its condition no longer shows it
     model = before.model if before.run else figures.model  # of an earlier run, until this one has one
+    earlier_model = before.earlier_model
+    if plan.failure is not None or plan.stopped:
+        model = model or earlier_model  # a retry that stores nothing keeps the model of the failure
     if (finished := current.finished) is not None and finished.model_uri:
+        earlier_model = None
         model = training_api.ModelStatus(
             uri=finished.model_uri, sha256=finished.model_sha256, round=finished.model_round
         )
@@ -93,6 +98,7 @@ def render(snap: snapshot.Snapshot, plan: desired.DesiredState) -> Status:
         ),
         metrics=figures.metrics,
         model=model,
+        earlier_model=earlier_model,
         app=_app(snap),
         transfer=figures.transfer,
         phase_seconds=figures.phase_seconds,
@@ -119,12 +125,28 @@ def _still_ended(training: snapshot.Training) -> Status:
         return status  # another release wrote it
     observed = {"observed_generation": training.generation}
     own_conditions = tuple(
-        entry.model_copy(update=observed) for entry in status.conditions if entry.type not in conditions.TYPES
+        entry.model_copy(update=observed)
+        for entry in status.conditions
+        if entry.type not in conditions.TYPES and entry.reason != Reason.ROUNDS_NOT_STORED
     )
     ended_at = status.completed_at.timestamp() if status.completed_at else training.created_at
-    all_conditions = (*_merged(training, _common(status.phase, own_conditions), ended_at), *own_conditions)
+    derived = [*_common(status.phase, own_conditions), *_next_run_blocked(training)]
+    all_conditions = (*_merged(training, derived, ended_at), *own_conditions)
     digest = status.spec_digest or _spec_digest(training)
     return status.model_copy(update={**observed, "conditions": all_conditions, "spec_digest": digest})
+
+
+def _next_run_blocked(training: snapshot.Training) -> list[dict[str, Any]]:
+    """Return the condition about a changed spec whose run does not begin."""
+    if not runs.is_requested(training):
+        return []
+    name = f"{training.namespace}/{training.name}"
+    message = (
+        f"The spec has changed, but no new run begins: the rounds before {training.status.current_round} are "
+        f"only in the failed run's journal. To continue them, undo the change, and run `hanse trainings "
+        f"retry {name}`. To discard them, {failures.restart_on_hub(name)}."
+    )
+    return [conditions.condition(Condition.BLOCKED, True, Reason.ROUNDS_NOT_STORED, message)]
 
 
 def _spec_digest(training: snapshot.Training) -> str | None:
@@ -303,6 +325,7 @@ def _conditions(snap: snapshot.Snapshot, plan: desired.DesiredState) -> list[dic
         *_unevaluated(snap),
         *_unused_clusters(snap),
         *_masked(snap),
+        *older_aggregators.build_conditions(snap, is_running=plan.stage in desired.ACTIVE),
         *_diverged(snap),
         *_tracked(snap),
     ]

@@ -65,6 +65,9 @@ def between(before: Status, now: Status) -> tuple[Record, ...]:
     ):
         if lack.type and not before.condition(lack.type).type:
             events.append(Record(lack.reason, lack.message, warning=True))
+    blocked = now.condition(reasons.TrainingCondition.BLOCKED)
+    if blocked.reason == reasons.TrainingReason.ROUNDS_NOT_STORED and not before.condition(blocked.type).type:
+        events.append(Record(blocked.reason, blocked.message, warning=True))
     why, is_blocked = training_status.explanation(now), training_status.is_blocked(now)
     if now.phase != before.phase or (is_blocked and why.reason != training_status.explanation(before).reason):
         is_fault = now.phase == Phase.FAILED or (
@@ -78,14 +81,12 @@ def between(before: Status, now: Status) -> tuple[Record, ...]:
 
 def of_next_run(ended: Status) -> tuple[Record, ...]:
     """Return an Event if the next run deletes the journal with which a failed run could have continued."""
-    if not training_status.may_retry(ended) or ended.current_round <= 1:
+    if not training_status.may_retry(ended) or ended.current_round <= 1 or ended.model is None:
         return ()
-    model = (
-        f"The last stored model is {ended.model.uri}." if ended.model else "No stored model has its rounds."
-    )
     message = (
         f"The spec has changed, so the training begins again. The run that failed in round "
-        f"{ended.current_round} cannot be retried, because its journal is deleted. {model}"
+        f"{ended.current_round} cannot be retried, because its journal is deleted. "
+        f"The last stored model is {ended.model.uri}."
     )
     return (Record(Event.FAILED_RUN_DELETED, message, warning=True),)
 

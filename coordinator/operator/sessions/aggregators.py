@@ -31,6 +31,8 @@ HISTORY_SECONDS = 10.0
 BRIEF_BYTES = 64 * 1024
 """Longer messages with rounds are read in another thread."""
 
+MAXIMUM_VERSION_CHARACTERS = 64
+
 AGGREGATOR = "aggregator"
 """The source of an aggregator's log lines. Those of clients have the source client/CLUSTER."""
 
@@ -75,6 +77,7 @@ class Progress(pb_grpc.ProgressServicer):
         # another server.
         link = self._registry.open(entry, first.hello.exchange_address, identity.server_name)
         entry.bundle_sha256 = first.hello.bundle_sha256
+        entry.version = first.hello.version[:MAXIMUM_VERSION_CHARACTERS]
         training = f"{identity.namespace}/{identity.training}"
         _log.info("aggregator connected", training=training, address=first.hello.exchange_address)
         try:

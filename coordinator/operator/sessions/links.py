@@ -255,6 +255,7 @@ class _Aggregator:
     server_name: str = ""
     bundle_sha256: str = ""
     """The trust bundle that it has reported; empty for an older release."""
+    version: str | None = None
     progress: hub_messages.Progress = dataclasses.field(default_factory=hub_messages.Progress)
     disk: tuple[int, int] | None = None
     """The free and the total bytes of its journal's disk. No plan depends on them."""
@@ -424,7 +425,10 @@ class AggregatorLinks:
         for entry in self._expected.values():
             if entry.uid == uid:
                 return snapshot.Aggregator(
-                    address=entry.address, server_name=entry.server_name, progress=entry.progress
+                    address=entry.address,
+                    server_name=entry.server_name,
+                    progress=entry.progress,
+                    version=entry.version,
                 )
         return snapshot.Aggregator()
 

@@ -97,6 +97,13 @@ _NOT_NOW = {
     ),
 }
 
+JOURNAL_GONE = final_report.build(
+    reasons.TrainingReason.JOURNAL_GONE,
+    "The retry cannot resume, because the journal's updates are gone: an aggregator older than 0.7.0 has "
+    "deleted them at the failure, or the volume was lost. Nothing was trained or deleted. To continue from a "
+    "stored model, name its URL in spec.model.from of another training.",
+)
+
 
 def refused(why: str, before: snapshot.Exit | None = None, *, begun: bool = True) -> snapshot.Exit:
     """Return the end of an aggregator that could not be started but may be started later.

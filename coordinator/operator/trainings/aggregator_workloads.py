@@ -15,7 +15,7 @@ from typing import Any, Final, Protocol
 
 from coordinator.aggregator import config, final_report
 from coordinator.operator import config as hub_config
-from coordinator.operator.planning import desired, prerequisites, snapshot, status
+from coordinator.operator.planning import desired, prerequisites, retries, snapshot, status
 from coordinator.operator.sessions import links
 from coordinator.operator.trainings import aggregator_state, exports, journal_cleanup
 from federation.api.text import untrusted_text
@@ -503,6 +503,8 @@ def exit_of(event: runtimes.Exited) -> snapshot.Exit:
     """Return how an aggregator ended, for the planner."""
     how = f"signal {event.signal}" if event.signal else f"exit status {event.exit_code}"
     finished = final_report.read(event.termination_message) if event.termination_message else None
+    if event.exit_code == final_report.JOURNAL_GONE:
+        finished = aggregator_state.JOURNAL_GONE
     why = event.message if event.reason == final_report.NOT_NOW else ""
     not_now = None if finished is not None else aggregator_state.not_now(event.exit_code, why)
     return snapshot.Exit(
@@ -559,6 +561,7 @@ def configuration(
         certified_since=training.certified_since - CLOCKS_DIFFER_SECONDS,
         reached_round=training.status.current_round,
         retry=training.status.retry or 0,
+        must_resume=retries.must_resume(training.status),
         expected_clusters=max(clusters, 1),
         transferred=status.transferred(training.status),
         link_grace_seconds=settings.link_grace_seconds,

@@ -67,7 +67,8 @@ def apply(
         typer.Option(
             "-y",
             "--yes",
-            help="Do not ask before a training is replaced, or a namespace is created.",
+            help="Do not ask before a training is replaced, or a namespace is created. A training is not "
+            "replaced if that would delete the only copy of its finished rounds.",
         ),
     ] = False,
     all_processors: Annotated[
@@ -87,9 +88,9 @@ def apply(
     Ctrl-C ends the display and not the training. Fields that others have changed meanwhile, such as
     `suspend: true`, keep their values.
 
-    After a change of the app or its settings, the training starts again at round 1. The stored models stay,
-    and `hanse logs --previous` shows the log of the try before. The command asks before it ends a training
-    that runs, or deletes finished rounds.
+    After a change of the app or its settings, the training starts again at round 1. A stored model stays
+    until `spec.model.keepRounds` newer ones have trained at least as long. `hanse logs --previous` shows the
+    log of the try before. The command asks before it ends a training that runs, or deletes finished rounds.
 
     Examples: `hanse apply simulations/hospitals --logs`, `hanse apply -f training.yaml --dry-run`
     """
@@ -107,7 +108,7 @@ def apply(
         _confirm_namespaces(session, objects)
     if dry_run is not DryRun.CLIENT:
         needed = session.run(restarts.needed, objects)
-        _confirm_restarts(needed, is_dry_run=dry_run is DryRun.SERVER, yes=yes)
+        _confirm_restarts(session, needed, is_dry_run=dry_run is DryRun.SERVER, yes=yes)
         session.run(
             submission.send, packed, needed, dry_run=dry_run is DryRun.SERVER, all_processors=all_processors
         )
@@ -128,15 +129,20 @@ def apply(
     output.result(form, text, {"applied": names})
 
 
-def _confirm_restarts(needed: Sequence[restarts.Restart], *, is_dry_run: bool, yes: bool) -> None:
+def _confirm_restarts(
+    session: Session, needed: Sequence[restarts.Restart], *, is_dry_run: bool, yes: bool
+) -> None:
     concerns = restarts.concerns_of(needed)
     if is_dry_run:
         concerns = [*(f"{restart.earlier.full_name} would start again." for restart in needed), *concerns]
     if not concerns:
         return
+    has_terminal = sys.stdin is not None and sys.stdin.isatty()
+    if not is_dry_run and (yes or not has_terminal):
+        restarts.refuse_lost_rounds(session, needed)
     if is_dry_run or yes:
         output.note(" ".join(concerns))
-    elif sys.stdin is None or not sys.stdin.isatty():
+    elif not has_terminal:
         raise Refused(
             "nothing was applied, because the change needs a new start, and there is no terminal to ask at. "
             f"{' '.join(concerns)} Add --yes to agree, or change metadata.name"

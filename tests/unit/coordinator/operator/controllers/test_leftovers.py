@@ -1,6 +1,7 @@
 """What a deleted training leaves on a hub, and how its claim is named."""
 
 import asyncio
+import dataclasses
 
 import pytest
 
@@ -150,7 +151,7 @@ async def test_log_and_history_of_a_run_go_when_its_object_stays(scene: Scene, c
 @pytest.mark.parametrize("scene", [{"retries": True}], indirect=True)
 async def test_an_edit_after_a_failure_keeps_the_log_and_says_what_it_deletes(scene: Scene) -> None:
     await scene.apply(retrainPolicy="OnChange")
-    await end(scene, FAILED)
+    await end(scene, dataclasses.replace(controller_scene.DONE, succeeded=False, reason="QuorumLost"))
     log = stores.Key("ConfigMap", pods.log_name(aggregator_workloads.workload_name("uid-3")), KEY.namespace)
     await scene.store.create(cluster_objects.manifest(log) | {"data": {pods.LOG_KEY: "KeyError: age\n"}})
     scene.edges.aggregator = snapshot.Aggregator()

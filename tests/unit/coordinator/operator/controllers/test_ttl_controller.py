@@ -73,6 +73,33 @@ async def test_a_record_that_cannot_be_read_is_waited_for(scene: Scene) -> None:
     await train(scene)
 
 
+@pytest.mark.parametrize("error", [errors.Conflict, errors.Unreachable])
+@pytest.mark.parametrize("request_", [("create", "ConfigMap"), ("replace_status", KEY.kind)], ids=str)
+async def test_one_api_error_does_not_repeat_a_completed_training(
+    scene: Scene, request_: tuple[str, str], error: type[Exception]
+) -> None:
+    """The error hits the write of the record, or that of the recorded status."""
+    pending = []
+
+    async def fail_once(verb: str, subject: Any, *_: object) -> None:
+        kind = subject["kind"] if isinstance(subject, dict) else subject
+        if (verb, kind) == request_ and pending:
+            raise pending.pop()
+
+    scene.store.before = fail_once
+    await scene.apply(ttlSecondsAfterFinished=0)
+    pending[:] = [error("no")]
+    await finish(scene)
+    await pass_time(scene, 10)
+    assert not pending and not await exists(scene)
+
+    pending[:] = [error("no")]
+    await scene.apply()
+    await pass_time(scene, 10)
+
+    assert ((await scene.status())["phase"], scene.runtime.starts) == ("Completed", 1)
+
+
 async def exists(scene: Scene, name: str = KEY.name) -> bool:
     return await stores.find(scene.store, KEY.kind, name, KEY.namespace) is not None
 
@@ -260,14 +287,22 @@ async def test_the_limit_deletes_the_training_that_ended_first_also_after_an_err
 @pytest.mark.parametrize("scene", [{"retries": True}], indirect=True)
 @pytest.mark.parametrize(
     ("number", "has_model", "spec", "stays"),
-    [(2, False, {}, True), (1, False, {}, False), (2, True, {}, False), (2, False, {"stop": True}, False)],
+    [
+        (2, False, {}, True),
+        (1, False, {}, False),
+        (2, True, {}, False),
+        (3, True, {}, True),
+        (2, False, {"stop": True}, False),
+    ],
 )
 async def test_a_clean_up_spares_the_last_copy_of_finished_rounds(
     scene: Scene, number: int, has_model: bool, spec: dict[str, Any], stays: bool
 ) -> None:
     failed = final_report.build("QuorumLost", "Too few.")
     if has_model:
-        failed = dataclasses.replace(failed, model_uri=DONE.model_uri, model_sha256=DONE.model_sha256)
+        failed = dataclasses.replace(
+            failed, model_uri=DONE.model_uri, model_sha256=DONE.model_sha256, model_round=1
+        )
     await scene.apply()
     scene.edges.aggregator = snapshot.Aggregator(
         progress=hub_messages.Progress(round=number, finished=failed)

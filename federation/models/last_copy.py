@@ -1,0 +1,46 @@
+"""The one rule for whether a journal is the last copy of finished rounds. Pure.
+
+Whatever deletes or shortens a journal without asking a person checks this first: a TTL, the next run after an
+edit, `hanse apply --yes` and `onDivergence: RestartRound`.
+"""
+
+from __future__ import annotations
+
+from federation.api import reasons
+from federation.api import training as training_api
+from federation.models import training_status
+
+
+def is_last_copy(*, current_round: int, surviving_round: int) -> bool:
+    """Return whether a deletion would lose a finished round.
+
+    current_round: the round that has begun last. All before it are finished.
+    surviving_round: the last round whose result exists after the deletion; 0 for none.
+    """
+    return surviving_round < current_round - 1
+
+
+def lacks_stored_model(spec: training_api.FederatedTrainingSpec, status: training_status.Status) -> bool:
+    """Return whether the current run has finished rounds for which it has stored no model."""
+    return is_last_copy(current_round=status.current_round, surviving_round=_stored_round(spec, status))
+
+
+def must_keep_journal(spec: training_api.FederatedTrainingSpec, status: training_status.Status) -> bool:
+    """Return whether the training can still continue, and only its journal has its finished rounds."""
+    if training_status.has_ended(status):
+        is_gone = training_status.explanation(status).reason == reasons.TrainingReason.JOURNAL_GONE
+        if spec.stop or is_gone or not training_status.may_retry(status):
+            return False
+    return lacks_stored_model(spec, status)
+
+
+def _stored_round(spec: training_api.FederatedTrainingSpec, status: training_status.Status) -> int:
+    """Return up to which round the model in the status is the result of the current run."""
+    model = status.model
+    if model is None or not training_status.has_ended(status):
+        return 0
+    # Version 0.7.0 wrote no earlierModel, so there only a later round reveals the model of another run.
+    if status.run is not None and (model == status.earlier_model or model.round > status.current_round):
+        return 0
+    is_best_of_all_rounds = spec.model.keep is not None and model != status.earlier_model
+    return status.current_round if is_best_of_all_rounds else model.round
