@@ -235,8 +235,9 @@ class Supervisor:
 
     async def _divide(self, group: _Group) -> division_files.PartitionRequest | None:
         """Return how the data are divided; None if the group was stopped first."""
-        pin = pinning.read(group.directory) or pinning.Pin(settings=pinning.settings_of(group.protection))
-        if pin.settings != pinning.settings_of(group.protection):
+        settings = pinning.settings_of(group.protection)
+        pin = pinning.read(group.directory) or pinning.Pin(settings=settings, ignores_zeros=False)
+        if pin.settings != settings:
             raise offers.DatasetUnavailable("its spec has changed during the training")
         order = division_files.PartitionRequest(
             source=copy_workloads.SOURCE,
@@ -245,6 +246,8 @@ class Supervisor:
             named_files=offers.named_files(group.offer),
             numbered_digest=pin.numbered_digest,
             is_for_trainer=group.protection.has_trainer,
+            declared_persons=group.protection.trainer_persons,
+            ignores_zeros=pin.ignores_zeros,
         )
         workload = await self._backend.division_workload(group.client, group.offer, order)
         ended = await self._run(workload, group.stopping, lambda: 0)

@@ -8,6 +8,7 @@ other rows may lead to a refusal, and never to another result.
 - `division_files`: the agent's request, and the summary that it gets back.
 - `persons`: to which part a person belongs.
 - `person_lines`: what a reviewed trainer gets in place of parts of tables.
+- `trainer_keys`: which keys are one person for such a trainer.
 - `table_parts`: what both kinds of tables have in common.
 - `text_records`, `text_headers`, `text_parts`: split a text into records, find its header, and divide it.
 - `parquet_parts`: divides a Parquet file. `ordered_categories` and `thrift` write what arro3 cannot.

@@ -58,7 +58,11 @@ class _Form:
 
 
 def assign(
-    path: Path, title: str, privacy: dataset_privacy.DatasetPrivacy, part_of: Callable[[str], int]
+    path: Path,
+    title: str,
+    privacy: dataset_privacy.DatasetPrivacy,
+    part_of: Callable[[str], int],
+    identify: Callable[[str], str],
 ) -> table_parts.AssignedTable:
     """Assign each row by its key; without a key, by its number. Raises: persons.NotDivisible, OSError."""
     key = privacy.record_key
@@ -70,7 +74,7 @@ def assign(
         row_persons = [
             str(row - 1)
             if position is None
-            else table_parts.person_of(cells[position], f"{layout.place(row)}, column {key}")
+            else table_parts.person_of(cells[position], f"{layout.place(row)}, column {key}", identify)
             for row, cells in table_formats.rows(path, layout)
         ]
     except table_formats.Unreadable as error:

@@ -14,7 +14,15 @@ import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path, PurePosixPath
 
-from edge_agent.parts import division_files, parquet_parts, person_lines, persons, table_parts, text_parts
+from edge_agent.parts import (
+    division_files,
+    parquet_parts,
+    person_lines,
+    persons,
+    table_parts,
+    text_parts,
+    trainer_keys,
+)
 from federation.analytics.reader import table_files
 from federation.api import sentences
 from federation.system import strict_paths
@@ -27,10 +35,11 @@ def divide(order: division_files.PartitionRequest) -> division_files.Summary:
     privacy = order.privacy
     part_of: Callable[[str], int]
     part_of = functools.partial(persons.part_of, secret=order.secret.encode(), parts=privacy.parts)
-    lines = None
+    identify: Callable[[str], str] = persons.canonical
+    lines, keys = None, trainer_keys.TrainerKeys(ignores_zeros=order.ignores_zeros)
     if order.is_for_trainer:
         lines = person_lines.Persons(keeps_rows=bool(order.targets))
-        part_of = lines.number_of
+        part_of, identify = lines.number_of, keys.identify
     numbered, filled, notes = _NumberedTables(), set[int](), dict[str, list[str]]()
     for target in order.targets.values():
         target.mkdir(parents=True, exist_ok=True)
@@ -38,13 +47,13 @@ def divide(order: division_files.PartitionRequest) -> division_files.Summary:
         name = PurePosixPath(path.relative_to(order.source))
         if any(_begins_with(name, pattern) for pattern in privacy.shared_files):
             _copy(path, _targets(order, name, order.targets))
-        elif (person := _person(name, privacy.person_folders)) is not None:
+        elif (person := _person(name, privacy.person_folders, identify)) is not None:
             filled.add(part_of(person))
             _copy(path, _targets(order, name, [part_of(person) if lines is None else 0]))
             if lines is not None:
                 lines.add_file(part_of(person), name)
         else:
-            table = _divide_table(order, name, part_of, numbered, lines)
+            table = _divide_table(order, name, part_of, identify, numbered, lines)
             filled.update(part for part in table.row_parts if part is not None)
             for note in table.notes:
                 notes.setdefault(note, []).append(table.title)
@@ -58,10 +67,13 @@ def divide(order: division_files.PartitionRequest) -> division_files.Summary:
             "the training must start again, unless you can undo the change"
         )
     if lines is not None:
+        merges = keys.check_merges(order.declared_persons)
         for target in order.targets.values():
             lines.write(target)
         count = f"the trainer gets {len(lines):,} persons"
-        return division_files.Summary(numbered_digest=numbered.digest(), notes=_sentence(notes, count))
+        return division_files.Summary(
+            numbered_digest=numbered.digest(), notes=_sentence(notes, count, merges)
+        )
     return division_files.Summary(
         numbered_digest=numbered.digest(), empty_parts=privacy.parts - len(filled), notes=_sentence(notes)
     )
@@ -71,6 +83,7 @@ def _divide_table(
     order: division_files.PartitionRequest,
     name: PurePosixPath,
     part_of: Callable[[str], int],
+    identify: Callable[[str], str],
     numbered: _NumberedTables,
     lines: person_lines.Persons | None,
 ) -> table_parts.AssignedTable:
@@ -79,7 +92,7 @@ def _divide_table(
     version, prefix = _digest(path), "" if has_key else numbered.prefix(name)
     is_parquet = name.name.lower().endswith(table_files.PARQUET_SUFFIXES)
     assign = parquet_parts.assign if is_parquet else text_parts.assign
-    table = assign(path, str(name), order.privacy, lambda key: part_of(prefix + key))
+    table = assign(path, str(name), order.privacy, lambda key: part_of(prefix + key), identify)
     if lines is None:
         with_rows = {part for part in table.row_parts if part is not None}
         table.write(_targets(order, name, order.targets if str(name) in order.named_files else with_rows))
@@ -137,7 +150,7 @@ def _sentence(notes: Mapping[str, Sequence[str]], *first: str) -> str:
     notes: the tables for each note.
     """
     lines = (f"{sentences.listed(titles, 1)}: {note}" for note, titles in notes.items())
-    sentence = "; ".join((*first, *lines)).encode(errors="replace").decode()
+    sentence = "; ".join(filter(None, (*first, *lines))).encode(errors="replace").decode()
     return sentence[: division_files.MAXIMUM_TEXT_CHARACTERS]
 
 
@@ -160,14 +173,14 @@ def _begins_with(name: PurePosixPath, pattern: str) -> bool:
     return len(steps) <= len(name.parts) and all(map(fnmatch.fnmatchcase, name.parts, steps))
 
 
-def _person(name: PurePosixPath, folders: Iterable[str]) -> str | None:
+def _person(name: PurePosixPath, folders: Iterable[str], identify: Callable[[str], str]) -> str | None:
     """Return the canonical key of the person who owns a file; None if it is in none of the folders."""
     depths = [len(PurePosixPath(folder).parts) for folder in folders if _begins_with(name.parent, folder)]
     if not depths:
         return None
     entry, *below = name.parts[max(depths) :]
     try:
-        return persons.canonical(entry if below else persons.key_of_file(entry))
+        return identify(entry if below else persons.key_of_file(entry))
     except persons.NotDivisible as error:
         raise persons.NotDivisible(f"{name}: {error}") from None
 

@@ -54,10 +54,10 @@ def no_key_column(title: str, record_key: str) -> persons.NotDivisible:
     )
 
 
-def person_of(key: str, place: str) -> str:
+def person_of(key: str, place: str, identify: Callable[[str], str]) -> str:
     """Return the canonical key of a row. Raises: persons.NotDivisible with the place."""
     try:
-        return persons.canonical(key)
+        return identify(key)
     except persons.NotDivisible as error:
         raise persons.NotDivisible(f"{place}: {error}") from None
 

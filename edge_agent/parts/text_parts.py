@@ -24,7 +24,11 @@ _ROW_NUMBER = re.compile(r'\A *("?)[0-9]+\1(?=[,;\t| ])')
 
 
 def assign(
-    path: Path, title: str, privacy: dataset_privacy.DatasetPrivacy, part_of: Callable[[str], int]
+    path: Path,
+    title: str,
+    privacy: dataset_privacy.DatasetPrivacy,
+    part_of: Callable[[str], int],
+    identify: Callable[[str], str],
 ) -> table_parts.AssignedTable:
     """Assign each row by its key; without a key, by its number. Raises: persons.NotDivisible, OSError."""
     file, key = text_records.text_file(path, title), privacy.record_key
@@ -42,7 +46,7 @@ def assign(
             row_parts.append(None)
             continue
         if position is not None:
-            person = table_parts.person_of(person, f"{file.place(record.line)}, column {key}")
+            person = table_parts.person_of(person, f"{file.place(record.line)}, column {key}", identify)
         row_parts.append(part_of(person))
         labels[label] += 1
         last_rows.append((record.line, label))

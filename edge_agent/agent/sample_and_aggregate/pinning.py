@@ -28,6 +28,8 @@ class Pin(pydantic.BaseModel):
     settings: str
     secret: str = pydantic.Field(default_factory=secrets.token_hex, repr=False)
     numbered_digest: str | None = None
+    ignores_zeros: bool = True
+    """The pins of 0.7.0 and before lack this field."""
 
 
 def settings_of(protection: budget.Protection | None) -> str:

@@ -3,15 +3,17 @@
 import json
 from pathlib import Path
 
+import pytest
+
 from edge_agent.agent.datasets import offers
-from edge_agent.parts import division_files, partitioning, person_lines
+from edge_agent.parts import division_files, partitioning, person_lines, persons
 from federation.api import dataset_privacy
 from tests.fakes import trainers
 
 PANDAS_FILE = Path(__file__).parents[2] / "golden" / "pandas-patients.parquet"
 
 
-def persons_of(directory, files, **privacy):
+def persons_of(directory, files, request=None, **privacy):
     """Return the lines, the other files of the part, and the owner's notes."""
     for name, content in files.items():
         (directory / "data" / name).parent.mkdir(parents=True, exist_ok=True)
@@ -23,6 +25,7 @@ def persons_of(directory, files, **privacy):
         secret="of this test",
         targets={0: part},
         is_for_trainer=True,
+        **request or {},
     )
     notes = partitioning.divide(order).notes
     assert partitioning.divide(order.model_copy(update={"targets": {}})).notes == notes
@@ -46,6 +49,43 @@ def test_a_line_has_all_rows_and_files_of_one_person_and_nothing_of_others(tmp_p
     ]
     assert others == ["codes.txt", "scans/7.png"]
     assert notes.startswith("the trainer gets 2 persons")
+
+
+def count_persons(directory, keys, **request):
+    table = "id;age\n" + "".join(f"{key};50\n" for key in keys)
+    lines, _, notes = persons_of(directory, {"a.csv": table.encode()}, request, record_key="id")
+    return len(lines), notes
+
+
+@pytest.mark.parametrize("form", ["{}", "P-{:05}", "{}.0", "2020-{:04}", "{}-a"])
+def test_numbered_persons_stay_apart(tmp_path, form):
+    keys = map(form.format, range(1200))
+    assert count_persons(tmp_path, keys, declared_persons=1200) == (1200, "the trainer gets 1,200 persons")
+
+
+@pytest.mark.parametrize(
+    "keys", [("1020", "P-01020", "1020.0", "1,020", "1.020,00", "10-20"), ("Müller, Anna", "anna mueller")]
+)
+def test_the_spellings_of_a_key_are_one_person(tmp_path, keys):
+    assert count_persons(tmp_path, keys, declared_persons=1)[0] == 1
+
+
+@pytest.mark.parametrize("keys", [("2020-7", "2020-007"), ("7", "7.000"), ("1.10", "1.1"), ("7_0", "P7")])
+def test_keys_that_may_be_one_person_never_count_twice(tmp_path, keys):
+    with pytest.raises(persons.NotDivisible, match="may be one person or two"):
+        count_persons(tmp_path, keys)
+
+
+def test_persons_who_differ_only_in_letters_are_refused(tmp_path):
+    keys = [f"{ward}{number}" for ward in "AB" for number in range(1, 51)]
+    with pytest.raises(persons.NotDivisible, match="100 different keys count as 50 persons"):
+        count_persons(tmp_path, keys, declared_persons=100)
+    assert "A1 and B1 as one" in count_persons(tmp_path, keys, declared_persons=50)[1]
+
+
+def test_a_training_of_0_7_0_keeps_its_division_and_the_owner_reads_why(tmp_path):
+    count, notes = count_persons(tmp_path, ("12", "102", "13"), declared_persons=3, ignores_zeros=True)
+    assert count == 2 and "12 and 102 as one" in notes
 
 
 def test_without_a_key_each_row_of_each_table_is_a_person(tmp_path):
