@@ -87,7 +87,7 @@ def _run(
     logs.adopt("flwr")
     arrivals: queue.Queue[str | link.End] = queue.Queue()
     saved, inbox, process = _saved_state(config), message_handler.Inbox(), shutdown.Shutdown()
-    watchdog = hangs.Watchdog(config.termination_log)
+    watchdog = hangs.Watchdog(config.state_directory, config.termination_log)
 
     def over(end: link.End) -> None:
         arrivals.put(end)
@@ -169,7 +169,9 @@ class Client:
         self._script = client_app if isinstance(client_app, scripts.ClientScript) else None
         variables = None
         if self._script is not None and saved is not None:
-            variables = script_state.ScriptState(self._script.client, _app_code(config).has_module)
+            variables = script_state.ScriptState(
+                self._script.client, _app_code(config).has_module, config.data_revision
+            )
         try:
             kept_generators = _open_generators(config, saved, variables) if saved is not None else None
             state = saved.open() if saved is not None else None

@@ -23,6 +23,17 @@ may be an old one on a node that was cut off. So the agent restarts this client,
 failure.
 """
 
+HUNG = 76
+"""The exit status of a client whose app has not returned in time; see `hangs`."""
+
+
+def describe_hang(duration: str) -> str:
+    """Return why a client has ended with HUNG. duration: such as "for 20 s"."""
+    return (
+        f"its app has worked on one message {duration}, and the round is over. "
+        "If it is only slow, raise spec.round.deadlineSeconds."
+    )
+
 
 class KeptModel(pydantic.BaseModel):
     """The model that a client stores after it has evaluated it, for a model service of this edge."""

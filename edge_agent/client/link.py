@@ -101,7 +101,7 @@ class ExchangeLink:
         on_end: Callable[[End], None],
         on_confirmed: Callable[[str], None] = lambda _: None,
         on_withdrawn: Callable[[str], None] = lambda _: None,
-        on_overdue: Callable[[float], None] = lambda _: None,
+        on_overdue: Callable[[float], object] = lambda _: None,
         rng: random.Random,
         loop: asyncio.AbstractEventLoop | None = None,
         share: Callable[[bytes, bytes], bytes] = lambda _, content: content,

@@ -4,6 +4,9 @@ A script has no `context.state`. So after each message, the variables that diffe
 written there, by the rules of `object_state`. A restarted client runs the script's start again, and then
 sets those variables. Variables that never change, such as the data, are not written.
 
+Any variable can hold rows, for example after a shuffle. So none is restored once the owner's data have
+changed, and the client reports that.
+
 A *holder* is an object whose attributes count as variables: the client, a module or class of the app, an
 instance of such a class, an estimator of scikit-learn, a module or scheduler of torch, or the cell of a
 closure. The numbers inside a model or an optimizer are one further variable, which `library_state` supplies.
@@ -29,6 +32,7 @@ log = logs.get_logger(__name__)
 
 RECORD: Final = "hanse.dev/script"
 _STATE, _REMOVED, _INSIDE = "state", "removed", "<inside>"
+_DATA_REVISION: Final = "data-revision"
 _OPEN_MODULES: Final = ("sklearn.", "torch.optim.lr_scheduler")  # their objects have only plain attributes
 
 
@@ -36,10 +40,12 @@ class ScriptState:
     """Create it when the script has handed over its client, and use it on the thread that runs the app.
 
     is_of_app: whether the module with this name is the app's own.
+    data_revision: of the data that the script has read at its start.
     """
 
-    def __init__(self, client: object, is_of_app: Callable[[str], bool]) -> None:
+    def __init__(self, client: object, is_of_app: Callable[[str], bool], data_revision: int = 0) -> None:
         self._is_of_app = is_of_app
+        self._data_revision = data_revision
         self._modules = module_variables.Modules(is_of_app, skipped=module_variables.libraries)
         self._holders: dict[str, Any] = {}
         self._holder_ids: set[int] = set()
@@ -153,7 +159,9 @@ class ScriptState:
         if snapshot is not None and self._changed:
             blobs = {str(number): _read_bytes(blob) for number, blob in enumerate(snapshot.blobs)}
             removed = sorted(self._changed - variables.keys())
-            context.state[RECORD] = ConfigRecord({_STATE: snapshot.state, _REMOVED: removed, **blobs})
+            context.state[RECORD] = ConfigRecord(
+                {_STATE: snapshot.state, _REMOVED: removed, _DATA_REVISION: self._data_revision, **blobs}
+            )
 
     def _write(self, variables: dict[str, Any]) -> object_state.Written | None:
         """Return None unless a restart would give exactly these values."""
@@ -170,6 +178,9 @@ class ScriptState:
         def make_array(number: int, dtype: str, shape: tuple[int, ...], serialization: str) -> Array:
             return Array(dtype, shape, serialization, record[str(number)])
 
+        if record.get(_DATA_REVISION, 0) != self._data_revision:
+            self._report(["the script's variables, because the data have changed"])
+            return
         try:
             variables = object_state.read(record[_STATE], self._origins, make_array)
         except (object_state.Mismatch, object_state.Unreadable):

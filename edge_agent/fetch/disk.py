@@ -10,6 +10,7 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import errno
+import hashlib
 import json
 import os
 import pathlib
@@ -39,9 +40,11 @@ WHOLE = "whole.jsonl"
 class Summary:
     objects: int
     size: int
+    checksum: str = ""
+    """Of the objects' keys, sizes and ETags; empty if the storage has no ETags."""
 
     def text(self) -> str:
-        return json.dumps({"objects": self.objects, "bytes": self.size})
+        return json.dumps({"objects": self.objects, "bytes": self.size, "checksum": self.checksum})
 
 
 def download(bucket: Callable[[], storage.Bucket], to: pathlib.Path, at_most_bytes: int) -> Summary:
@@ -56,7 +59,9 @@ def _download(bucket: Callable[[], storage.Bucket], to: pathlib.Path, at_most_by
     objects_there = to / OBJECTS
     if objects_there.is_dir():
         stored_summary = json.loads((to / SUMMARY).read_bytes())
-        return Summary(int(stored_summary["objects"]), int(stored_summary["bytes"]))
+        return Summary(
+            int(stored_summary["objects"]), int(stored_summary["bytes"]), stored_summary.get("checksum", "")
+        )
     opened = bucket()
     objects = opened.objects()
     total = sum(item.size for item in objects)
@@ -80,13 +85,19 @@ def _download(bucket: Callable[[], storage.Bucket], to: pathlib.Path, at_most_by
         _download_all(opened, missing, incoming, _noting(journal))
     for directory in (incoming, *(place for place in incoming.rglob("*") if place.is_dir())):
         durable.sync(directory)
-    summary = Summary(len(objects), total)
+    summary = Summary(len(objects), total, _compute_checksum(objects))
     processes.write_private_file(to / SUMMARY, summary.text().encode())
     (to / WHOLE).unlink()
     incoming.rename(objects_there)
     durable.sync(to)
     _log.info("fetched", count=summary.objects, bytes=summary.size)
     return summary
+
+
+def _compute_checksum(objects: Sequence[storage.Object]) -> str:
+    if not all(item.tag for item in objects):
+        return ""
+    return hashlib.sha256("".join(sorted(map(_line, objects))).encode()).hexdigest()[:32]
 
 
 def _download_all(

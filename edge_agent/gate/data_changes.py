@@ -1,4 +1,4 @@
-"""Writes the audit line that names the first round with an owner's changed data."""
+"""Writes the audit line that names the first round after a change of an owner's data."""
 
 from __future__ import annotations
 
@@ -29,7 +29,8 @@ def audit(directory: pathlib.Path, log: writer.AuditLog, reply: events.Event, re
             round=reply.round,
             message_type=reply.message_type,
             reason=REASON,
-            message="from this reply on, the app answers with the changed data",
+            message="from this reply on, a client answers that has started after the change; the app's own "
+            "state and files may still hold earlier rows",
             details={"data_revision": str(revision)},
         )
     )

@@ -115,7 +115,7 @@ def test_all_objects_below_the_prefix_are_there_at_once_and_nothing_else(
     pod = Pod(tmp_path, server.secret(server.reader, AWS_ENDPOINT_URL="http://127.0.0.1:1", AWS_REGION="x"))
     assert pod.run(f"{URL}/heart", server.url) == 0
     assert pod.files() == ROWS
-    assert pod.termination_message() == {"objects": 4, "bytes": sum(map(len, ROWS.values()))}
+    assert pod.termination_message().items() > {"objects": 4, "bytes": sum(map(len, ROWS.values()))}.items()
     assert sorted(path.name for path in pod.claim.iterdir()) == ["fetched.json", "objects"]
     outputs = [path.read_bytes() for path in (pod.log, pod.termination_log, pod.claim / "fetched.json")]
     assert not [key for key in server.reader.values() if any(key.encode() in text for text in outputs)]
@@ -129,7 +129,7 @@ def test_what_is_fetched_is_not_fetched_again(server: s3.Server, tmp_path: Path)
     fill(server, "once", {"b": b"2"})
     assert pod.run(f"{URL}/once/", "http://127.0.0.1:1") == 0
     assert pod.files() == {"a": b"1"}
-    assert pod.termination_message() == {"objects": 1, "bytes": 1}
+    assert pod.termination_message().items() > {"objects": 1, "bytes": 1}.items()
 
 
 def test_a_run_that_was_killed_is_gone_on_with(server: s3.Server, tmp_path: Path) -> None:

@@ -40,9 +40,10 @@ _NOT_GIVEN = {
     "protection",
     "reload",
     "content",
+    "checksum",
 }
 """The fields of an offer that reach no client. Gate and supervisor follow `protection` themselves, and
-`of_revision` covers the last two. Every other field counts, also one that is added later.
+`of_revision` covers the last three. Every other field counts, also one that is added later.
 """
 
 

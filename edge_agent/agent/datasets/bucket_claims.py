@@ -173,7 +173,12 @@ class BucketClaims:
         if progress.mark and progress.claim_uid == uid and not buckets.fetched(claim):
             claim = await self._mark(fetch, uid, progress.mark)
         if words := buckets.fetched(claim):
-            return owner_objects.Volume(exists=True, message=words, one_node=pods.is_for_one_node(claim))
+            return owner_objects.Volume(
+                exists=True,
+                message=words,
+                one_node=pods.is_for_one_node(claim),
+                checksum=buckets.read_checksum(claim),
+            )
         if not progress.running and asyncio.get_running_loop().time() >= progress.due:
             await self._start(fetch, progress, uid)
         if progress.waiting:

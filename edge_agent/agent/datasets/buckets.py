@@ -193,6 +193,12 @@ def fetched(resource: Mapping[str, Any]) -> str:
     return f"{counted(text) or 'all objects'} fetched; clients mount them read-only"
 
 
+def read_checksum(resource: Mapping[str, Any]) -> str:
+    """Return the checksum of a claim's objects; empty if its fetch has reported none."""
+    text = (resource["metadata"].get("annotations") or {}).get(FETCHED_ANNOTATION, "")
+    return str(json.loads(mark(text)).get("checksum", ""))
+
+
 def counted(words: str) -> str:
     """Return what was fetched as text, from the program's termination message or from the claim's
     annotation.
@@ -208,7 +214,8 @@ def mark(words: str) -> str:
     """Return the claim's annotation, from the program's termination message."""
     try:
         summary = json.loads(words)
-        return json.dumps({"objects": int(summary["objects"]), "bytes": int(summary["bytes"])})
+        counts = {"objects": int(summary["objects"]), "bytes": int(summary["bytes"])}
+        return json.dumps({**counts, "checksum": str(summary.get("checksum", ""))[:64]})
     except (ValueError, TypeError, KeyError, RecursionError):
         return "{}"
 

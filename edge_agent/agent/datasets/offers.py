@@ -43,6 +43,7 @@ class Offer:
     mounted_bytes: the size of the data behind `mount`, if the agent knows it. Only the owner learns it.
     reload: the owner's latest step that makes clients read the data again; empty if there was none.
     content: changes with the data behind `directory` or `mount`, as far as the agent sees them.
+    checksum: equal only for equal bytes, whatever their times; empty if the agent has none.
     """
 
     name: str
@@ -61,6 +62,7 @@ class Offer:
     mounted_bytes: int | None = None
     reload: str = ""
     content: str = ""
+    checksum: str = ""
 
 
 def read(

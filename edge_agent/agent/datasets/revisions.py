@@ -25,11 +25,34 @@ _log = logs.get_logger(__name__)
 _FILE = "data-revision.json"
 
 
+class _Data(pydantic.BaseModel, frozen=True):
+    """What the agent knows about a dataset's files. See `offers.Offer`; an empty field is not known."""
+
+    place: str
+    reload: str
+    content: str
+    checksum: str
+
+    def differs_from(self, earlier: _Data) -> bool:
+        """A dataset that is deleted and applied again lacks its reload, and at first also its content."""
+        if self.reload not in ("", earlier.reload):
+            return True
+        if self.checksum and earlier.checksum:
+            return self.checksum != earlier.checksum
+        return self.place != earlier.place or self.content not in ("", earlier.content)
+
+
 class Revision(pydantic.BaseModel, frozen=True):
-    """number: 0 for the data with which the assignment was first allowed."""
+    """One version of an assignment's data.
+
+    number: 0 for the data with which the assignment was first allowed.
+    digest: of the offer with which the revision began.
+    data: None in a record of 0.7.0.
+    """
 
     number: int = 0
     digest: str = ""
+    data: _Data | None = None
 
 
 class Revisions:
@@ -42,10 +65,10 @@ class Revisions:
     def follow(self, assignment: assignments.Checked, offer: offers.Offer) -> Revision:
         """Return the current revision, which is a new one if the offer has other data. It blocks briefly."""
         name = client_workloads.name_of(assignment.uid, assignment.name)
-        earlier, digest = self._read(name), _digest(offer)
-        if earlier is not None and earlier.digest == digest:
-            return earlier
-        revision = Revision(number=0 if earlier is None else earlier.number + 1, digest=digest)
+        earlier = self._read(name)
+        revision = _advance(earlier, offer)
+        if revision == earlier:
+            return revision
         self._revisions[name] = revision
         directory = routes.locate_state(self._state_directory, name)
         try:
@@ -72,8 +95,23 @@ class Revisions:
         return self._revisions.get(name)
 
 
-def _digest(offer: offers.Offer) -> str:
+def _advance(earlier: Revision | None, offer: offers.Offer) -> Revision:
+    """Return the revision of an offer's data."""
     files = None if offer.files is None else offers.digest_files(offer.files)
     place = str(offer.directory) if offer.mount is None else offer.mount.source
-    text = json.dumps([offer.reload, offer.content, files, place], sort_keys=True)
-    return hashlib.sha256(text.encode()).hexdigest()[:32]
+    digest = _digest([offer.reload, offer.content, files, place])
+    data = _Data(
+        place=_digest(place), reload=offer.reload, content=files or offer.content, checksum=offer.checksum
+    )
+    if earlier is None:
+        return Revision(number=0, digest=digest, data=data)
+    has_changed = digest != earlier.digest if earlier.data is None else data.differs_from(earlier.data)
+    if has_changed:
+        return Revision(number=earlier.number + 1, digest=digest, data=data)
+    if earlier.data is not None:
+        data = earlier.data.model_copy(update={field: value for field, value in data if value})
+    return Revision(number=earlier.number, digest=earlier.digest, data=data)
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:32]

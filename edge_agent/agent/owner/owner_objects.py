@@ -36,6 +36,7 @@ class Volume:
     fetch: the name of the bucket fetch when the volume was checked; empty for other volumes.
     one_node: the volume is a claim that only pods on one node can mount at a time.
     size_bytes, content: the size and a digest of the data, if the agent can see them.
+    checksum: of a bucket's objects; see `offers.Offer`.
     """
 
     exists: bool | None = None
@@ -45,6 +46,7 @@ class Volume:
     one_node: bool = False
     size_bytes: int | None = None
     content: str = ""
+    checksum: str = ""
 
 
 def fetching(message: str) -> Volume:
@@ -258,6 +260,7 @@ def _offer(dataset: datasets.EdgeDataset, volume_state: Volume) -> offers.Offer:
         mount=dataclasses.replace(volumes.mount(dataset), one_node=volume_state.one_node),
         mounted_bytes=volume_state.size_bytes,
         content=volume_state.content,
+        checksum=volume_state.checksum,
         results_mount=volumes.results_mount(dataset),
     )
 

@@ -81,7 +81,8 @@ class _HostedClient:
             settings.state_key_file.read_bytes(),
             has_thread=False,
         )
-        self.inbox, self.watchdog = message_handler.Inbox(), hangs.Watchdog(settings.termination_log)
+        self.inbox = message_handler.Inbox()
+        self.watchdog = hangs.Watchdog(settings.state_directory, settings.termination_log)
         self.exchange = link.ExchangeLink(
             settings.aggregator_address,
             settings.aggregator_server_name,

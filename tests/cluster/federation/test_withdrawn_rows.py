@@ -103,4 +103,4 @@ def test_the_next_round_lacks_the_removed_rows(clusters: Clusters, site: sites.S
     assert {(change["cluster"], change["round"]) for change in card["data_changes"]} == {
         (edge, 3) for edge in tables
     }
-    assert "the app answers with the changed data" in owner(ON_A_CLAIM, "audit", "show")
+    assert "has started after the change" in owner(ON_A_CLAIM, "audit", "show")

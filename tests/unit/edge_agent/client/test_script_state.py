@@ -25,8 +25,10 @@ class Client:
         self.alias = self.trainer.weights
 
 
-def answer(client: object, step: Callable[[Any], None], state: RecordDict) -> script_state.ScriptState:
-    variables = script_state.ScriptState(client, lambda name: name == __name__)
+def answer(
+    client: object, step: Callable[[Any], None], state: RecordDict, data_revision: int = 0
+) -> script_state.ScriptState:
+    variables = script_state.ScriptState(client, lambda name: name == __name__, data_revision)
     variables.around(lambda *_: step(client), print)(None, host.make_context(1, 2, {}, {}, state))  # type: ignore[arg-type]
     return variables
 
@@ -47,6 +49,18 @@ def test_what_has_changed_is_restored_and_the_data_are_not_stored() -> None:
     assert client.alias is client.trainer.weights
     assert not [name for name in variables.lost() if name.startswith("self")]
     assert state.config_records[script_state.RECORD].count_bytes() < 5000
+
+
+def test_no_variable_brings_rows_back_after_a_reload() -> None:
+    def shuffle(client: Any) -> None:
+        client.rows = client.rows[::-1]
+
+    state, outcomes = RecordDict(), []
+    for revision, rows in ((0, ["ada", "bob", "eve"]), (1, ["ada", "bob"]), (1, ["ada", "bob"])):
+        client: Any = Client()
+        client.rows = rows
+        outcomes.append((answer(client, shuffle, state, revision).is_incomplete, client.rows))
+    assert outcomes[1:] == [(True, ["bob", "ada"]), (False, ["ada", "bob"])]
 
 
 def test_what_cannot_be_kept_is_named_and_the_rest_is_kept() -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from edge_agent.agent.datasets import buckets
 from edge_agent.fetch import disk, storage
 
 
@@ -63,6 +64,18 @@ def test_what_was_removed_from_the_bucket_goes_with_its_directory(tmp_path: Path
     (incoming / "b" / "c").write_text("old")
     (incoming / "a").write_text("old")
     bucket = Bucket(storage.Object("a/x", "a/x", 1, "t"), storage.Object("b", "b", 2, "t"))
-    assert disk.download(lambda: bucket, tmp_path, 10) == disk.Summary(2, 3)
+    summary = disk.download(lambda: bucket, tmp_path, 10)
+    assert (summary.objects, summary.size) == (2, 3)
     objects = tmp_path / "objects"
     assert {str(path.relative_to(objects)) for path in objects.rglob("*")} == {"a", "a/x", "b"}
+
+
+def test_a_claim_has_the_checksum_of_its_objects(tmp_path: Path) -> None:
+    def fetch(claim: str, tag: str) -> str:
+        (tmp_path / claim).mkdir(exist_ok=True)
+        summary = disk.download(lambda: Bucket(storage.Object("a", "a", 1, tag)), tmp_path / claim, 10)
+        annotations = {buckets.FETCHED_ANNOTATION: buckets.mark(summary.text())}
+        return buckets.read_checksum({"metadata": {"annotations": annotations}})
+
+    assert fetch("first", "t") == fetch("first", "t") == fetch("again", "t") != fetch("edited", "u")
+    assert not fetch("untagged", "")

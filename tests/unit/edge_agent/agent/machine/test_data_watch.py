@@ -1,5 +1,6 @@
 """When a machine's agent takes its files for changed."""
 
+import asyncio
 import itertools
 import os
 import pathlib
@@ -56,3 +57,22 @@ async def test_a_reload_takes_the_files_as_they_are_now(tmp_path: pathlib.Path) 
     (tmp_path / "rows.csv").write_text("63")
     (reloaded,) = await watch.with_contents((offers.Offer("rows", directory=tmp_path, reload="now"),))
     assert reloaded.content == data_watch.scan(tmp_path)[0]
+
+
+async def test_only_other_bytes_change_the_checksum(
+    tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(data_watch, "SCAN_SECONDS", 0)
+    watch, declared, checksums = data_watch.DataWatch(), (offers.Offer("rows", directory=tmp_path),), []
+    scanning = asyncio.create_task(watch.run())
+    for modified_at, text in enumerate(("63", "63", "64")):
+        (tmp_path / "rows.csv").write_text(text)
+        os.utime(tmp_path / "rows.csv", (0, modified_at))
+        while (offer := (await watch.with_contents(declared))[0]).content != data_watch.scan(tmp_path)[0]:  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+        checksums.append(offer.checksum)
+    scanning.cancel()
+    assert all(checksums) and checksums[0] == checksums[1] != checksums[2]
+    assert not data_watch.compute_checksum(tmp_path, "an earlier scan")
+    monkeypatch.setattr(data_watch, "MOST_CHECKSUM_BYTES", 1)
+    assert not data_watch.compute_checksum(tmp_path, offer.content)
