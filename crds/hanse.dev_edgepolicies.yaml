@@ -741,6 +741,16 @@ spec:
                             nullable: true
                         type: object
                         nullable: true
+                      appOutput:
+                        description: appOutput specifies whether the hub gets what a ClientApp prints and logs,
+                          also after a crash. Every rule that selects the training must say Allow. Nothing leaves
+                          under a release, from a private dataset, or with spec.privacy or spec.confidential. Defaults
+                          to Deny. No default. One of Allow, Deny. May change at any time.
+                        enum:
+                          - Allow
+                          - Deny
+                        type: string
+                        nullable: true
                       schedule:
                         description: schedule specifies when clients may run; without it, always. No default. May
                           change at any time.

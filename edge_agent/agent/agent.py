@@ -30,7 +30,6 @@ from edge_agent.agent.sample_and_aggregate import admission
 from edge_agent.client import config as client_config
 from edge_agent.gate import routes
 from edge_agent.policy import decision, reviews, rules
-from edge_agent.policy.privacy import accountant
 from federation.api import approvals, reasons
 from federation.audit import writer
 from federation.runtime import interface
@@ -205,7 +204,7 @@ class Agent:
             self.link.offer(declared.offers, declared.policies)
 
     async def _send_log(self, uid: str, name: str) -> None:
-        if (lines := await self._backend.new_lines(name)) and not self._lifecycle.is_filtered(uid):
+        if (lines := await self._backend.new_lines(name)) and self._lifecycle.sends_output(uid):
             self.link.log_lines(uid, lines)
 
     async def _poll(self) -> None:
@@ -220,7 +219,9 @@ class Agent:
             reviewed_apps.want(list(filter(None, digests)), rules.list_approved_apps(self._declared.policies))
         self._backend.show_budgets(
             {
-                offer.name: self._admission.status(offer.protection, self._supervisor.sentence(offer.name))
+                offer.name: self._admission.status(
+                    offer.protection, self._lifecycle.assignments(), self._supervisor.sentence(offer.name)
+                )
                 for offer in self._declared.offers
                 if offer.protection is not None
             }
@@ -257,8 +258,9 @@ class Agent:
                 continue
             available = 0.0
             if (protection := offer.protection) is not None:
-                left = float(self._admission.status(protection).left_epsilon)
-                available = accountant.compute_cost(left, protection.delta)
+                available = self._admission.compute_available(
+                    assignment, protection, self._lifecycle.assignments()
+                )
             try:
                 request = reviews.build_approval_request(
                     self._request(assignment, offer),
@@ -392,8 +394,9 @@ class Agent:
         if not isinstance(decided, decision.Allowed):
             return decided
         setup = self._backend.setup_of(decided, _as_given(offer, decided))
-        if self._backend.is_simulated:  # a resumed simulation has the same data in another place
-            return dataclasses.replace(decided, setup=setup)
+        if self._backend.is_simulated:
+            # Its user owns the data. It has no revisions, because a resumed run has the same data elsewhere.
+            return dataclasses.replace(decided, setup=setup, allows_output=True)
         revision = self._backend.gate.revisions.follow(assignment, offer)
         setup = {**setup, **setups.of_revision(revision.number, revision.digest)}
         return dataclasses.replace(decided, setup=setup, data_revision=revision.number)
@@ -652,7 +655,10 @@ class Agent:
                 is_filtered=self._lifecycle.is_filtered(uid),
             )
         await self._send_log(uid, event.name)
-        detail = f"the client {how}" + (f": {event.message}" if event.message else "")
+        cause = event.message
+        if not cause and event.exit_code == client_config.HUNG:  # only a pod has a termination message
+            cause = client_config.describe_hang("far beyond the deadline")
+        detail = f"the client {how}" + (f": {cause}" if cause else "")
         self._enqueue(
             events.ClientExited(
                 uid,

@@ -277,6 +277,12 @@ class _Entry:
         return self.is_filtered and self.history.has_run
 
     @property
+    def sends_output(self) -> bool:
+        # A client that has run under a `release` is still filtered while it stops.
+        is_allowed = isinstance(self.decision, policy.Allowed) and self.decision.sends_output
+        return is_allowed and not self.is_filtered
+
+    @property
     def shows_quota_wait(self) -> bool:
         is_hidden = self.is_concealed and self.history.ended_by_itself
         return self.phase is _Phase.WAITING_FOR_QUOTA and not is_hidden
@@ -328,8 +334,12 @@ class AssignmentStateMachine:
         return {uid: entry.state for uid, entry in self._entries.items()}
 
     def is_filtered(self, uid: str) -> bool:
-        """Whether the client's log must stay at the edge."""
+        """Whether the client runs under a `release`. An unknown one counts as filtered."""
         return uid not in self._entries or self._entries[uid].is_filtered
+
+    def sends_output(self, uid: str) -> bool:
+        """Whether the hub may get lines of the client's log."""
+        return uid in self._entries and self._entries[uid].sends_output
 
     def runs_copies(self, uid: str) -> bool:
         """Whether the client's last start was on a private data set."""
@@ -660,6 +670,8 @@ class AssignmentStateMachine:
             return
         if now - client.started_at >= STABLE_SECONDS or entry.in_force != entry.assignment:
             history.restarts = history.disruptions = 0
+        sends_output = entry.sends_output
+        log_tail = event.log_tail if sends_output else ()
         most = entry.assignment.maximum_restarts
         forgiven = event.disrupted and history.disruptions < FORGIVEN_DISRUPTIONS
         if history.restarts >= most and not forgiven:
@@ -668,8 +680,8 @@ class AssignmentStateMachine:
                 entry,
                 instructions.Reported.FAILED,
                 event.reason,
-                _failure_message(event.detail, most),
-                event.log_tail,
+                _failure_message(event.detail, entry.assignment, sends_output=sends_output),
+                log_tail,
             )
             return
         delay = _backoff(history.disruptions if forgiven else history.restarts)
@@ -681,7 +693,7 @@ class AssignmentStateMachine:
             restart_note = f"restart {history.restarts} of {most}"
         self._move(entry, Trigger.CLIENT_FAILED, _Restarting(now + delay))
         message = _followed_by(event.detail, f"{restart_note} in {delay:g} s")
-        self._report(entry, instructions.Reported.PREPARING, event.reason, message, event.log_tail)
+        self._report(entry, instructions.Reported.PREPARING, event.reason, message, log_tail)
 
     def _report(
         self,
@@ -795,14 +807,21 @@ def _outdated(client: _Running, entry: _Entry) -> Trigger | None:
     return Trigger.CHANGED if is_replaced and entry.in_force != assignment else None
 
 
-def _failure_message(detail: str, restarts: int) -> str:
+def _failure_message(detail: str, assignment: Assignment, *, sends_output: bool) -> str:
     """Return the message about a client that is not restarted. A detail that ends with a full stop already
     names the next step.
     """
+    restarts = assignment.maximum_restarts
     again = f" after {restarts} restart{'s' if restarts > 1 else ''}" if restarts else ""
     if detail.endswith("."):
         return f"{detail} It failed{again}." if again else detail
-    return f"{detail}{again}; see the end of its log and correct the app"
+    if sends_output:
+        return f"{detail}{again}; see the end of its log and correct the app"
+    return (
+        f"{detail}{again}; its log leaves the edge only with `appOutput: Allow` in the owner's rules, and "
+        "without spec.privacy or spec.confidential; ask the owner to read "
+        f"`hanse logs {assignment.namespace}/{assignment.name}`, and correct the app"
+    )
 
 
 def _followed_by(detail: str, next_step: str) -> str:

@@ -1,7 +1,7 @@
 """Collects what a ClientApp prints and logs, so that the link can offer it to the data scientist.
 
 This module decides nothing about the owner's data, because the app runs in the same process. The gate does:
-it passes lines only on a route without a `release`. The client's own log gets all lines in any case.
+it passes lines only with `appOutput: Allow`. The client's own log gets all lines in any case.
 
 Output that bypasses Python's `sys.stdout`, `sys.stderr` and `logging` is not collected. That is the output of
 compiled libraries and of child processes.

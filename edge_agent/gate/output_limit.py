@@ -1,7 +1,7 @@
 """Decides which of an app's printed lines leave on a route without filters. Pure.
 
-Lines that leave are counted and audited like all other bytes. This limit only keeps an app that prints much
-from using up the day's bytes, which its training needs.
+None leaves unless the route has `sends_output`. Lines that leave are counted and audited like all other
+bytes. Their own limit keeps an app that prints much from using up the day's bytes, which its training needs.
 """
 
 from __future__ import annotations
@@ -23,8 +23,7 @@ class OutputLimit:
     """Counts the lines of one route."""
 
     def __init__(self, route: routes.Route) -> None:
-        # The owner trusts an attested aggregator, but not its host, who reads its log.
-        self._is_closed = route.attestation is not None
+        self._is_closed = not route.sends_output
         daily_bytes = route.egress_bytes_per_day
         self._limit_bytes = None if daily_bytes is None else daily_bytes // SHARE
         self._day, self._counted_bytes = dt.date.min, 0
@@ -38,20 +37,25 @@ class OutputLimit:
             if isinstance(frame, frames.Chunk):
                 passed.append(frame)
             elif frame.HasField("output"):
-                if (output := self._limited(frame.output)) is not None:
+                if (output := self._apply_limit(frame.output)) is not None:
                     passed.append(pb.ClientFrame(output=output))
-            elif frame.failure.HasField("output"):
-                failure = frame.failure
-                output = self._limited(failure.output)
-                shortened = pb.ClientFailure(
-                    reason=failure.reason, message=failure.message, log_tail=failure.log_tail, output=output
-                )
-                passed.append(pb.ClientFrame(failure=shortened))
+            elif frame.HasField("failure"):
+                failure = pb.ClientFailure(reason=frame.failure.reason, message=frame.failure.message)
+                if not self._is_closed:
+                    failure.log_tail.extend(frame.failure.log_tail)
+                if frame.failure.HasField("output") and (output := self._apply_limit(frame.failure.output)):
+                    failure.output.CopyFrom(output)
+                passed.append(pb.ClientFrame(failure=failure))
+            elif self._is_closed and frame.hello.output_offer == pb.OUTPUT_OFFER_LINES:
+                # The aggregator then asks for no lines, and tells the data scientist why.
+                hello = pb.ClientFrame(hello=frame.hello)
+                hello.hello.output_offer = pb.OUTPUT_OFFER_NOT_ALLOWED
+                passed.append(hello)
             else:
                 passed.append(frame)
         return passed
 
-    def _limited(self, output: pb.AppOutput) -> pb.AppOutput | None:
+    def _apply_limit(self, output: pb.AppOutput) -> pb.AppOutput | None:
         if self._is_closed:
             return None
         if self._limit_bytes is None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import hashlib
 import pathlib
-from typing import Annotated
+from typing import Annotated, Literal
 
 import pydantic
 
@@ -77,6 +77,8 @@ class Route(pydantic.BaseModel):
     """How often the data have changed during this assignment; None: never."""
     only_message_type: str | None = None
     """A route that filters gives the app no other type of message; None: all."""
+    sends_output: Literal[True] | None = None
+    """Set if what the app prints and logs may leave."""
 
     @pydantic.model_validator(mode="after")
     def _require_filtering(self) -> Route:

@@ -100,6 +100,11 @@ class Request:
     def sorted_run_config(self) -> str:
         return json.dumps(json.loads(self.run_config), sort_keys=True)
 
+    @property
+    def promises_privacy(self) -> bool:
+        """Whether the training asks for differential privacy or secure aggregation."""
+        return any(self.privacy.get(key) is not None for key in ("differentialPrivacy", "secureAggregation"))
+
     @functools.cached_property
     def terms(self) -> approvals.Terms:
         """What an approval of this request covers. An upgrade of the edge's own image does not change it."""
@@ -133,6 +138,7 @@ class Allowed:
     approved_replies: how many messages the app may answer in the rounds that the owner has approved.
     approval: identifies the approval under which the gate counts replies, over all trainings that it covers.
     maximum_replicas, tls_secret: of a model server; None for no limit, and for plain HTTP.
+    allows_output: the rules and the training permit the app's output; `sends_output` has the result.
     setup, data_revision: set by the agent; see `agent.clients.setups` and `agent.datasets.revisions`.
     """
 
@@ -159,6 +165,16 @@ class Allowed:
     tls_secret: str | None = None
     setup: Mapping[str, str] = dataclasses.field(default_factory=dict)
     data_revision: int = 0
+    allows_output: bool = False
+
+    @property
+    def sends_output(self) -> bool:
+        """Whether the hub gets what the app prints and logs.
+
+        The gate applies this to live lines, and the agent to the log of a client that has ended. Masks and
+        private datasets always have a `release`. The host of an attested aggregator could read its log.
+        """
+        return self.allows_output and self.release is None and self.attestation is None
 
     @property
     def owners_release(self) -> release_api.Release | None:
@@ -456,6 +472,7 @@ def _decide_by_strictest(
             if other.egress_bytes_per_day is not None
         ),
         release=release,
+        allows_output=all(other.allows_output for other in binding) and not request.promises_privacy,
         queue=next((candidate.queue for candidate in allowing if candidate.queue is not None), None),
         other_rules=tuple(other.name for other in binding if other is not rule),
         maximum_replicas=min(filter(None, (other.maximum_replicas for other in binding)), default=None),

@@ -24,6 +24,8 @@ def describe_replies(allowed: decision.Allowed, *, states_rounds: bool) -> list[
         leaves = private_data.describe(allowed.privacy, release)
     if release is None:
         leaves.append("The bytes per round have no limit.")
+    if allowed.sends_output:
+        leaves.append(release_words.OUTPUT_LEAVES)
     if allowed.masks is not None:
         leaves.append(allowed.masks.description)
     if allowed.attestation is not None:

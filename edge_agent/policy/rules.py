@@ -181,6 +181,7 @@ class Rule:
     verdicts: tuple[approvals.Verdict, ...] = dataclasses.field(default=(), repr=False)
     has_rejected_code: bool = False
     halts: bool = False
+    allows_output: bool = False
 
     @property
     def needs_own_image(self) -> bool:
@@ -263,6 +264,7 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
         packages=rule.packages,
         run_config=rule.run_config,
         release=rule.release,
+        allows_output=rule.app_output is api.Effect.ALLOW,
         egress_bytes_per_day=None if egress is None else int(meta.quantity(egress)),
         queue=rule.queue,
         known_members=masks.known_members

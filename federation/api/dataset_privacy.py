@@ -193,8 +193,12 @@ class PrivacyStatus(ApiModel):
     spent_epsilon: Annotated[meta.DecimalText, Doc("is what all trainings have spent.", _AGENT)]
     left_epsilon: Annotated[
         meta.DecimalText,
-        Doc("is the most that one more training can spend. Epsilons add up to less than their sum.", _AGENT),
+        Doc(
+            "is what is not spent yet, including reservations. Epsilons add up to less than their sum.",
+            _AGENT,
+        ),
     ]
     message: Annotated[
-        meta.Message, Doc("is why nothing is sent, or how many copies have answered.", _AGENT)
+        meta.Message,
+        Doc("is why nothing is sent, how many copies have answered, and who has reserved budget.", _AGENT),
     ] = ""

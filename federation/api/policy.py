@@ -469,6 +469,15 @@ class PolicyRule(ApiModel):
         Release | None,
         Doc("is the egress policy: what may leave the edge. Without it, all that the app sends.", _ANY),
     ] = None
+    app_output: Annotated[
+        Effect | None,
+        Doc(
+            "specifies whether the hub gets what a ClientApp prints and logs, also after a crash. Every rule "
+            "that selects the training must say Allow. Nothing leaves under a release, from a private "
+            "dataset, or with spec.privacy or spec.confidential. Defaults to Deny.",
+            _ANY,
+        ),
+    ] = None
     schedule: Annotated[Schedule | None, Doc("specifies when clients may run; without it, always.", _ANY)] = (
         None
     )

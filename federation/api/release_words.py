@@ -53,6 +53,8 @@ LIMITS_OF_UPDATES = (
 )
 """With these notices, the hub's model learns less from an edge than its app has."""
 
+OUTPUT_LEAVES = "What the app prints and logs leaves too, because of `appOutput: Allow`."
+
 
 def about_notices(notices: Collection[tuple[str, str]]) -> list[str]:
     """Return one sentence for each kind of notice. notices: pairs of a word and its cluster's name."""
@@ -93,7 +95,7 @@ def describe(
 ) -> list[str]:
     """Return sentences about what leaves the edge. None is a rule without `release`."""
     if release is None:
-        return ["Everything that the app sends leaves: arrays, metrics, error texts and log lines."]
+        return ["Everything that the app sends leaves: arrays, metrics and error texts."]
     lines = [*_arrays(release), _metrics(release, states_rounds)]
     lines.append("The example count is the one that the data set declares.")
     if release.minimum_examples:

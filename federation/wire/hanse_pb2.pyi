@@ -23,6 +23,7 @@ class OutputOffer(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     OUTPUT_OFFER_LINES: _ClassVar[OutputOffer]
     OUTPUT_OFFER_FILTERED: _ClassVar[OutputOffer]
     OUTPUT_OFFER_NONE: _ClassVar[OutputOffer]
+    OUTPUT_OFFER_NOT_ALLOWED: _ClassVar[OutputOffer]
 ASSIGNMENT_STATE_UNSPECIFIED: AssignmentState
 ASSIGNMENT_STATE_PREPARING: AssignmentState
 ASSIGNMENT_STATE_RUNNING: AssignmentState
@@ -34,6 +35,7 @@ OUTPUT_OFFER_UNSPECIFIED: OutputOffer
 OUTPUT_OFFER_LINES: OutputOffer
 OUTPUT_OFFER_FILTERED: OutputOffer
 OUTPUT_OFFER_NONE: OutputOffer
+OUTPUT_OFFER_NOT_ALLOWED: OutputOffer
 
 class JoinRequest(_message.Message):
     __slots__ = ("token", "cluster", "csr_pem", "agent_version", "labels", "only_checks")

@@ -73,7 +73,7 @@ def _await_rest(clusters: Clusters, edge: str) -> None:
 def compare(run: parts.Run, clusters: Clusters, directory: Path) -> None:
     """Edits and floors take turns."""
     edge = clusters.edges[0]
-    clusters.offer(edge, NAME)
+    clusters.offer(edge, NAME, rules=[{"name": "open", "datasets": [NAME], "appOutput": "Allow"}])
     project = editing.Project(directory, clusters.lab.kubeconfig(HUB), NAMESPACE, NAME)
     project.create(clusters=1)
     project.apply("--yes")

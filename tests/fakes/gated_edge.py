@@ -52,6 +52,7 @@ class GatedEdge:
             dataset="heart",
             app_digest="sha256:ab",
             rule="research",
+            sends_output=True,
             aggregator_address=federation.address,
             aggregator_server_name=fakes.SERVER_NAME,
             credential_directory=federation.credentials_of(fakes.identity("zurich")).path,

@@ -13,6 +13,7 @@ import pytest
 from edge_agent.agent import agent as agents
 from edge_agent.agent import app, credentials, hub_link
 from edge_agent.agent.platforms import process_backend
+from edge_agent.client import config as client_config
 from edge_agent.gate import holds, local_certificates, routes
 from federation.api import reasons
 from federation.runtime import interface, processes
@@ -581,3 +582,41 @@ async def test_changed_data_cut_the_earlier_client_off_also_after_a_restart(edge
     edge.runtime = FakeRuntime()
     async with working(edge):
         assert await next_client() == 2
+
+
+@pytest.mark.promise("What an app prints leaves only if the owner's rules allow it, also after a crash")
+@pytest.mark.parametrize(
+    ("rule", "privacy", "leaves"),
+    [
+        ("Allow", {}, False),
+        ("Allow, appOutput: Allow", {}, True),
+        ("Allow, appOutput: Allow}, {name: another", {}, False),
+        ("Allow, appOutput: Allow", {"differentialPrivacy": {"epsilon": "1"}}, False),
+    ],
+)
+async def test_agent_and_gate_agree_on_an_apps_output(
+    edge: RunningAgent, rule: str, privacy: dict, leaves: bool
+) -> None:
+    edge.allow(rule)
+    async with working(edge):
+        edge.hub.want(edge.hub.assignment(maximum_restarts=0, privacy_json=json.dumps(privacy)))
+        await edge.hub.hear_state("RUNNING")
+        (route,) = routes.RouteDirectory(edge.paths.routes).read().values()
+        edge.paths.logs.mkdir(exist_ok=True)
+        (edge.paths.logs / f"{route.name}.log").write_text("Bob, 71\n")
+        edge.runtime.end(route.name, 9, "Ada, 63")
+        heard = [await edge.hub.heard.get()]
+        while heard[-1].assignment.state != hanse_pb2.ASSIGNMENT_STATE_FAILED:
+            heard.append(await edge.hub.heard.get())
+        edge.hub.want()
+        while heard[-1].assignment.state != hanse_pb2.ASSIGNMENT_STATE_STOPPED:
+            heard.append(await edge.hub.heard.get())
+    assert [bool(route.sends_output), "Ada" in str(heard), "Bob" in str(heard)] == [leaves] * 3
+    assert ("`appOutput: Allow`" in str(heard)) != leaves
+
+
+async def test_the_restart_after_a_hang_names_its_reason(edge: RunningAgent) -> None:
+    async with working(edge):
+        edge.hub.want(edge.hub.assignment())
+        edge.runtime.end((await edge.runtime.started.get()).name, client_config.HUNG)
+        assert "raise spec.round.deadlineSeconds" in (await edge.hub.hear_state("PREPARING", "exit")).message

@@ -12,7 +12,6 @@ from coordinator.aggregator.exchange import client_output
 from edge_agent.client import app_output
 from edge_agent.gate import output_limit
 from federation.api import training
-from federation.policy import aggregators
 from federation.telemetry import app_lines, logs
 from federation.wire import frames
 from federation.wire import hanse_pb2 as pb
@@ -93,12 +92,24 @@ def test_the_gate_limits_a_client_that_ignores_all_limits(edge: GatedEdge, hub_l
     assert hub_log.of().count("Ada" * 100) == 3  # a twentieth of the limit
 
 
-def test_no_line_leaves_for_an_attested_aggregator(federation: fakes.Federation) -> None:
-    route = GatedEdge(federation).route.model_copy(update={"attestation": aggregators.Demand((), (), {})})
+def test_without_the_owners_field_no_line_leaves_and_the_log_names_it(
+    edge: GatedEdge, hub_log: HubLog
+) -> None:
+    edge.publish(sends_output=None)
+    edge.open()
+    edge.client(output=printed("Ada, 63\n"))
+    edge.train()
+    (reason,) = hub_log.of()
+    assert "`appOutput: Allow`" in reason and OWNER in reason
+    assert not edge.lines("output")
+
+
+def test_the_gate_drops_lines_that_a_client_sends_unasked(federation: fakes.Federation) -> None:
+    route = GatedEdge(federation).route.model_copy(update={"sends_output": None})
     output = pb.AppOutput(lines=["Ada, 63"])
     sent = [
         pb.ClientFrame(output=output),
-        pb.ClientFrame(failure=pb.ClientFailure(reason="R", output=output)),
+        pb.ClientFrame(failure=pb.ClientFailure(reason="R", output=output, log_tail=["Ada, 63"])),
     ]
     passed = output_limit.OutputLimit(route).filter(sent, dt.date(2031, 3, 4))
     assert passed == [pb.ClientFrame(failure=pb.ClientFailure(reason="R"))]

@@ -611,14 +611,14 @@ spec:
                     pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
                     type: string
                   leftEpsilon:
-                    description: leftEpsilon is the most that one more training can spend. Epsilons add up to less
-                      than their sum. At most 42 characters. Set by the edge agent.
+                    description: leftEpsilon is what is not spent yet, including reservations. Epsilons add up to
+                      less than their sum. At most 42 characters. Set by the edge agent.
                     maxLength: 42
                     pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
                     type: string
                   message:
-                    description: message is why nothing is sent, or how many copies have answered. At most 32768
-                      characters. Set by the edge agent.
+                    description: message is why nothing is sent, how many copies have answered, and who has reserved
+                      budget. At most 32768 characters. Set by the edge agent.
                     default: ''
                     maxLength: 32768
                     type: string

@@ -30,6 +30,7 @@ class Absence(enum.StrEnum):
     """Why the lines of a cluster do not arrive."""
 
     FILTERED = "its owner's rule has a release, privacy or masks, so the client's lines stay at the edge"
+    NOT_ALLOWED = "a rule of its owner lacks `appOutput: Allow`, so the client's lines stay at the edge"
     PROTECTED = "the training has spec.privacy or spec.confidential, so the client's lines stay at the edge"
     OLDER = "its Hanse is older than 0.7.0, and sends no lines"
     TOO_MANY = f"the log has the lines of only {MAXIMUM_CLUSTERS} clusters; this is the first one left out"
@@ -75,6 +76,8 @@ class ClientOutput:
                 self._explain_silence(cluster, Absence.PROTECTED)
             elif offer == pb.OUTPUT_OFFER_FILTERED:
                 self._explain_silence(cluster, Absence.FILTERED)
+            elif offer == pb.OUTPUT_OFFER_NOT_ALLOWED:
+                self._explain_silence(cluster, Absence.NOT_ALLOWED)
             elif offer == pb.OUTPUT_OFFER_UNSPECIFIED:
                 self._explain_silence(cluster, Absence.OLDER)
             return False

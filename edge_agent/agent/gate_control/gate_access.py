@@ -73,6 +73,7 @@ class GateAccess:
             strategy=assignment.strategy if allowed.attestation else None,
             privacy=allowed.privacy,
             data_revision=allowed.data_revision or None,
+            sends_output=allowed.sends_output or None,
             only_message_type=None if assignment.evaluates is None else "evaluate",
             examples=None if allowed.release is None else offer.examples,
         )

@@ -199,7 +199,7 @@ class MachineBackend(process_backend.ProcessBackend):
         )
 
     def follow_log(self, name: str) -> None:
-        """As on a cluster, the hub gets no live log: an app's output may contain the owner's data."""
+        """As on a cluster, live lines leave only through the gate."""
 
     async def discard(self, assignment: assignments.Checked) -> None:
         self._environments.forget(assignment.uid)

@@ -23,7 +23,7 @@ SENT_BYTES = Metric(
 )
 BUDGET = Metric("hanse_edge_budget_epsilon", Kind.GAUGE, "The budget of a private data set.", ("dataset",))
 BUDGET_LEFT = Metric(
-    "hanse_edge_budget_left_epsilon", Kind.GAUGE, "The epsilon that a training could still get.", ("dataset",)
+    "hanse_edge_budget_left_epsilon", Kind.GAUGE, "The epsilon that is not spent yet.", ("dataset",)
 )
 LOG_FILL = Metric(
     "hanse_edge_audit_log_fill_ratio",

@@ -194,10 +194,9 @@ class Backend(abc.ABC):
         """
 
     def follow_log(self, name: str) -> None:
-        """Start to collect new lines of this client's log, if the hub may receive them.
+        """Start to collect new lines of this client's log.
 
-        On a cluster it may not, because an app's output may contain the owner's data. Only the last lines of
-        a client that fails are sent, with its exit.
+        Only local processes need this. Elsewhere, live lines leave only through the gate.
         """
 
     async def new_lines(self, name: str) -> list[str]:

@@ -2,10 +2,16 @@
 
 The gate enforces the budget for each message. This module reserves it for whole trainings, so that none runs
 out halfway. It also compares the budget file with a second record, which shows a lost or restored volume.
+
+Only a training that can run holds a reservation. One that waits or is suspended keeps it once it has begun.
+One that has failed or is refused loses it, and must later fit beside those that were admitted meanwhile.
 """
 
 from __future__ import annotations
 
+import contextlib
+import dataclasses
+import os
 import pathlib
 from collections.abc import Iterable
 
@@ -15,10 +21,23 @@ from edge_agent.gate import routes
 from edge_agent.gate.privacy import budget_file
 from edge_agent.policy import decision, private_data
 from edge_agent.policy.privacy import accountant, budget
-from federation.api import dataset_privacy, reasons
+from federation.api import dataset_privacy, reasons, sentences
+from federation.system import durable
 from federation.wire import assignments
 
 _Reason = reasons.ClusterReason
+
+_RELEASED_MARK = "reservation-released"
+_MOST_NAMED_RESERVATIONS = 10
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class _Reservation:
+    """A training's part of a budget, as costs."""
+
+    assignment: assignments.Checked
+    allowance: float
+    unspent: float
 
 
 class Admission:
@@ -46,12 +65,45 @@ class Admission:
     ) -> decision.Decision:
         """Return the policy's decision as the data set's privacy changes it. assigned: all of this edge."""
         key = _key(assignment)
-        self._admitted.pop(key, None)
-        if not isinstance(decided, decision.Allowed):
+        peers = [peer for peer in assigned if _key(peer) != key]
+        peer_keys = set(map(_key, peers))
+        self._admitted = {peer: terms for peer, terms in self._admitted.items() if peer in peer_keys}
+        if isinstance(decided, decision.Allowed):
+            decided = self._fit_into_budget(assignment, request, decided, protection, peers)
+        if protection is None:
             return decided
-        title = f"data set {request.dataset} of {request.cluster}"
+        # A lost budget file stops all trainings, so none needs to make room for another.
+        is_refused = isinstance(decided, decision.Refused) and decided.reason != _Reason.PRIVACY_BUDGET_LOST
+        if assignment.failed or is_refused:
+            self._release(assignment)
+        elif isinstance(decided, decision.Allowed) and decided.privacy is not None:
+            self._admitted[key] = decided.privacy
+            with contextlib.suppress(OSError):  # the next decision tries again
+                (self._locate_state(assignment) / _RELEASED_MARK).unlink(missing_ok=True)
+        return decided
+
+    def _release(self, assignment: assignments.Checked) -> None:
+        """End a reservation. A restarted agent would take the training's account for one without the mark."""
+        mark = self._locate_state(assignment) / _RELEASED_MARK
+        with contextlib.suppress(OSError):  # the next decision tries again
+            if not mark.exists():
+                durable.make_directory(mark.parent, 0o700)
+                durable.replace(mark, b"", mode=0o600)
+
+    def _locate_state(self, assignment: assignments.Checked) -> pathlib.Path:
         name = client_workloads.name_of(assignment.uid, assignment.name)
-        pin = pinning.read(routes.locate_state(self._state_directory, name))
+        return routes.locate_state(self._state_directory, name)
+
+    def _fit_into_budget(
+        self,
+        assignment: assignments.Checked,
+        request: decision.Request,
+        decided: decision.Allowed,
+        protection: budget.Protection | None,
+        peers: Iterable[assignments.Checked],
+    ) -> decision.Decision:
+        title = f"data set {request.dataset} of {request.cluster}"
+        pin = pinning.read(self._locate_state(assignment))
         if protection is not None and decided.trusts_trainer:
             protection = protection.model_copy(update={"trainer_persons": request.declared_examples or 1})
         if pin is not None and pin.settings != pinning.settings_of(protection):
@@ -68,35 +120,73 @@ class Admission:
             return decision.Refused(
                 _Reason.PRIVACY_BUDGET_LOST, decided.rule, f"{title} is private, and {error}"
             )
-        peer_keys = set(map(_key, assigned)) - {key}
-        self._admitted = {peer: terms for peer, terms in self._admitted.items() if peer in peer_keys}
-        available = protection.limit - ledger.spent(protection) + ledger.account(key).spent
-        available -= self._reserved(ledger, protection, peer_keys)
+        reservations = self._list_reservations(ledger, protection, peers)
+        available = _compute_free(ledger, protection, reservations) + ledger.account(_key(assignment)).spent
         restricted = private_data.restrict(request, decided, protection, available)
-        if isinstance(restricted, decision.Allowed) and restricted.privacy is not None:
-            self._admitted[key] = restricted.privacy
-        return restricted
+        if isinstance(restricted, decision.Allowed) or restricted.reason != _Reason.PRIVACY_BUDGET_EXCEEDED:
+            return restricted
+        holders = _describe_reservations(reservations, protection.delta, reader=assignment.namespace)
+        return dataclasses.replace(restricted, message="; ".join(filter(None, (restricted.message, holders))))
 
-    def status(self, protection: budget.Protection, message: str = "") -> dataset_privacy.PrivacyStatus:
+    def compute_available(
+        self,
+        assignment: assignments.Checked,
+        protection: budget.Protection,
+        assigned: Iterable[assignments.Checked],
+    ) -> float:
+        """Return the largest allowance that this training could get now, as a cost."""
         try:
-            spent = self._ledger(protection).spent(protection)
-            left = protection.limit - spent
+            ledger = self._ledger(protection)
+        except budget_file.BudgetLost:
+            return 0.0
+        key = _key(assignment)
+        reservations = self._list_reservations(
+            ledger, protection, (peer for peer in assigned if _key(peer) != key)
+        )
+        return _compute_free(ledger, protection, reservations) + ledger.account(key).spent
+
+    def status(
+        self, protection: budget.Protection, assigned: Iterable[assignments.Checked] = (), message: str = ""
+    ) -> dataset_privacy.PrivacyStatus:
+        """Return a budget for its owner, who may read the names of all teams."""
+        try:
+            ledger = self._ledger(protection)
         except budget_file.BudgetLost as error:
             spent, left, message = self._witnessed_for(protection), 0.0, str(error)
+        else:
+            spent = ledger.spent(protection)
+            left = protection.limit - spent
+            if reservations := self._list_reservations(ledger, protection, assigned):
+                free = _compute_free(ledger, protection, reservations)
+                offer = (
+                    f"another training can get epsilon {accountant.format_remaining(free, protection.delta)}"
+                )
+                holders = _describe_reservations(reservations, protection.delta, reader=None)
+                message = "; ".join(filter(None, (message, offer, holders)))
         return dataset_privacy.PrivacyStatus(
             spent_epsilon=accountant.format_spent(spent, protection.delta),
             left_epsilon=accountant.format_remaining(left, protection.delta),
             message=message,
         )
 
-    def _reserved(self, ledger: budget.Ledger, protection: budget.Protection, keys: Iterable[str]) -> float:
-        """Return what these trainings will still spend. Those that have begun count after a restart too."""
-        marks, reserved = ledger.find_related(protection.marks), 0.0
-        for key in keys:
-            claim = self._admitted.get(key) or ledger.account(key)
-            if budget.have_overlap(claim.marks, marks):
-                reserved += max(0.0, claim.allowance - ledger.account(key).spent)
-        return reserved
+    def _list_reservations(
+        self, ledger: budget.Ledger, protection: budget.Protection, assigned: Iterable[assignments.Checked]
+    ) -> list[_Reservation]:
+        """Return what these trainings may still spend. Those that have begun count after a restart too."""
+        marks, reservations = ledger.find_related(protection.marks), []
+        for assignment in assigned:
+            account, terms = ledger.account(_key(assignment)), self._admitted.get(_key(assignment))
+            claim = terms or account
+            unspent = claim.allowance - account.spent
+            if (
+                assignment.failed
+                or unspent <= budget.TOLERANCE
+                or not budget.have_overlap(claim.marks, marks)
+            ):
+                continue
+            if terms is not None or not os.path.lexists(self._locate_state(assignment) / _RELEASED_MARK):
+                reservations.append(_Reservation(assignment, claim.allowance, unspent))
+        return reservations
 
     def _witnessed_for(self, protection: budget.Protection) -> float:
         costs = (
@@ -118,6 +208,31 @@ class Admission:
         if spent > protection.spent_before:  # until then the owner can correct a slip in spentBefore
             self._witnessed.update(dict.fromkeys(protection.marks, max(spent, witnessed)))
         return ledger
+
+
+def _compute_free(
+    ledger: budget.Ledger, protection: budget.Protection, reservations: Iterable[_Reservation]
+) -> float:
+    reserved = sum(reservation.unspent for reservation in reservations)
+    return protection.limit - ledger.spent(protection) - reserved
+
+
+def _describe_reservations(reservations: Iterable[_Reservation], delta: float, *, reader: str | None) -> str:
+    """Name each reservation with its whole allowance, because the unspent part would show its progress.
+
+    reader: the namespace of the team that gets the text; None for the owner.
+    """
+    holders = []
+    for reservation in reservations:
+        is_visible = reader in (None, reservation.assignment.namespace)
+        name = reservation.assignment.training if is_visible else "a training of another team"
+        holders.append(f"{name} (epsilon {accountant.format_spent(reservation.allowance, delta)})")
+    if not holders:
+        return ""
+    return (
+        f"budget is reserved for {sentences.listed(sorted(holders), _MOST_NAMED_RESERVATIONS)}, and a "
+        "training frees its unspent part when it ends"
+    )
 
 
 def _key(assignment: assignments.Checked) -> str:

@@ -154,7 +154,9 @@ def _leaves(rule: api.PolicyRule) -> Iterator[str]:
         if rule.release.epsilon:
             yield f"The data set must be private. A training spends at most epsilon {rule.release.epsilon}."
     elif not masks and not has_trainer:
-        yield "This rule filters nothing: arrays, metrics, error texts and log lines may leave."
+        yield "This rule filters nothing: arrays, metrics and error texts may leave."
+        if rule.app_output is api.Effect.ALLOW:
+            yield release_words.OUTPUT_LEAVES
     if masks:
         yield f"Updates leave only under masks, in sums of at least {masks.known_members} known gates."
     if rule.privacy and (attestation := rule.privacy.attestation):

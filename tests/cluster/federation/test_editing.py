@@ -29,7 +29,7 @@ def kubeconfig_of_a_member(clusters: Clusters, directory: Path) -> Path:
 @pytest.mark.release
 def test_a_scientist_adds_a_print_and_reads_the_line(clusters: Clusters, tmp_path: Path) -> None:
     open_edge, filtered_edge = clusters.edges[:2]
-    clusters.offer(open_edge, NAME)
+    clusters.offer(open_edge, NAME, rules=[{"name": "open", "datasets": [NAME], "appOutput": "Allow"}])
     clusters.offer(filtered_edge, NAME, rules=[{"name": "filtered", "datasets": [NAME], "release": RELEASE}])
     declare = '-p={"spec":{"declare":{"examples":10}}}'
     clusters.kubectl(filtered_edge, "patch", "edgedataset", NAME, "-n", "hanse", "--type=merge", declare)

@@ -95,8 +95,8 @@ def evidence(clusters: Clusters, bare: provider.Bare) -> Iterator[Evidence]:
     }
     with probes.listening(layout.prefix(bare.name) + "wan", layout.WAN_GATEWAY, LISTENER_PORT):
         assert probes.opened_to_anybody(clusters, edge, places, places.keys()) == ["hub", "listener"]
-        declare(clusters, edge, GUARDED, release=RELEASE)
-        declare(clusters, edge, CONTROL)
+        declare(clusters, edge, GUARDED, release=RELEASE, appOutput="Allow")
+        declare(clusters, edge, CONTROL, appOutput="Allow")
         try:
             for name in (GUARDED, CONTROL):
                 clusters.train(

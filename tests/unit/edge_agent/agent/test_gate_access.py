@@ -1,6 +1,7 @@
 """All that the owner's rule demands reaches the gate, and a client has a route only while it may run."""
 
 import dataclasses
+import hashlib
 import itertools
 import pathlib
 
@@ -71,6 +72,7 @@ def published(gate: gate_access.GateAccess) -> dict[str, routes.Route]:
 @pytest.mark.promise("Each protection of an owner's rule reaches the gate")
 def test_each_protection_reaches_the_gate(gate: gate_access.GateAccess) -> None:
     fields = {field.name for field in dataclasses.fields(decision.Allowed)}
+    fields.remove("allows_output")  # it arrives as `sends_output`; see tests/loopback/test_agent_link.py
     assert fields == {"rule", "policy", *PROTECTIONS, *NOT_FOR_THE_GATE}, "does the gate need the new field?"
     strict = route(gate, dataclasses.replace(PLAIN, **PROTECTIONS))
     assert {name: getattr(strict, name) for name in PROTECTIONS} == PROTECTIONS
@@ -140,6 +142,29 @@ def test_each_change_of_the_data_is_a_revision_also_across_restarts(tmp_path: pa
             assert (
                 revisions.follow(ASSIGNMENT, dataclasses.replace(offer, examples=examples)).number == number
             )
+
+
+def test_the_same_data_applied_again_are_no_revision(gate: gate_access.GateAccess) -> None:
+    def follow(**fields: object) -> tuple[int, str]:
+        revision = gate.revisions.follow(ASSIGNMENT, offers.Offer("heart", **fields))
+        return revision.number, revision.digest
+
+    first = follow(reload="monday", content="1", checksum="a")
+    assert follow() == first, "its annotation is gone, and the agent has not seen its volume yet"
+    assert follow(reload="monday", content="1") == first
+    assert follow(content="2", checksum="a", directory=pathlib.Path("fetched again")) == first
+    assert follow(content="2", checksum="b", directory=pathlib.Path("fetched again"))[0] == 1
+
+
+@pytest.mark.parametrize(("content", "number"), [("1", 4), ("2", 5)])
+def test_a_revision_of_0_7_0_continues(gate: gate_access.GateAccess, content: str, number: int) -> None:
+    digest = hashlib.sha256(b'["", "1", null, "None"]').hexdigest()[:32]
+    (state := routes.locate_state(gate.state_directory, NAME)).mkdir(parents=True)
+    (state / "data-revision.json").write_text(f'{{"number": 4, "digest": "{digest}"}}')
+    assert (
+        gate.revisions.follow(ASSIGNMENT, offers.Offer("heart", content=content, checksum="a")).number
+        == number
+    )
 
 
 def test_a_revision_that_cannot_be_stored_counts_all_the_same(gate: gate_access.GateAccess) -> None:

@@ -19,7 +19,7 @@ DIGEST = "sha256:" + "9f" * 32
 PLAIN = assignments.Assignment(UID, "cardiology", "hospitals", "heart-disease", DIGEST, maximum_restarts=2)
 ADDRESSED = dataclasses.replace(PLAIN, aggregator_address="127.0.0.1:4000", aggregator_server_name="h.c")
 MOVED = dataclasses.replace(ADDRESSED, aggregator_address="127.0.0.1:5000")
-YES = policy.Allowed("rule")
+YES = policy.Allowed("rule", allows_output=True)
 NO = policy.Refused(reasons.ClusterReason.IMAGE_NOT_ALLOWED, "rule", "policy rule refuses")
 LATER = policy.Waiting(reasons.ClusterReason.OUTSIDE_SCHEDULE, "rule", None, "policy rule waits")
 

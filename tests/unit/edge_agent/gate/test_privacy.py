@@ -42,8 +42,8 @@ class PrivateEdge:
         self.state, self.witnessed, self.assigned = state, dict(witnessed or {}), {}
         self.admission = admission.Admission(state, self.witnessed)
 
-    def decide(self, uid, data, *, epsilon=None, release=None, rounds=2, **changes):
-        assignment = self.assigned[uid] = assignments.Assignment(uid, "lab", uid, "rows", "")
+    def decide(self, uid, data, *, epsilon=None, release=None, rounds=2, team="lab", failed=False, **changes):
+        assignment = self.assigned[uid] = assignments.Assignment(uid, team, uid, "rows", "", failed=failed)
         promise = {"differentialPrivacy": {"epsilon": epsilon}}
         request = decision.Request("hub", "north", "lab", uid, "rows", "", "", rounds=rounds, privacy=promise)
         request = dataclasses.replace(request, **{"declared_examples": 40} | changes)
@@ -323,6 +323,38 @@ async def test_a_refusal_names_what_fits_beside_a_running_training(edge):
     assert edge.decide("c", data, epsilon="1").reason == "PrivacyBudgetExceeded"
     del edge.assigned["a"]
     assert edge.decide("c", data, epsilon="1").privacy, "what a deleted training has not spent is free"
+
+
+async def test_a_failed_training_reserves_nothing_and_its_retry_displaces_nobody(edge):
+    await edge.training("a", rounds=100)("m")
+    edge.decide("a", protection(), failed=True)
+    await edge.training("b", epsilon="1")("m")
+    assert edge.decide("a", protection()).reason == "PrivacyBudgetExceeded"
+    restarted = PrivateEdge(edge.state)
+    restarted.assigned = edge.assigned
+    assert restarted.decide("b", protection(), epsilon="1").privacy
+    assert restarted.decide("a", protection()).reason == "PrivacyBudgetExceeded"
+
+
+async def test_a_retried_training_reserves_again(edge):
+    await edge.training("a", rounds=100)("m")
+    edge.decide("a", protection(), failed=True)
+    assert edge.decide("a", protection()).privacy
+    restarted = PrivateEdge(edge.state)
+    restarted.assigned = edge.assigned
+    assert restarted.decide("b", protection(), epsilon="1").reason == "PrivacyBudgetExceeded"
+
+
+def test_the_owner_reads_each_reservation_and_a_team_only_its_own_names(edge):
+    edge.decide("first", protection(), epsilon="1")
+    edge.decide("secret", protection(), epsilon="2", team="oncology")
+    refusal = edge.decide("third", protection()).message
+    assert "a training of another team (epsilon 2), lab/first (epsilon 1)" in refusal
+    assert "secret" not in refusal and "oncology" not in refusal
+    status = edge.admission.status(protection(), edge.assigned.values()).message
+    assert "lab/first (epsilon 1), oncology/secret (epsilon 2)" in status
+    free = refusal.split('"')[1]
+    assert f"another training can get epsilon {free};" in status
 
 
 async def test_a_new_name_or_volume_is_no_new_budget(edge):

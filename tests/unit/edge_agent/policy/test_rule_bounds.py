@@ -12,6 +12,7 @@ from edge_agent.policy import decision, rules
 from federation.api import app_packages, approvals, gate_terms
 from federation.api import policy as api
 from federation.apps import signatures
+from federation.policy import aggregators
 from federation.wire import assignments
 
 NOW = dt.datetime(2026, 3, 3, 12, tzinfo=dt.UTC)  # a Tuesday
@@ -312,3 +313,13 @@ def test_approved_apps_are_listed_once_and_the_oldest_first() -> None:
         verdict(app_digest=""),
     )
     assert rules.list_approved_apps([policy({}, {}, verdicts=verdicts)]) == [OTHER_DIGEST, DIGEST]
+
+
+def test_no_output_leaves_beside_another_protection() -> None:
+    allowed = decide({"appOutput": "Allow"}, {"datasets": ["other"]})
+    assert allowed.sends_output
+    assert not dataclasses.replace(allowed, attestation=aggregators.Demand((), (), {})).sends_output
+    assert not decide({"appOutput": "Allow"} | RELEASE).sends_output
+    assert not decide({"appOutput": "Allow"}, {"limits": {"rounds": 1}}).sends_output
+    masks = {"secureAggregation": "Required"}
+    assert not decide({"appOutput": "Allow"} | SERVE, privacy=masks, **EVALUATION).sends_output

@@ -27,6 +27,7 @@ RULE = {
     "name": "strict",
     "effect": "Allow",
     "serve": "Allow",
+    "appOutput": "Allow",
     "serveTls": {"secretName": "ward"},
     "trainings": [{"hub": "hub", "namespace": "lab", "name": "study"}],
     "creators": ["ada"],
